@@ -4,8 +4,7 @@
  * @module
  */
 export type { Published, PublishOptions, RequestOptions } from "../core/bus/bus.ts";
-export { BusError, RefusedEventError, SlowConsumerError } from "../platform/errors/bus_error.ts";
-export type { ErrorCode } from "../platform/errors/error_code.ts";
+export { BusError, type ErrorCode, RefusedEventError, SlowConsumerError } from "../platform/errors/bus_error.ts";
 export { reply, RequestError } from "../core/bus/request.ts";
 export type { NodeWorker, Port, WebPort } from "../platform/network/port.ts";
 export { TopicError } from "../core/event/topic.ts";

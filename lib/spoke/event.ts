@@ -4,8 +4,8 @@
  * @module
  */
 import type { ReceivedEnvelope, ReceivedEvent } from "../backends/hub/incoming.ts";
+import { readPayload } from "../core/event/event.ts";
 import { PUBLISHED_BY } from "../core/event/headers.ts";
-import { readPayload } from "../core/event/readable_payload.ts";
 import { topicToTypeAndId, type TypeAndId } from "../core/event/topic.ts";
 import { decodeBase64 } from "../platform/encoding/base64.ts";
 import type { BusError } from "../platform/errors/bus_error.ts";

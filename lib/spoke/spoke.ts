@@ -14,8 +14,7 @@ import type { TokenProvider } from "../backends/hub/token_source.ts";
 import { createSocketTransport, toTransport, type Transport } from "../backends/hub/transport.ts";
 import type { Published, PublishOptions, RequestOptions } from "../core/bus/bus.ts";
 import { request } from "../core/bus/request.ts";
-import { normalizeHeaders } from "../core/event/headers.ts";
-import { addPriorityHeader } from "../core/event/priority.ts";
+import { addPriorityHeader, normalizeHeaders } from "../core/event/headers.ts";
 import { RESERVED_PREFIX, type TypeAndId } from "../core/event/topic.ts";
 import {
   type AnyEvents,

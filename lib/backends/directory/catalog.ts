@@ -5,9 +5,8 @@
  */
 import type { CatalogEntry } from "../../core/bus/catalog.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
-import { isExpired } from "../../core/event/expiry.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { isExpired } from "../../core/event/headers.ts";
+import { type BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { TableCatalog } from "../store/catalog.ts";
@@ -89,12 +88,6 @@ export class DirectoryCatalog extends TableCatalog {
   }
 
   protected wrapError(error: unknown): BusError {
-    return new BusError(
-      toErrorCode(error),
-      `cannot list the events in ${this.#busPath}: ${errorReason(error, this.#busPath)}`,
-      {
-        cause: error,
-      },
-    );
+    return wrapError(error, `cannot list the events in ${this.#busPath}: ${errorReason(error, this.#busPath)}`);
   }
 }

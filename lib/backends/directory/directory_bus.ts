@@ -33,16 +33,14 @@ import { BusEvent, type EventParts } from "../../core/event/event.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { SharedEventCache } from "../store/event_cache.ts";
 import type { EventTable } from "../store/event_table.ts";
-import { type LoadEvent, TableLog } from "../store/log.ts";
-import { type Offset, parsePosition } from "../store/position.ts";
+import { type LoadEvent, type Offset, parsePosition, TableLog } from "../store/log.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
 import { DirectoryCatalog, type QueryIndex } from "./catalog.ts";
@@ -326,7 +324,7 @@ export class DirectoryBus extends AbstractBus {
       const reason = isMissing
         ? "its directory is gone; restore it, or publish an event"
         : errorReason(error, this.#path);
-      throw new BusError(toErrorCode(error), `cannot use ${this.#path}: ${reason}`, { cause: error });
+      throw wrapError(error, `cannot use ${this.#path}: ${reason}`);
     }
   }
 

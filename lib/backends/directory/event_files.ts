@@ -12,8 +12,7 @@ import { OversizedEventError, UnreadableEventError } from "../../core/event/erro
 import { BusEvent, type EventHeaders, type EventParts } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import {
   FileTooLargeError,
@@ -109,7 +108,7 @@ export class EventFiles {
       if (error instanceof NotRegularFileError && error.isDirectory) return "none";
       const reason = errorReason(error, this.#busPath);
       const message = `cannot read the event ${JSON.stringify(name)} in ${this.#busPath}: ${reason}`;
-      if (isOutOfDescriptors(error)) throw new BusError(toErrorCode(error), message, { cause: error });
+      if (isOutOfDescriptors(error)) throw wrapError(error, message);
       throw new UnreadableEventError(message, { cause: error, event: head });
     }
   }

@@ -15,8 +15,7 @@ import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts
 import type { TailListener } from "../../core/bus/subscription/tail.ts";
 import type { BusEvent } from "../../core/event/event.ts";
 import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../platform/async/event_loop.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { type BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { isSameInode } from "../../platform/files/regular_file.ts";
@@ -24,8 +23,7 @@ import { errorReason, isOutOfDescriptors, warn } from "../../platform/runtime/er
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
-import { readNewRows } from "../store/log.ts";
-import type { Offset } from "../store/position.ts";
+import { type Offset, readNewRows } from "../store/log.ts";
 import { UntrustedFileError } from "./database_file.ts";
 import { INDEX_LOCKED_MESSAGE } from "./index/database.ts";
 import type { EventIndex } from "./index/event_index.ts";
@@ -324,11 +322,7 @@ export class DirectoryFollower {
 
   #toBusError(error: unknown): BusError {
     const remedy = error instanceof UntrustedFileError ? "; remove it" : "";
-    return new BusError(
-      toErrorCode(error),
-      `cannot subscribe to ${this.#busPath}: ${errorReason(error, this.#busPath)}${remedy}`,
-      { cause: error },
-    );
+    return wrapError(error, `cannot subscribe to ${this.#busPath}: ${errorReason(error, this.#busPath)}${remedy}`);
   }
 
   // The watch.

@@ -5,8 +5,7 @@
  * @module
  */
 import { generateIdentity, isIdentity } from "../../core/bus/identity.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { FileTooLargeError, readRegularTextFile } from "../../platform/files/regular_file.ts";
 import { createCheckedDirectories } from "../../platform/files/trust.ts";
@@ -31,10 +30,9 @@ export function readOrCreateIdentity(busPath: string): string {
     return identity;
   } catch (error) {
     const remedy = error instanceof SyntaxError ? "; remove it to get a new identity" : "";
-    throw new BusError(
-      toErrorCode(error),
+    throw wrapError(
+      error,
       `cannot read the identity of ${busPath} from ${path}: ${errorReason(error, busPath)}${remedy}`,
-      { cause: error },
     );
   }
 }

@@ -3,8 +3,7 @@
  *
  * @module
  */
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { ensureSubdirectory } from "./layout.ts";
@@ -24,8 +23,6 @@ export function ensureBusDirectory(path: string): void {
   try {
     if (!isBusDirectory(path)) ensureSubdirectory(path, "events");
   } catch (error) {
-    throw new BusError(toErrorCode(error), `cannot make the bus ${path}: ${errorReason(error, path)}`, {
-      cause: error,
-    });
+    throw wrapError(error, `cannot make the bus ${path}: ${errorReason(error, path)}`);
   }
 }

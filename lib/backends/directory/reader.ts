@@ -7,13 +7,11 @@
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { type TailListener, Tails } from "../../core/bus/subscription/tail.ts";
 import { INITIAL_RETRY_DELAY_MS, sleep } from "../../platform/async/timers.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import type { TableHead } from "../store/event_table.ts";
-import type { TableReader } from "../store/log.ts";
-import type { Offset } from "../store/position.ts";
+import type { Offset, TableReader } from "../store/log.ts";
 import { DirectoryFollower, type FollowerOptions } from "./follower.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import { FILE_NAME_ID_FORMAT } from "./name.ts";
@@ -113,13 +111,7 @@ export class DirectoryReader implements TableReader {
         } catch (error) {
           if (error instanceof BusError) throw error;
           if (!isCorrupt(error) || corruptions === 2) {
-            throw new BusError(
-              toErrorCode(error),
-              `cannot read the index of ${this.name}: ${errorReason(error, this.name)}`,
-              {
-                cause: error,
-              },
-            );
+            throw wrapError(error, `cannot read the index of ${this.name}: ${errorReason(error, this.name)}`);
           }
           this.follower.recover(index, error);
         }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ERROR_CODE_HEADER, type ErrorCode, parseErrorCode } from "../../platform/errors/error_code.ts";
+import { ERROR_CODE_HEADER, type ErrorCode, parseErrorCode } from "../../platform/errors/bus_error.ts";
 import { awaitResponse, readResponseBody } from "../../platform/network/response_timeout.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";

@@ -3,8 +3,7 @@
  *
  * @module
  */
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { classifyHttpStatus } from "../../platform/errors/error_code.ts";
+import { BusError, classifyHttpStatus } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { formatHttpRefusal, type HubResponse } from "./http_request.ts";
 import type { Transport } from "./transport.ts";

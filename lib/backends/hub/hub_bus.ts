@@ -9,10 +9,9 @@ import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../..
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { BusEvent, createFallbackId } from "../../core/event/event.ts";
-import { normalizeHeaders } from "../../core/event/headers.ts";
+import { addPriorityHeader, normalizeHeaders } from "../../core/event/headers.ts";
 import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
 import { enforcePayloadLimit, validatePayload } from "../../core/event/payload.ts";
-import { addPriorityHeader } from "../../core/event/priority.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";

@@ -15,8 +15,7 @@ import {
   waitForDrain,
   Wakeup,
 } from "../../platform/async/timers.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { classifyHttpStatus } from "../../platform/errors/error_code.ts";
+import { BusError, classifyHttpStatus } from "../../platform/errors/bus_error.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
 import { ANSWERS, type ClientPayload, formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";

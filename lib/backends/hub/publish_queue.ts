@@ -8,10 +8,9 @@
  */
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
-import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
-import { PRODUCER_WINDOW } from "../../core/bus/publish/producer.ts";
+import { normalizePublishOptions, PRODUCER_WINDOW } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
-import { TTL_HEADER } from "../../core/event/expiry.ts";
+import { TTL_HEADER } from "../../core/event/headers.ts";
 import { Queue } from "../../platform/async/queue.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { removeTextMark } from "../../core/event/readable_payload.ts";
+import { removeTextMark } from "../../core/event/event.ts";
 import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";

@@ -6,7 +6,7 @@
  */
 import { type IncomingMessage, request } from "node:http";
 import type { Duplex } from "node:stream";
-import { ERROR_CODE_HEADER, parseErrorCode } from "../../platform/errors/error_code.ts";
+import { ERROR_CODE_HEADER, parseErrorCode } from "../../platform/errors/bus_error.ts";
 import type { DuplexStream } from "../../platform/network/byte_stream.ts";
 import { NodeStream } from "../../platform/network/node_stream.ts";
 import { awaitResponse, readResponseBody } from "../../platform/network/response_timeout.ts";

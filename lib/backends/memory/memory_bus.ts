@@ -15,9 +15,8 @@ import { createRecurrenceError, deriveRecurringId, resolveRecurrence } from "../
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
 import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusEvent, type EventParts } from "../../core/event/event.ts";
-import { findExpiry, hasPassed, isExpired } from "../../core/event/expiry.ts";
+import { findExpiry, hasPassed, isExpired, isRetained } from "../../core/event/headers.ts";
 import { validatePayload } from "../../core/event/payload.ts";
-import { isRetained } from "../../core/event/retained.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
@@ -33,10 +32,10 @@ import {
   systemClock,
   type Timer,
 } from "../../platform/time/clock.ts";
-import "../../platform/time/register_croner.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
 import { MemoryHost } from "./memory_host.ts";
+import "../../platform/time/register_croner.ts";
 
 const CAPABILITIES: Capabilities = {
   ...NO_CAPABILITIES,

@@ -6,8 +6,7 @@
  */
 import type { Backlog, QueuedEvent } from "../../core/bus/subscription/queued.ts";
 import type { BusEvent } from "../../core/event/event.ts";
-import { findExpiry } from "../../core/event/expiry.ts";
-import { readPriority } from "../../core/event/priority.ts";
+import { findExpiry, readPriority } from "../../core/event/headers.ts";
 import { FilterTree } from "../../core/filter/filter.ts";
 import { compileSelector } from "../../core/work/announcements.ts";
 import { BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";

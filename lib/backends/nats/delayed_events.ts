@@ -30,16 +30,16 @@ import {
   type Recurrence,
 } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
-import { isRetained } from "../../core/event/retained.ts";
+import { isRetained } from "../../core/event/headers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
-import "../../platform/time/register_croner.ts";
 import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, readHeaders } from "./headers.ts";
 import { RetentionPolicy, type StreamConfig } from "./library.ts";
 import type { NatsRetainedEvents } from "./retained_events.ts";
 import { SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
 import { subjectToTopic, topicToSubject } from "./subject.ts";
+import "../../platform/time/register_croner.ts";
 
 /** The first release 2.x with cron expressions, and with a work queue as a reliable source. */
 const MIN_MINOR_VERSION = 14;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type ErrorCode, toErrorCode } from "../../platform/errors/error_code.ts";
+import { type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { explainCertificateError } from "../../platform/network/certificates.ts";
 import { NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";

@@ -13,8 +13,7 @@
  */
 import type { Published } from "../../core/bus/bus.ts";
 import type { QueueOptions } from "../../core/bus/publish/batch.ts";
-import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
-import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, type ErrorCode, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";

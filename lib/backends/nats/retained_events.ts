@@ -10,13 +10,11 @@
  */
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
 import type { QueueOptions } from "../../core/bus/publish/batch.ts";
-import type { LogQuery } from "../../core/bus/subscription/log.ts";
-import type { Page } from "../../core/bus/subscription/page.ts";
+import type { LogQuery, Page } from "../../core/bus/subscription/log.ts";
 import { BusEvent } from "../../core/event/event.ts";
-import { isRetained } from "../../core/event/retained.ts";
+import { isRetained } from "../../core/event/headers.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";

@@ -12,8 +12,7 @@ import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publi
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
-import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, RefusedEventError, toUnacknowledgedError, wrapError } from "../../platform/errors/bus_error.ts";
 import { parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { toBusError } from "../../protocols/ninep/bus_error.ts";
 import { NinepError, ServerEndingError } from "../../protocols/ninep/error.ts";
@@ -238,7 +237,7 @@ export class NinepBus extends AbstractBus {
       }
     } catch (error) {
       if (!(error instanceof NinepError) || error instanceof ServerEndingError) throw error;
-      throw new BusError(toErrorCode(error), `${noIdentityMessage}: ${error.message}`, { cause: error });
+      throw wrapError(error, `${noIdentityMessage}: ${error.message}`);
     }
     throw new BusError("failed", noIdentityMessage);
   }

@@ -3,8 +3,7 @@
  *
  * @module
  */
-import { BusError } from "../../platform/errors/bus_error.ts";
-import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, type ErrorCode } from "../../platform/errors/bus_error.ts";
 import { explainCertificateError, isNonTlsResponse } from "../../platform/network/certificates.ts";
 import { NO_RESPONSE_REMEDY } from "../../platform/network/response_timeout.ts";
 import { errorMessage, errorReason, formatCauseChain, formatMissingPermission } from "../../platform/runtime/errors.ts";

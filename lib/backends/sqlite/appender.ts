@@ -3,10 +3,9 @@
  *
  * @module
  */
-import type { Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { ProducerSequence, Published, PublishOptions } from "../../core/bus/bus.ts";
 import { generateDelayedId } from "../../core/bus/delayed.ts";
 import { DEDUPLICATION_WINDOW_SECONDS } from "../../core/bus/publish/options.ts";
-import type { ProducerSequence } from "../../core/bus/publish/producer.ts";
 import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
 import { BusEvent, type EventParts } from "../../core/event/event.ts";
 import { encodeTopic } from "../../core/event/topic.ts";

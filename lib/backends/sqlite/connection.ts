@@ -10,7 +10,7 @@
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { writeAllSync } from "../../platform/encoding/bytes.ts";
-import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import { isSameInode, openRegularFile } from "../../platform/files/regular_file.ts";
 import { hasCode, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import { DurableSqlite, MAX_KEPT_WAL_BYTES } from "../../platform/sqlite/durable_sqlite.ts";
@@ -18,7 +18,7 @@ import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sql
 import { isCorrupt, isFailedSync, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import type { Row } from "../store/event_table.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
-import { releaseForgotten } from "../store/work/unfinished_events.ts";
+import { releaseForgotten } from "../store/work/job_store.ts";
 import { type AppendedEvents, Appender } from "./appender.ts";
 import { CommitSignal } from "./commit_signal.ts";
 import { checkSchema, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";

@@ -19,8 +19,7 @@
  * @module
  */
 import { generateIdentity } from "../../core/bus/identity.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { getParentDirectory, ignoreNotFound } from "../../platform/files/paths.ts";
 import { NotRegularFileError, openRegularFile } from "../../platform/files/regular_file.ts";
@@ -238,7 +237,5 @@ export function describeError(error: unknown): string {
  * @param action For example, `publish to sqlite:bus.db`.
  */
 export function toBusError(action: string, error: unknown): BusError {
-  return error instanceof BusError
-    ? error
-    : new BusError(toErrorCode(error), `cannot ${action}: ${describeError(error)}`, { cause: error });
+  return error instanceof BusError ? error : wrapError(error, `cannot ${action}: ${describeError(error)}`);
 }

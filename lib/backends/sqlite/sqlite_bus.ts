@@ -10,8 +10,13 @@ import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilitie
 import type { BusSummary, EventCatalog } from "../../core/bus/catalog.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { isIdentity } from "../../core/bus/identity.ts";
-import type { BatchEvent, BatchOptions, PublishResult } from "../../core/bus/publish/batch.ts";
-import { createSkippedError, unwrapResult } from "../../core/bus/publish/batch.ts";
+import {
+  type BatchEvent,
+  type BatchOptions,
+  createSkippedError,
+  type PublishResult,
+  unwrapResult,
+} from "../../core/bus/publish/batch.ts";
 import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
@@ -24,8 +29,7 @@ import { toError, warn } from "../../platform/runtime/errors.ts";
 import { catchRefusal, ROW_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import type { Timer } from "../../platform/time/clock.ts";
-import { TableLog } from "../store/log.ts";
-import { type Offset, parsePosition } from "../store/position.ts";
+import { type Offset, parsePosition, TableLog } from "../store/log.ts";
 import { type Retention, RetentionLoop, type RetentionOptions } from "../store/retention/retention.ts";
 import type { GroupCursor, GroupHost } from "../store/work/group_host.ts";
 import { StoredGroups } from "../store/work/groups.ts";

@@ -5,7 +5,7 @@
  */
 import type { CatalogEntry, EventCatalog } from "../../core/bus/catalog.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
-import { hasPassed } from "../../core/event/expiry.ts";
+import { hasPassed } from "../../core/event/headers.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import type { EventTable, Row } from "./event_table.ts";

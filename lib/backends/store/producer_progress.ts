@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { ProducerSequence } from "../../core/bus/publish/producer.ts";
+import type { ProducerSequence } from "../../core/bus/bus.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 

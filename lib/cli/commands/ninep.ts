@@ -6,8 +6,7 @@
 import { ninep } from "../../backends/ninep/backend.ts";
 import { NinepClient, type RemoteFile } from "../../backends/ninep/client.ts";
 import { createChunkEscaper, toPrintable } from "../../platform/encoding/printable.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { wrapError } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { parseGap } from "../../protocols/ninep/bus_error.ts";
 import { NinepError } from "../../protocols/ninep/error.ts";
@@ -161,7 +160,7 @@ export async function run(args: readonly string[]): Promise<number> {
     if (error instanceof Deno.errors.BrokenPipe) return 0;
     if (!(error instanceof NinepError)) throw error;
     const remedy = path === "groups" ? "; to manage work groups, use ollie jobs with the directory or a hub" : "";
-    throw new BusError(toErrorCode(error), `${path}: ${error.message}${remedy}`, { cause: error });
+    throw wrapError(error, `${path}: ${error.message}${remedy}`);
   }
 }
 

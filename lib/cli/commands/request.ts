@@ -6,7 +6,7 @@
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { RequestError } from "../../core/bus/request.ts";
 import { checkTopic } from "../../core/event/topic.ts";
-import { ERROR_CODES } from "../../platform/errors/error_code.ts";
+import { ERROR_CODES } from "../../platform/errors/bus_error.ts";
 import { UsageError } from "../errors.ts";
 import { readInput } from "../input.ts";
 import { HELP_OPTION } from "../options/args.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { toErrorCode } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { type NinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { UsageError } from "../errors.ts";

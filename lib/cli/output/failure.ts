@@ -7,8 +7,7 @@ import { redactSecrets } from "../../core/bus/address.ts";
 import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter_error.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { ERROR_CODES, toErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, ERROR_CODES, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { explainPermissionError } from "../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
 

@@ -11,7 +11,6 @@ import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
 import type { CursorStore } from "./position/cursor_store.ts";
 import type { Position, StartPosition } from "./position/position.ts";
-import type { ProducerSequence } from "./publish/producer.ts";
 
 /** Where events are published. */
 export interface Publisher extends AsyncDisposable {
@@ -221,6 +220,16 @@ export interface PublishOptions {
    * is not delivered, starts no job and causes no gap. It sets the header `ttl-ms`, and needs the capability `expiry`.
    */
   readonly ttlMs?: number;
+}
+
+/** The place of an event among those of its publisher. */
+export interface ProducerSequence {
+  /** A random name of the publisher, which lasts as long as its count. Servers take 1000 characters at most. */
+  readonly id: string;
+  /** The number of the event, from 0. A retry has the same number. */
+  readonly sequence: number;
+  /** The lowest number whose result the publisher still awaits. It is less than 1024 below `sequence`. */
+  readonly oldest: number;
 }
 
 /** The id and the time that a bus gave to a published event. */

@@ -27,11 +27,6 @@ export interface AuthoredEvent extends DelayedEvent {
   readonly size?: number;
 }
 
-/** Whether an event with these options is a delayed or a recurring one. */
-export function isScheduled({ due, cron }: { readonly due?: unknown; readonly cron?: string }): boolean {
-  return (due ?? cron) !== undefined;
-}
-
 const listings = new WeakMap<DelayedEvents, SingleFlight>();
 
 /** Lists the delayed events of a bus, and reads each for its author. Callers that wait at the same time share that. */

@@ -4,12 +4,11 @@
  *
  * @module
  */
-export type { Publisher, Selection } from "./bus.ts";
+export type { ProducerSequence, Publisher, Selection } from "./bus.ts";
 export type { DelayedEvents } from "./delayed.ts";
 export { AbstractBus } from "./abstract_bus.ts";
 export { NO_CAPABILITIES } from "./capabilities.ts";
 export { checkCapabilities } from "./publish/options.ts";
-export type { ProducerSequence } from "./publish/producer.ts";
 export type { BusSummary, CatalogEntry, EventCatalog, TopicCount } from "./catalog.ts";
 export type { EventHead, EventKey, EventParts } from "../event/event.ts";
 export { OversizedEventError } from "../event/errors.ts";
@@ -28,6 +27,6 @@ export type {
 export { type Clock, formatTime, systemClock } from "../../platform/time/clock.ts";
 export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX } from "../event/topic.ts";
 export { LogBus } from "./log_bus.ts";
-export type { Log, LogQuery, LogStart, Snapshot } from "./subscription/log.ts";
-export type { Entry, EventReference, Page } from "./subscription/page.ts";
-export type { OffsetOrder, TailListener } from "./subscription/tail.ts";
+export type { Log, LogQuery, LogStart, OffsetOrder, Snapshot } from "./subscription/log.ts";
+export type { Entry, EventReference, Page } from "./subscription/log.ts";
+export type { TailListener } from "./subscription/tail.ts";

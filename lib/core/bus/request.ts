@@ -8,7 +8,7 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
-import { addTtlHeader, readTtlMs } from "../event/expiry.ts";
+import { addTtlHeader, readTtlMs } from "../event/headers.ts";
 import { REPLY_PREFIX, TopicError } from "../event/topic.ts";
 import type { Bus, RequestOptions } from "./bus.ts";
 import { generateIdentity } from "./identity.ts";

@@ -1,10 +1,12 @@
 /**
- * An event, as every bus delivers it.
+ * An event, as every bus delivers it, and the value of its payload.
  *
  * @module
  */
+import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
+import { isTooComplex, JsonText, MAX_VALUE_DEPTH } from "../../platform/encoding/json.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { isInFuture } from "../../platform/time/clock.ts";
-import { type EventContent, type EventHeaders, readPayload } from "./readable_payload.ts";
 
 /** The parts of an event. */
 export interface EventParts {
@@ -28,8 +30,6 @@ export interface EventParts {
   /** Metadata of the payload, by names in lower case, such as `content-type`. */
   readonly headers?: EventHeaders;
 }
-
-export type { EventContent, EventHeaders };
 
 const utf8 = new TextDecoder();
 
@@ -130,4 +130,107 @@ export function isNewer(event: EventKey, last: EventKey): boolean {
 /** Returns the id of an event that has none of its own, on a bus that keeps no events. */
 export function createFallbackId(time: string): string {
   return `${time}-unmarked`;
+}
+
+// Converts between a payload and its JSON value, for every interface. "Payload types" in `docs/reference/http.md` has
+// the rule.
+
+/** Headers of an event: text by names in lower case, such as `{ "content-type": "image/png" }`. */
+export type EventHeaders = Readonly<Record<string, string>>;
+
+/** The payload and the headers of an event that is to be published. */
+export interface EventContent {
+  /** A string is written as UTF-8. */
+  readonly payload: Uint8Array | string;
+  readonly headers?: EventHeaders;
+}
+
+/** A payload that is text. */
+export interface ReadablePayload {
+  /** The payload as text. */
+  readonly text: string;
+  /** The JSON value of the text, with its numbers rounded to doubles; `undefined` if it is not read as JSON. */
+  readonly json: { readonly value: unknown } | undefined;
+}
+
+/** The characters that JSON can begin with. This test takes a tenth of the time that a failed `JSON.parse` takes. */
+const JSON_START_PATTERN = /^[\s{["\-\dtfn]/;
+
+/** Whether a media type is one of JSON, such as `application/json` or `application/ld+json; charset=utf-8`. */
+export function isJsonMediaType(type: string): boolean {
+  return /^[^/;]+\/(?:[^;]+\+)?json\s*(?:;|$)/i.test(type);
+}
+
+/** Returns a payload as text; `undefined` if it is not UTF-8. */
+export function readText(payload: Uint8Array | string): string | undefined {
+  return typeof payload === "string" ? payload : tryDecodeUtf8(payload);
+}
+
+/**
+ * Reads a payload as text, and as JSON unless its event declares another type.
+ *
+ * @returns `undefined` if the payload is not UTF-8, or looks like JSON that is too complex
+ */
+export function readPayload(payload: Uint8Array | string, headers?: EventHeaders): ReadablePayload | undefined {
+  const text = readText(payload);
+  if (text === undefined) return undefined;
+  const type = headers?.["content-type"];
+  if (type && !isJsonMediaType(type)) return { text, json: undefined };
+  if (isTooComplex(text, MAX_VALUE_DEPTH)) return undefined;
+  return { text, json: JSON_START_PATTERN.test(text) ? tryParseJson(text) : undefined };
+}
+
+/**
+ * Converts a JSON value to a payload. A string stays as it is, unless it would then be read as another value: a
+ * publisher prevents that with `markText`. Any other value becomes its JSON text.
+ *
+ * @param value a JSON value, or a {@linkcode JsonText}
+ */
+export function jsonToPayload(value: unknown, headers?: EventHeaders): string {
+  if (value instanceof JsonText) return value.text;
+  if (typeof value !== "string") return JSON.stringify(value);
+  const type = headers?.["content-type"];
+  if (type) return isJsonMediaType(type) ? JSON.stringify(value) : value;
+  // Half of a surrogate pair can be written in JSON, but not in UTF-8.
+  return !value.isWellFormed() || looksLikeJson(value) ? JSON.stringify(value) : value;
+}
+
+/** Whether a text without a `content-type` is read as something other than itself. */
+export function looksLikeJson(text: string): boolean {
+  return JSON_START_PATTERN.test(text) && (isTooComplex(text, MAX_VALUE_DEPTH) || tryParseJson(text) !== undefined);
+}
+
+function tryParseJson(text: string): { readonly value: unknown } | undefined {
+  return tryOrUndefined(() => ({ value: JSON.parse(text) }));
+}
+
+// A published string stays a string. It is stored as its bytes. If subscribers would read those as JSON, as with
+// `12345`, its event gets a `content-type`: the text mark.
+
+/** The `content-type` that marks a text. It is the one that `fetch` sends with a string. */
+export const TEXT_MARK = "text/plain;charset=UTF-8";
+
+/** Returns the headers to publish a value with. Only a string that looks like JSON and has no type adds the mark. */
+export function markText(value: unknown, headers?: EventHeaders): EventHeaders | undefined {
+  return !headers?.["content-type"] && needsTextMark(value) ? { ...headers, "content-type": TEXT_MARK } : headers;
+}
+
+/** Whether a value is a string that UTF-8 can hold, and whose bytes alone would be read as JSON. */
+export function needsTextMark(value: unknown): value is string {
+  return typeof value === "string" && looksLikeJson(value) && value.isWellFormed();
+}
+
+/** Returns the headers other than the mark; `undefined` if there are none. */
+export function removeTextMark(headers: EventHeaders | undefined): EventHeaders | undefined {
+  if (headers?.["content-type"] !== TEXT_MARK) return headers;
+  const { "content-type": _mark, ...others } = headers;
+  return Object.keys(others).length === 0 ? undefined : others;
+}
+
+/** Replaces the mark with JSON's quotes for a bus without headers, so that its subscribers get the same value. */
+export function adaptTextMark(content: EventContent, capabilities: { readonly headers: boolean }): EventContent {
+  const { payload, headers } = content;
+  if (capabilities.headers || headers?.["content-type"] !== TEXT_MARK) return content;
+  const text = readText(payload);
+  return { payload: needsTextMark(text) ? JSON.stringify(text) : payload, headers: removeTextMark(headers) };
 }

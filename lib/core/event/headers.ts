@@ -1,10 +1,12 @@
 /**
- * Checks the headers of an event. Every interface must transmit them unchanged, also as headers of HTTP and NATS.
+ * The headers of an event: their rules, and those that a bus interprets. Every interface must transmit them unchanged,
+ * also as headers of HTTP and NATS.
  *
  * @module
  */
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
-import type { EventHeaders } from "./event.ts";
+import { parseEpochMs } from "../../platform/time/clock.ts";
+import type { EventHeaders, EventParts } from "./event.ts";
 
 /** Maximum characters of the names and values of an event's headers together. */
 export const MAX_HEADER_CHARACTERS = 8192;
@@ -68,4 +70,102 @@ function findViolation(headers: Readonly<Record<string, unknown>>): string | und
     }
   }
   return undefined;
+}
+
+// Events that expire. A header has the time to live, which counts from the event's time. So the clock of a server's
+// client does not matter, each recurrence has its own expiry, and a copy expires with its original.
+
+/** The header with the time to live, in whole milliseconds. */
+export const TTL_HEADER = "ttl-ms";
+
+/** Maximum time to live in milliseconds: more than MQTT's 136 years. */
+export const MAX_TTL_MS = 1e13;
+
+type DatedEvent = Pick<EventParts, "time" | "originalTime" | "headers">;
+
+/** Returns the time to live in milliseconds; `undefined` if the header is missing or malformed. */
+export function readTtlMs(headers: EventHeaders | undefined): number | undefined {
+  const text = headers?.[TTL_HEADER];
+  return text !== undefined && /^\d{1,14}$/.test(text) ? Number(text) : undefined;
+}
+
+/** Returns headers with a time to live. A negative one counts as 0. */
+export function addTtlHeader(headers: EventHeaders | undefined, ttlMs: number | undefined): EventHeaders | undefined {
+  return ttlMs === undefined ? headers : { ...headers, [TTL_HEADER]: `${Math.max(0, Math.ceil(ttlMs))}` };
+}
+
+/** Returns when an event expires, in milliseconds since 1970; `undefined` if it never does. */
+export function findExpiry(event: DatedEvent): number | undefined {
+  const ttlMs = readTtlMs(event.headers);
+  if (ttlMs === undefined) return undefined;
+  // An event with a time to live of 0 has expired, even if its date is ahead of this clock.
+  return ttlMs === 0 ? 0 : Math.floor(parseEpochMs(event.originalTime ?? event.time)) + ttlMs;
+}
+
+/** Whether the time of an expiry has come. */
+export function hasPassed(expires: number | null | undefined): boolean {
+  return typeof expires === "number" && expires <= Date.now();
+}
+
+/** Whether an event has expired. A client leaves this to its server, whose clock has dated the event. */
+export function isExpired(event: DatedEvent): boolean {
+  return hasPassed(findExpiry(event));
+}
+
+// The priority of an event's jobs. It is a header, so delayed events and copies keep it.
+
+/** The header. Browsers and ntfy each have their own meaning for `priority`. */
+export const PRIORITY_HEADER = "job-priority";
+
+/** The highest priority, and the negative of the lowest. A claim may visit each priority that has retries. */
+export const MAX_PRIORITY = 100;
+
+/** The valid priorities, for errors. */
+export const PRIORITY_RANGE = "an integer from -100 to 100";
+
+/** Whether a value is a valid priority. */
+export function isPriority(value: unknown): value is number {
+  return Number.isInteger(value) && Math.abs(Number(value)) <= MAX_PRIORITY;
+}
+
+/** Parses a priority in decimal digits. Returns `undefined` if it is invalid. */
+export function parsePriority(text: string): number | undefined {
+  return /^-?\d+$/.test(text) && isPriority(Number(text)) ? Number(text) : undefined;
+}
+
+/** Returns the priority of an event. An invalid header counts as 0, since any program may have written it. */
+export function readPriority(headers: EventHeaders | undefined): number {
+  const text = headers?.[PRIORITY_HEADER];
+  return text === undefined ? 0 : parsePriority(text) ?? 0;
+}
+
+/**
+ * Returns the headers of an event with its option `priority`.
+ *
+ * @throws {RefusedEventError} If the priority is invalid.
+ */
+export function addPriorityHeader(
+  topic: string,
+  { headers, priority }: { readonly headers?: EventHeaders; readonly priority?: number },
+): EventHeaders | undefined {
+  if (priority === undefined) return headers;
+  if (isPriority(priority)) return { ...headers, [PRIORITY_HEADER]: `${priority}` };
+  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: priority takes ${PRIORITY_RANGE}`, {
+    code: "invalid",
+  });
+}
+
+// Retained events: those that a publisher marks as the state of their topic, as MQTT does. A bus keeps the last one of
+// each topic, whatever else it removes. One with an empty payload clears the topic.
+//
+// `bus.subscribe(filter, { from: "retained" })` returns them, then live events.
+//
+// @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html#_Toc3901104
+
+/** The header that marks an event as retained, if its value is `true`. */
+export const RETAIN_HEADER = "retain";
+
+/** Whether the headers of an event mark it as retained. */
+export function isRetained(headers: EventHeaders | undefined): boolean {
+  return headers?.[RETAIN_HEADER] === "true";
 }

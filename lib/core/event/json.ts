@@ -5,8 +5,16 @@
  */
 import { encodeBase64 } from "../../platform/encoding/base64.ts";
 import { fitsParserLimits, replaceLoneSurrogates } from "../../platform/encoding/json.ts";
-import type { BusEvent, EventContent, EventHeaders } from "./event.ts";
-import { isJsonMediaType, jsonToPayload, markText, readPayload, readText } from "./readable_payload.ts";
+import {
+  type BusEvent,
+  type EventContent,
+  type EventHeaders,
+  isJsonMediaType,
+  jsonToPayload,
+  markText,
+  readPayload,
+  readText,
+} from "./event.ts";
 
 const DEL = 0x7f;
 /**

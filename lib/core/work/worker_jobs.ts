@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isExpired } from "../event/expiry.ts";
+import { isExpired } from "../event/headers.ts";
 import type { Job } from "./job.ts";
 import type { Jobs } from "./work.ts";
 

@@ -67,6 +67,14 @@ export function writeAllSync(writer: { writeSync(bytes: Uint8Array): number }, c
   }
 }
 
+/** Writes all bytes to a connection. One call of `write` may write only some of them. */
+export async function writeAll(
+  writer: { write(bytes: Uint8Array): Promise<number> },
+  bytes: Uint8Array,
+): Promise<void> {
+  for (let offset = 0; offset < bytes.length;) offset += await writer.write(bytes.subarray(offset));
+}
+
 /** Copies a long-lived string. V8 stores a substring as a slice of its parent string, which keeps the parent alive. */
 export function copyString(text: string): string {
   return ` ${text}`.slice(1);

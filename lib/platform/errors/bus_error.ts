@@ -1,9 +1,9 @@
 /**
- * The errors of a bus.
+ * The errors of a bus, and their codes.
  *
  * @module
  */
-import { ERROR_CODES, type ErrorCode } from "./error_code.ts";
+import { isOutOfDescriptors } from "../runtime/errors.ts";
 
 /** A bus failed, or does not support a request. A program reads `code`; the message is for a person. */
 export class BusError extends Error {
@@ -61,4 +61,109 @@ export class SlowConsumerError extends BusError {
   constructor(message: string, options?: ErrorOptions) {
     super("overloaded", message, options);
   }
+}
+
+// The codes of errors, and what each one becomes in HTTP, 9P, MQTT and the command line.
+
+/**
+ * The kind of a failure. It is the same through every interface. A message may change between versions; a code does
+ * not.
+ *
+ * - `invalid`: an address, topic, filter, id or option is wrong.
+ * - `unsupported`: this backend, server or runtime lacks the feature.
+ * - `forbidden`: a token or login is missing or wrong, or lacks the right.
+ * - `not-found`: the bus, stream, group or event does not exist.
+ * - `conflict`: the request contradicts the current state, such as the filter of a group.
+ * - `refused`: the bus does not take this event, for example because it is too long.
+ * - `gap`: a subscriber has missed events, or may have.
+ * - `unreadable`: one stored event cannot be read.
+ * - `overloaded`: a queue is full, or a resource is used up. Retryable.
+ * - `unavailable`: the server cannot be reached, or is not ready. Retryable.
+ * - `timeout`: a request has got no reply in time. Retryable.
+ * - `unknown-outcome`: the operation did not complete, but may have taken effect. A retry may store an event twice.
+ * - `closed`: the bus, connection or job was closed or cancelled on purpose.
+ * - `failed`: any other failure, such as a full disk or a peer that breaks the protocol.
+ */
+export type ErrorCode =
+  | "invalid"
+  | "unsupported"
+  | "forbidden"
+  | "not-found"
+  | "conflict"
+  | "refused"
+  | "gap"
+  | "unreadable"
+  | "overloaded"
+  | "unavailable"
+  | "timeout"
+  | "unknown-outcome"
+  | "closed"
+  | "failed";
+
+/** For each code: whether a retry can help, the HTTP status, the errno, the MQTT 5 reason and the exit status. */
+export const ERROR_CODES = {
+  "invalid": { retryable: false, http: 400, errno: "EINVAL", mqtt: "implementationSpecificError", exit: 1 },
+  "unsupported": { retryable: false, http: 501, errno: "EOPNOTSUPP", mqtt: "implementationSpecificError", exit: 1 },
+  "forbidden": { retryable: false, http: 403, errno: "EACCES", mqtt: "notAuthorized", exit: 1 },
+  // 404 means that a lookup has found nothing. A client must not take a missing group or stream for that.
+  "not-found": { retryable: false, http: 409, errno: "ENOENT", mqtt: "serverUnavailable", exit: 1 },
+  "conflict": { retryable: false, http: 409, errno: "EINVAL", mqtt: "implementationSpecificError", exit: 1 },
+  "refused": { retryable: false, http: 413, errno: "EINVAL", mqtt: "implementationSpecificError", exit: 1 },
+  "gap": { retryable: false, http: 410, errno: "EPIPE", mqtt: "serverUnavailable", exit: 1 },
+  "unreadable": { retryable: false, http: 500, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
+  "overloaded": { retryable: true, http: 503, errno: "ENOBUFS", mqtt: "serverUnavailable", exit: 1 },
+  "unavailable": { retryable: true, http: 503, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
+  "timeout": { retryable: true, http: 504, errno: "EIO", mqtt: "serverUnavailable", exit: 124 },
+  "unknown-outcome": { retryable: false, http: 503, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
+  "closed": { retryable: false, http: 503, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
+  "failed": { retryable: false, http: 503, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
+} as const satisfies Record<ErrorCode, unknown>;
+
+/** Parses a code from the network. Returns `undefined` unless this version knows it. */
+export function parseErrorCode(value: unknown): ErrorCode | undefined {
+  return isErrorCode(value) ? value : undefined;
+}
+
+function isErrorCode(value: unknown): value is ErrorCode {
+  return typeof value === "string" && Object.hasOwn(ERROR_CODES, value);
+}
+
+/**
+ * Finds the code of an error, or of the nearest cause that has one. An error that wraps another one uses it.
+ *
+ * @param error anything that was thrown
+ * @param fallback the code of a foreign error
+ */
+export function toErrorCode(error: unknown, fallback: ErrorCode = "failed"): ErrorCode {
+  for (let cause = error; cause instanceof Error; cause = cause.cause) {
+    if ("code" in cause && isErrorCode(cause.code)) return cause.code;
+  }
+  return isOutOfDescriptors(error) ? "overloaded" : fallback;
+}
+
+/** Returns an error with a message for the user, and with the code of its cause. */
+export function wrapError(cause: unknown, message: string): BusError {
+  return new BusError(toErrorCode(cause), message, { cause });
+}
+
+/** The header of an HTTP response that has the code of its error. */
+export const ERROR_CODE_HEADER = "ollie-error-code";
+
+const ERROR_CODE_BY_HTTP_STATUS: Readonly<Record<number, ErrorCode | undefined>> = {
+  401: "forbidden",
+  403: "forbidden",
+  404: "not-found",
+  408: "timeout",
+  409: "conflict",
+  413: "refused",
+  429: "overloaded",
+  501: "unsupported",
+  502: "unavailable",
+  503: "unavailable",
+  504: "unavailable",
+};
+
+/** Infers the code from the status of an HTTP response that names none, such as that of a proxy. */
+export function classifyHttpStatus(status: number): ErrorCode {
+  return ERROR_CODE_BY_HTTP_STATUS[status] ?? (status >= 400 && status < 500 ? "invalid" : "failed");
 }

@@ -5,6 +5,7 @@
  * @module
  */
 import { encodeBase64 } from "../encoding/base64.ts";
+import { writeAll } from "../encoding/bytes.ts";
 import type { DenoConnection, DenoRuntime } from "../runtime/deno.ts";
 import { tryOrUndefined } from "../runtime/errors.ts";
 import { formatUrlHostPort, isLoopback, stripBrackets } from "./address.ts";
@@ -77,9 +78,4 @@ async function requestTunnel(connection: DenoConnection, proxy: URL, target: str
   const [, status] = /^HTTP\/1\.[01] (\d{3})/.exec(response) ?? [];
   if (status === undefined) throw new Error("the response of the proxy is not HTTP");
   if (!status.startsWith("2")) throw createProxyRefusalError(Number(status));
-}
-
-/** Writes all bytes. One `write` may take only a part. */
-export async function writeAll(connection: DenoConnection, bytes: Uint8Array): Promise<void> {
-  for (let offset = 0; offset < bytes.length;) offset += await connection.write(bytes.subarray(offset));
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { classifyHttpStatus, type ErrorCode, toErrorCode } from "../errors/error_code.ts";
+import { classifyHttpStatus, type ErrorCode, toErrorCode } from "../errors/bus_error.ts";
 
 /** A request is refused with a status. */
 export class HttpError extends Error {

@@ -7,9 +7,10 @@
  *
  * @module
  */
+import { writeAll } from "../encoding/bytes.ts";
 import { type DenoConnection, type DenoRuntime, getDenoRuntime } from "../runtime/deno.ts";
 import { type Duplex, getNodeProcess } from "../runtime/node.ts";
-import { canDial, dial, writeAll } from "./dial.ts";
+import { canDial, dial } from "./dial.ts";
 import { createProxyAwareClient, selectProxy } from "./proxy.ts";
 import { loadWs, type WsClient } from "./ws_loader.ts";
 

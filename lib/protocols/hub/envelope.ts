@@ -12,13 +12,17 @@
  *
  * @module
  */
+import type { ProducerSequence } from "../../core/bus/bus.ts";
 import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
-import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../core/bus/publish/options.ts";
-import { isProducerSequence, PRODUCER_RULE, type ProducerSequence } from "../../core/bus/publish/producer.ts";
-import type { EventContent, EventHeaders } from "../../core/event/event.ts";
+import {
+  isDeduplicationId,
+  isProducerSequence,
+  MAX_DEDUPLICATION_CHARACTERS,
+  PRODUCER_RULE,
+} from "../../core/bus/publish/options.ts";
+import { type EventContent, type EventHeaders, jsonToPayload, markText } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../core/event/json.ts";
-import { jsonToPayload, markText } from "../../core/event/readable_payload.ts";
 import { RESERVED_PREFIX, sanitizeTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { parseBase64 } from "../../platform/encoding/base64.ts";
 import {
@@ -31,7 +35,7 @@ import {
   parsePlainJson,
   stringifyJson,
 } from "../../platform/encoding/json.ts";
-import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { parseDue } from "../../platform/time/parse.ts";
 

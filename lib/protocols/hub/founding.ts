@@ -6,9 +6,8 @@
  *
  * @module
  */
-import type { BusEvent } from "../../core/event/event.ts";
+import { type BusEvent, readPayload } from "../../core/event/event.ts";
 import { toSingleLineJson } from "../../core/event/json.ts";
-import { readPayload } from "../../core/event/readable_payload.ts";
 import { sanitizeTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { formatJsonEnvelope } from "./envelope.ts";
 import { formatClientMessage, formatHubMessage } from "./message.ts";

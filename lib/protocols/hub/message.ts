@@ -10,7 +10,7 @@
  */
 import { isIdentity } from "../../core/bus/identity.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
-import { type ErrorCode, parseErrorCode } from "../../platform/errors/error_code.ts";
+import { type ErrorCode, parseErrorCode } from "../../platform/errors/bus_error.ts";
 import { toRecord } from "./envelope.ts";
 
 /** The members of an action on a job. Its arguments are the fields of `core/work/fields.ts`. */

@@ -6,9 +6,7 @@
 import { Buffer } from "node:buffer";
 import { REPLY_TO } from "../../core/bus/request.ts";
 import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
-import { findExpiry, TTL_HEADER } from "../../core/event/expiry.ts";
-import { isHeaders, PUBLISHED_BY } from "../../core/event/headers.ts";
-import { RETAIN_HEADER } from "../../core/event/retained.ts";
+import { findExpiry, isHeaders, PUBLISHED_BY, RETAIN_HEADER, TTL_HEADER } from "../../core/event/headers.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { Mqtt } from "./codec.ts";
 import { toBusTopic, toMqttTopicName } from "./topic.ts";

@@ -6,8 +6,7 @@
  */
 import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { ERROR_CODES } from "../../platform/errors/error_code.ts";
+import { BusError, ERROR_CODES } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 
 /** Reason codes, by their names in the standard. */

@@ -7,8 +7,7 @@ import type { Position } from "../../core/bus/position/position.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter.ts";
-import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
-import { ERROR_CODES, toErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, ERROR_CODES, RefusedEventError, wrapError } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { formatCauseChain, isOutOfDescriptors } from "../../platform/runtime/errors.ts";
 import { Errno, NinepError } from "./error.ts";
@@ -126,5 +125,5 @@ export function toBusError(error: unknown, address: string): unknown {
   if (error.message.startsWith(UNREADABLE_PREFIX)) {
     return new UnreadableEventError(`${address}: ${error.message.slice(UNREADABLE_PREFIX.length)}`, { cause: error });
   }
-  return new BusError(toErrorCode(error), `${address}: ${error.message}`, { cause: error });
+  return wrapError(error, `${address}: ${error.message}`);
 }

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { type ErrorCode, parseErrorCode, toErrorCode } from "../../platform/errors/error_code.ts";
+import { type ErrorCode, parseErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 
 /** A server refused a request. */
 export class NinepError extends Error {

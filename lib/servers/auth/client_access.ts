@@ -5,7 +5,7 @@
  * @module
  */
 import type { Bus, PublishOptions } from "../../core/bus/bus.ts";
-import { isScheduled } from "../../core/bus/delayed.ts";
+import { isScheduled } from "../../core/bus/publish/options.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";

@@ -7,8 +7,9 @@
  * @module
  */
 import type { Bus, PublishOptions } from "../../core/bus/bus.ts";
-import { type AuthoredEvent, isScheduled, listWithAuthors } from "../../core/bus/delayed.ts";
+import { type AuthoredEvent, listWithAuthors } from "../../core/bus/delayed.ts";
 import type { BatchEvent, PublishResult } from "../../core/bus/publish/batch.ts";
+import { isScheduled } from "../../core/bus/publish/options.ts";
 import { deriveRecurringId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../core/event/event.ts";
 import { toPayloadBytes } from "../../core/event/payload.ts";

@@ -6,8 +6,7 @@
 import { Buffer } from "node:buffer";
 import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { ERROR_CODE_HEADER, ERROR_CODES } from "../../platform/errors/error_code.ts";
+import { BusError, ERROR_CODE_HEADER, ERROR_CODES } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";

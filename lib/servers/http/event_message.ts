@@ -6,8 +6,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import type { EventHeaders } from "../../core/event/event.ts";
-import { readPayload, TEXT_MARK } from "../../core/event/readable_payload.ts";
+import { type EventHeaders, readPayload, TEXT_MARK } from "../../core/event/event.ts";
 import { LARGE_MESSAGE_BYTES, yieldForLongStep } from "../../platform/async/event_loop.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { HttpError } from "../../platform/network/http_error.ts";

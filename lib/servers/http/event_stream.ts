@@ -17,7 +17,7 @@ import {
   yieldToEventLoop,
 } from "../../platform/async/event_loop.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
-import { type ErrorCode, toErrorCode } from "../../platform/errors/error_code.ts";
+import { type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { formatEpochMs, type Timer } from "../../platform/time/clock.ts";
 import { getAgeMs } from "../shared/connection_status.ts";

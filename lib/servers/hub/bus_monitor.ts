@@ -7,8 +7,7 @@
  */
 import type { Bus } from "../../core/bus/bus.ts";
 import type { BatchEvent, BatchOptions, PublishResult } from "../../core/bus/publish/batch.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, type ErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { errorMessage, toError } from "../../platform/runtime/errors.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { SlicedTask, SlicedTaskRunner } from "../../platform/async/event_loop.ts";
-import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { EnvelopeError } from "../../protocols/hub/envelope.ts";
 import { formatHubMessage } from "../../protocols/hub/message.ts";

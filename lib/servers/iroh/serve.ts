@@ -7,8 +7,7 @@ import { deriveSecret, SECRET_LENGTH } from "../../backends/iroh/address.ts";
 import { bindEndpoint, formatIrohError, IrohStream } from "../../backends/iroh/endpoint.ts";
 import { type Endpoint, type Incoming, loadIroh } from "../../backends/iroh/library.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { checkPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit } from "../../platform/files/writer.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
@@ -103,9 +102,7 @@ export async function serveIroh(hub: Pick<ServedHub, "accept">, options: ServeIr
   try {
     endpoint = await bindEndpoint(library, { hostname, port, key, relay });
   } catch (error) {
-    throw new BusError(toErrorCode(error), `cannot listen for Iroh at UDP port ${port}: ${formatIrohError(error)}`, {
-      cause: error,
-    });
+    throw wrapError(error, `cannot listen for Iroh at UDP port ${port}: ${formatIrohError(error)}`);
   }
   if (relay !== undefined) await connectRelay(endpoint, relay);
   const address = `iroh://${secret}@${library.EndpointTicket.fromAddr(endpoint.addr())}`;
@@ -189,6 +186,6 @@ async function readKeyFile(path: string): Promise<Uint8Array> {
     if (!KEY_PATTERN.test(text)) throw new Error("it does not have 64 hexadecimal digits; name a new file");
     return Uint8Array.fromHex(text.trim());
   } catch (error) {
-    throw new BusError(toErrorCode(error), `cannot use the key file ${path}: ${errorReason(error)}`, { cause: error });
+    throw wrapError(error, `cannot use the key file ${path}: ${errorReason(error)}`);
   }
 }

@@ -7,8 +7,7 @@
 import type { Subscription } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
 import type { BusEvent } from "../../core/event/event.ts";
-import { isExpired } from "../../core/event/expiry.ts";
-import { isRetained } from "../../core/event/retained.ts";
+import { isExpired, isRetained } from "../../core/event/headers.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { getDeliveryQos, isPublishedBy } from "../../protocols/mqtt/message.ts";

@@ -9,7 +9,7 @@ import type { Bus } from "../../core/bus/bus.ts";
 import { tryReadDelayed } from "../../core/bus/delayed.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { toErrorCode } from "../../platform/errors/bus_error.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import type { Access } from "../auth/access.ts";
 import { mayManageSchedule } from "../auth/client_access.ts";

@@ -5,7 +5,7 @@
  */
 import type { Bus, Published } from "../../core/bus/bus.ts";
 import { unwrapResult } from "../../core/bus/publish/batch.ts";
-import { markText } from "../../core/event/readable_payload.ts";
+import { markText } from "../../core/event/event.ts";
 import { compileFilters, toFilterList } from "../../core/filter/filter.ts";
 import { Semaphore } from "../../platform/async/semaphore.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";

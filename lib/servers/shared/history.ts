@@ -8,7 +8,7 @@ import type { Bus } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../core/event/event.ts";
-import { isExpired } from "../../core/event/expiry.ts";
+import { isExpired } from "../../core/event/headers.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 
 /** Number of events on a page, unless the client names another. */

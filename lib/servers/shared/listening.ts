@@ -4,8 +4,7 @@
  *
  * @module
  */
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { isLoopback, joinHostPort } from "../../platform/network/address.ts";
 import { explainOwnCertificateError } from "../../platform/network/certificates.ts";
 import type { Certificate, ListenOptions } from "../../platform/network/listener.ts";
@@ -140,12 +139,9 @@ export function startListening<Options extends Address, Server>(
   } catch (error) {
     const address = joinHostPort(options.hostname, options.port);
     const remedy = error instanceof Deno.errors.AddrInUse ? "; stop the program there or choose another port" : "";
-    throw new BusError(
-      toErrorCode(error),
+    throw wrapError(
+      error,
       `cannot listen at ${address}: ${explainOwnCertificateError(error) ?? errorReason(error)}${remedy}`,
-      {
-        cause: error,
-      },
     );
   }
 }

@@ -14,7 +14,7 @@ import type { Bus, SubscribeOptions, Subscription } from "../../core/bus/bus.ts"
 import type { Position } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../core/event/event.ts";
-import { isRetained } from "../../core/event/retained.ts";
+import { isRetained } from "../../core/event/headers.ts";
 
 /** The request of a client. */
 export interface ResumableRequest extends Pick<SubscribeOptions, "from" | "until"> {

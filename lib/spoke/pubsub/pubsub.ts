@@ -8,8 +8,7 @@
  * @module
  */
 import type { Bus, Published } from "../../core/bus/bus.ts";
-import type { BusEvent } from "../../core/event/event.ts";
-import { jsonToPayload, markText } from "../../core/event/readable_payload.ts";
+import { type BusEvent, jsonToPayload, markText } from "../../core/event/event.ts";
 import { topicToTypeAndId } from "../../core/event/topic.ts";
 import {
   type AnyEvents,

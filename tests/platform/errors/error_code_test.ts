@@ -1,5 +1,5 @@
 /** An error has the same code through every interface. */
-import { ERROR_CODES, parseErrorCode } from "../../../lib/platform/errors/error_code.ts";
+import { ERROR_CODES, parseErrorCode } from "../../../lib/platform/errors/bus_error.ts";
 import { Reason } from "../../../lib/protocols/mqtt/reason.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { BusError, MemoryBus, openBus } from "../../../mod.ts";

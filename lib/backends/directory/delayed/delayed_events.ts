@@ -9,8 +9,7 @@ import { compareByDueTime, type DelayedEvent, type DelayedEvents } from "../../.
 import { isRecurringId } from "../../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { wrapError } from "../../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { openRegularFile } from "../../../platform/files/regular_file.ts";
 import { syncPath } from "../../../platform/files/writer.ts";
@@ -91,12 +90,9 @@ export class DirectoryDelayedEvents implements DelayedEvents {
       }
       return events.sort(compareByDueTime);
     } catch (error) {
-      throw new BusError(
-        toErrorCode(error),
+      throw wrapError(
+        error,
         `cannot list the delayed events in ${this.#busPath}: ${errorReason(error, this.#busPath)}`,
-        {
-          cause: error,
-        },
       );
     }
   }
@@ -131,13 +127,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
       this.removeSidecars(id);
       return true;
     } catch (error) {
-      throw new BusError(
-        toErrorCode(error),
-        `cannot cancel the event ${JSON.stringify(id)}: ${errorReason(error, this.#busPath)}`,
-        {
-          cause: error,
-        },
-      );
+      throw wrapError(error, `cannot cancel the event ${JSON.stringify(id)}: ${errorReason(error, this.#busPath)}`);
     }
   }
 

@@ -7,9 +7,8 @@
  *
  * @module
  */
-import { hasPassed } from "../../../core/event/expiry.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { hasPassed } from "../../../core/event/headers.ts";
+import { wrapError } from "../../../platform/errors/bus_error.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode } from "../../../platform/files/regular_file.ts";
@@ -26,7 +25,8 @@ import {
   type RunOptions,
 } from "../../store/retention/pruning.ts";
 import { listRules, type Rule } from "../../store/retention/rules.ts";
-import { compileUnfinished, releaseForgotten } from "../../store/work/unfinished_events.ts";
+import { releaseForgotten } from "../../store/work/job_store.ts";
+import { compileUnfinished } from "../../store/work/unfinished_events.ts";
 import {
   INDEX_LOCK_TIMEOUT_MS,
   INDEX_LOCKED_MESSAGE,
@@ -148,7 +148,7 @@ export async function pruneKeys(busPath: string, window: DeduplicationWindow, si
   try {
     return await removeStaleKeys(busPath, window, signal);
   } catch (error) {
-    throw new BusError(toErrorCode(error), `cannot prune ${busPath}: ${errorReason(error, busPath)}`, { cause: error });
+    throw wrapError(error, `cannot prune ${busPath}: ${errorReason(error, busPath)}`);
   }
 }
 

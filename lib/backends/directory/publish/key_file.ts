@@ -14,8 +14,8 @@
  *
  * @module
  */
-import { DEDUPLICATION_WINDOW_SECONDS } from "../../../core/bus/publish/options.ts";
-import { PRODUCER_WINDOW, type ProducerSequence } from "../../../core/bus/publish/producer.ts";
+import type { ProducerSequence } from "../../../core/bus/bus.ts";
+import { DEDUPLICATION_WINDOW_SECONDS, PRODUCER_WINDOW } from "../../../core/bus/publish/options.ts";
 import { writeAllSync } from "../../../platform/encoding/bytes.ts";
 import {
   breakHardLink,

@@ -7,8 +7,7 @@ import type { Published, Publisher, PublishOptions } from "../../../core/bus/bus
 import type { EventParts } from "../../../core/event/event.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { type Clock, createIncreasingClock, systemClock } from "../../../platform/time/clock.ts";
 import { formatName, parseNameTime } from "../name.ts";
@@ -110,13 +109,7 @@ export class DirectoryPublisher implements Publisher {
     const remedy = error instanceof Deno.errors.PermissionDenied
       ? "; ollie doctor checks the permissions of a bus"
       : "";
-    return new BusError(
-      toErrorCode(error),
-      `cannot publish to ${this.path}: ${errorReason(error, this.path)}${remedy}`,
-      {
-        cause: error,
-      },
-    );
+    return wrapError(error, `cannot publish to ${this.path}: ${errorReason(error, this.path)}${remedy}`);
   }
 
   /** Waits for the events that are being written. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Entry, Page } from "../../../core/bus/subscription/page.ts";
+import type { Entry, Page } from "../../../core/bus/subscription/log.ts";
 import { GapError } from "../../../core/event/errors.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { createOffset, formatEventId, type Offset, parseEventId } from "../event_id.ts";

@@ -7,8 +7,7 @@
  *
  * @module
  */
-import type { Log, LogQuery, LogStart } from "../../../core/bus/subscription/log.ts";
-import type { Page } from "../../../core/bus/subscription/page.ts";
+import type { Log, LogQuery, LogStart, Page } from "../../../core/bus/subscription/log.ts";
 import type { Tails } from "../../../core/bus/subscription/tail.ts";
 import type { GapError } from "../../../core/event/errors.ts";
 import type { BusEvent } from "../../../core/event/event.ts";

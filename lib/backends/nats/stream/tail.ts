@@ -5,7 +5,7 @@
  * @see https://docs.nats.io/nats-concepts/jetstream/consumers
  * @module
  */
-import type { Page } from "../../../core/bus/subscription/page.ts";
+import type { Page } from "../../../core/bus/subscription/log.ts";
 import type { TailListener } from "../../../core/bus/subscription/tail.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";

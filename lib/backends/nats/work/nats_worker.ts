@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { isExpired } from "../../../core/event/expiry.ts";
+import { isExpired } from "../../../core/event/headers.ts";
 import { enforcePayloadLimit } from "../../../core/event/payload.ts";
 import { Job, type JobAnswer } from "../../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../../core/work/outcomes.ts";

@@ -4,9 +4,8 @@
  * @see https://the-guild.dev/graphql/yoga-server/docs/features/subscriptions
  * @module
  */
-import type { EventHeaders } from "../../../core/event/event.ts";
+import { type EventHeaders, jsonToPayload, readPayload } from "../../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
-import { jsonToPayload, readPayload } from "../../../core/event/readable_payload.ts";
 
 /**
  * Returns a payload as JSON: itself if it is read as JSON, and other text as a string.

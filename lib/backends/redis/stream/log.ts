@@ -5,8 +5,7 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
-import type { Log, LogQuery, LogStart } from "../../../core/bus/subscription/log.ts";
-import type { Entry, Page } from "../../../core/bus/subscription/page.ts";
+import type { Entry, Log, LogQuery, LogStart, Page } from "../../../core/bus/subscription/log.ts";
 import type { TailListener, Tails } from "../../../core/bus/subscription/tail.ts";
 import type { RedisServer } from "../redis_server.ts";
 import { AFTER_LAST, BEFORE_FIRST, checkEventId, isAfterId, timeToId } from "./id.ts";

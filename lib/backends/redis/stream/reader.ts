@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Entry } from "../../../core/bus/subscription/page.ts";
+import type { Entry } from "../../../core/bus/subscription/log.ts";
 import { GapError } from "../../../core/event/errors.ts";
 import { type Argument, type RedisServer, reduceCountOnRetry } from "../redis_server.ts";
 import { type Reply, replyToArray, replyToText } from "../reply.ts";

@@ -8,9 +8,8 @@
  *
  * @module
  */
-import type { LogQuery } from "../../../core/bus/subscription/log.ts";
-import type { Page } from "../../../core/bus/subscription/page.ts";
-import { RETAIN_HEADER } from "../../../core/event/retained.ts";
+import type { LogQuery, Page } from "../../../core/bus/subscription/log.ts";
+import { RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
 import { type Argument, type RedisServer, reduceCountOnRetry } from "../redis_server.ts";
 import { type Reply, replyToArray, replyToText } from "../reply.ts";

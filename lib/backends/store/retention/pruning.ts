@@ -4,13 +4,12 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
-import { hasPassed } from "../../../core/event/expiry.ts";
+import { hasPassed } from "../../../core/event/headers.ts";
 import { TimeSlice } from "../../../platform/async/event_loop.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { wrapError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { EventTable, Row } from "../event_table.ts";
-import { locatePosition, parsePosition } from "../position.ts";
+import { locatePosition, parsePosition } from "../log.ts";
 import type { Counts } from "../summaries.ts";
 import { hasLimit, PRUNE_BATCH_SIZE, type PrunePolicy, type Quota, type Rule, RuleEvents } from "./rules.ts";
 
@@ -174,7 +173,7 @@ export abstract class Pruner implements PruneRun {
     if (this.options.signal?.aborted) return;
     const { events } = this.removed;
     const progressNote = events === 0 ? "" : `; ${events} events were removed before that`;
-    throw new BusError(toErrorCode(cause), `cannot prune ${bus}: ${reason}${progressNote}`, { cause });
+    throw wrapError(cause, `cannot prune ${bus}: ${reason}${progressNote}`);
   }
 
   /**

@@ -4,8 +4,7 @@
  * @module
  */
 import type { BusEvent, EventHead } from "../../../core/event/event.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 
@@ -121,5 +120,5 @@ export interface GroupHost {
 export function toGroupError(host: GroupHost, error: unknown): BusError {
   if (error instanceof BusError) return error;
   const reason = host.describeError?.(error) ?? errorReason(error);
-  return new BusError(toErrorCode(error), `cannot use the work groups of ${host.name}: ${reason}`, { cause: error });
+  return wrapError(error, `cannot use the work groups of ${host.name}: ${reason}`);
 }

@@ -10,7 +10,7 @@
  */
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { EventTable } from "../event_table.ts";
-import { formatPosition, locatePosition, type Offset, parsePosition } from "../position.ts";
+import { formatPosition, locatePosition, type Offset, parsePosition } from "../log.ts";
 
 /** Maximum number of indexes. While the shared one has stalled, each process has its own. */
 const MAX_OFFSETS = 100;

@@ -15,7 +15,7 @@
  * @module
  */
 import type { EventHead } from "../../../core/event/event.ts";
-import { MAX_PRIORITY } from "../../../core/event/priority.ts";
+import { MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic } from "../../../core/event/topic.ts";
 import { createAnnouncement } from "../../../core/work/announcements.ts";
 import {
@@ -754,6 +754,12 @@ export function findGroup(sql: Sqlite, name: string): Group | undefined {
 /** Counts the workers of a group, in all processes. */
 export function countWorkers(sql: Sqlite, name: string): number {
   return sql.get<{ count: number }>("SELECT count(*) AS count FROM workers WHERE name = ?", name)?.count ?? 0;
+}
+
+/** Deletes what the groups remember of removed events. Call it in a transaction of their database. */
+export function releaseForgotten(sql: Sqlite, ids: readonly string[]): void {
+  if (sql.get("SELECT 1 FROM forgotten") === undefined) return;
+  sql.run("DELETE FROM forgotten WHERE id IN (SELECT value FROM json_each(?))", JSON.stringify(ids));
 }
 
 function toMember({ number, options }: WorkerRow): GroupMember {

@@ -10,7 +10,7 @@
  * @module
  */
 import type { SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
-import { hasPassed } from "../../../core/event/expiry.ts";
+import { hasPassed } from "../../../core/event/headers.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { openRegularFile } from "../../../platform/files/regular_file.ts";
 import { createFile, createLockFile, inheritPermissions } from "../../../platform/files/writer.ts";

@@ -33,9 +33,3 @@ export function compileUnfinished(sql: Sqlite, table: EventTable): (row: Pick<Ro
       return isFinished === null ? !position.hasPassed(id) : !isFinished;
     });
 }
-
-/** Deletes what the groups remember of removed events. Call it in a transaction of their database. */
-export function releaseForgotten(sql: Sqlite, ids: readonly string[]): void {
-  if (sql.get("SELECT 1 FROM forgotten") === undefined) return;
-  sql.run("DELETE FROM forgotten WHERE id IN (SELECT value FROM json_each(?))", JSON.stringify(ids));
-}

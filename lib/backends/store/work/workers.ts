@@ -4,7 +4,7 @@
  * @module
  */
 import type { BusEvent } from "../../../core/event/event.ts";
-import { hasPassed } from "../../../core/event/expiry.ts";
+import { hasPassed } from "../../../core/event/headers.ts";
 import { Job, type JobAnswer, JobCancelledError } from "../../../core/work/job.ts";
 import type { Jobs, WorkOptions } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";

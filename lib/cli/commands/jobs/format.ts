@@ -3,8 +3,8 @@
  *
  * @module
  */
+import { readPayload } from "../../../core/event/event.ts";
 import { encodeTerminalSafeJson, formatPayloadMembers } from "../../../core/event/json.ts";
-import { readPayload } from "../../../core/event/readable_payload.ts";
 import { formatAttemptResult, formatGroupLimits, lacksAttempts } from "../../../core/work/format.ts";
 import type { Attempt, GroupStatus, JobDetails, JobStatus } from "../../../core/work/work.ts";
 import { toPrintable } from "../../../platform/encoding/printable.ts";

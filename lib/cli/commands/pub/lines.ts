@@ -6,10 +6,9 @@
 import type { Bus, Published, Publisher } from "../../../core/bus/bus.ts";
 import { publishEach, publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
 import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
-import { adaptTextMark } from "../../../core/event/readable_payload.ts";
+import { adaptTextMark } from "../../../core/event/event.ts";
 import { TopicError } from "../../../core/event/topic.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { CommandError } from "../../errors.ts";
 import { readInputLineBatches } from "../../input.ts";
 

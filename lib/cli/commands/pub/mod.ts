@@ -7,8 +7,8 @@
 import { DirectoryPublisher } from "../../../backends/directory/publish/publisher.ts";
 import type { Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
+import type { RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
-import { RETAIN_HEADER } from "../../../core/event/retained.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { writeAllSync } from "../../../platform/encoding/bytes.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
@@ -122,7 +122,9 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new UsageError("--cron takes one argument; put the expression in quotes, as in --cron '0 3 * * *'");
   }
   checkConflicts(values, operands);
-  const explicit = values.retain ? [...values.header, `${RETAIN_HEADER}=true`] : [...values.header];
+  const explicit = [...values.header];
+  // To import the constant would load the rules of all headers.
+  if (values.retain) explicit.push("retain=true" satisfies `${typeof RETAIN_HEADER}=true`);
   if (values.priority !== undefined) explicit.push(await formatPriorityHeader(values.priority));
   // The trace of this process would not be that of a recurring event.
   const headers = values.json ? undefined : parseHeaders(explicit, values.cron === undefined);
@@ -300,7 +302,7 @@ async function loadTiming(topic: string, values: OptionValues<typeof options>): 
 }
 
 async function formatPriorityHeader(text: string): Promise<string> {
-  const { parsePriority, PRIORITY_HEADER, PRIORITY_RANGE } = await (await loadOptional()).loadPriority();
+  const { parsePriority, PRIORITY_HEADER, PRIORITY_RANGE } = await (await loadOptional()).loadHeaders();
   if (parsePriority(text) !== undefined) return `${PRIORITY_HEADER}=${text}`;
   throw new UsageError(`--priority takes ${PRIORITY_RANGE}, not ${JSON.stringify(text)}`);
 }

@@ -19,6 +19,6 @@ export async function openDatabase(address: string, sync: boolean): Promise<Publ
 }
 
 /** Loads the parser of `--priority`. */
-export function loadPriority(): Promise<typeof import("../../../core/event/priority.ts")> {
-  return import("../../../core/event/priority.ts");
+export function loadHeaders(): Promise<typeof import("../../../core/event/headers.ts")> {
+  return import("../../../core/event/headers.ts");
 }

@@ -18,8 +18,7 @@
  * @module
  */
 import { writeAllSync } from "../../../platform/encoding/bytes.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { type BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { breakHardLink, openLocked, readLocked, writeLocked } from "../../../platform/files/locked_file.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { caller, resolveTrustedSymlink } from "../../../platform/files/trust.ts";
@@ -110,12 +109,9 @@ export class CursorFile implements Cursor {
   }
 
   #wrapError(error: unknown): BusError {
-    return new BusError(
-      toErrorCode(error),
+    return wrapError(
+      error,
       `cannot use the cursor ${this.#path}: ${errorReason(error, getParentDirectory(this.#path))}`,
-      {
-        cause: error,
-      },
     );
   }
 

@@ -4,8 +4,7 @@
  * @module
  */
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { wrapError } from "../../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 
@@ -43,9 +42,7 @@ export class StoredCursor implements Cursor {
       const text = await store.load();
       if (text !== undefined) cursor.#load(text);
     } catch (error) {
-      throw new BusError(toErrorCode(error), `cannot read the cursor from its store: ${errorMessage(error)}`, {
-        cause: error,
-      });
+      throw wrapError(error, `cannot read the cursor from its store: ${errorMessage(error)}`);
     }
     return cursor;
   }
@@ -70,9 +67,7 @@ export class StoredCursor implements Cursor {
     try {
       await this.#store.save(JSON.stringify(this.state.compact()));
     } catch (error) {
-      throw new BusError(toErrorCode(error), `cannot save the cursor in its store: ${errorMessage(error)}`, {
-        cause: error,
-      });
+      throw wrapError(error, `cannot save the cursor in its store: ${errorMessage(error)}`);
     }
   }
 }

@@ -3,8 +3,7 @@
  *
  * @module
  */
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { CronSchedule } from "../../../platform/time/cron.ts";
 import { cronerLoader } from "../../../platform/time/croner_loader.ts";

@@ -9,10 +9,8 @@ import { extractRawMember, parsePlainJson } from "../../../platform/encoding/jso
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { parseDuration } from "../../../platform/time/duration.ts";
 import { normalizeTime, parseDue } from "../../../platform/time/parse.ts";
-import type { EventContent, EventHeaders } from "../../event/event.ts";
-import { isHeaders } from "../../event/headers.ts";
-import { addPriorityHeader, isPriority, PRIORITY_RANGE } from "../../event/priority.ts";
-import { jsonToPayload, markText } from "../../event/readable_payload.ts";
+import { type EventContent, type EventHeaders, jsonToPayload, markText } from "../../event/event.ts";
+import { addPriorityHeader, isHeaders, isPriority, PRIORITY_RANGE } from "../../event/headers.ts";
 import type { PublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";

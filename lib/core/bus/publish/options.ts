@@ -1,18 +1,15 @@
 /**
- * Checks the options of a published event.
+ * Checks the options of a published event, and those of an idempotent producer.
  *
  * @module
  */
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
-import { addTtlHeader, MAX_TTL_MS } from "../../event/expiry.ts";
-import { normalizeHeaders } from "../../event/headers.ts";
-import { addPriorityHeader, readPriority } from "../../event/priority.ts";
-import type { PublishOptions } from "../bus.ts";
+import { addPriorityHeader, addTtlHeader, MAX_TTL_MS, normalizeHeaders, readPriority } from "../../event/headers.ts";
+import type { ProducerSequence, PublishOptions } from "../bus.ts";
 import type { Capabilities } from "../capabilities.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
-import { isProducerSequence, PRODUCER_RULE } from "./producer.ts";
 
 /**
  * Checks the options, by the same rules for each backend.
@@ -67,6 +64,11 @@ export const MAX_DEDUPLICATION_CHARACTERS = 1000;
 export function isDeduplicationId(value: unknown): value is string {
   return typeof value === "string" && value !== "" && value.length <= MAX_DEDUPLICATION_CHARACTERS &&
     value.isWellFormed();
+}
+
+/** Whether an event with these options is a delayed or a recurring one. */
+export function isScheduled({ due, cron }: { readonly due?: unknown; readonly cron?: string }): boolean {
+  return (due ?? cron) !== undefined;
 }
 
 /**
@@ -152,4 +154,34 @@ export function limitDeduplication(options: PublishOptions, capabilities: Capabi
   if (capabilities.longDeduplication) return options;
   const keepsId = capabilities.deduplication || options.cron !== undefined;
   return { ...options, deduplicationId: keepsId ? options.deduplicationId : undefined, deduplicationWindow: undefined };
+}
+
+// Idempotent producers. A publisher numbers its events, so that a store recognizes a retry without a key for each
+// event. The store keeps only the results that the publisher may still ask for.
+//
+// @see "Consensus: Bridging Theory and Practice", section 6.3, on the sessions of clients in Raft
+
+/** Maximum number of results that a store keeps for one producer. */
+export const PRODUCER_WINDOW = 1024;
+
+/** Number of consecutive events in a stripe of that window. */
+const STRIPE_EVENTS = 64;
+
+/**
+ * Makes each stripe of a producer's window a producer of its own. A commit reads the whole record of a producer. With
+ * one record, a client whose `oldest` lags would make each of its events cost five times as much.
+ */
+export function selectStripe({ id, sequence, oldest }: ProducerSequence): ProducerSequence {
+  return { id: `${id} ${Math.floor(sequence % PRODUCER_WINDOW / STRIPE_EVENTS)}`, sequence, oldest };
+}
+
+/** Describes a valid {@linkcode ProducerSequence} in an error. */
+export const PRODUCER_RULE = `"producer" takes an "id", and the whole numbers "sequence" and "oldest", ` +
+  `which is 0 to ${PRODUCER_WINDOW - 1} lower`;
+
+/** Whether a value from another process is a valid {@linkcode ProducerSequence}. */
+export function isProducerSequence(value: unknown): value is ProducerSequence {
+  const { id, sequence, oldest } = Object(value);
+  return typeof id === "string" && id !== "" && Number.isSafeInteger(sequence) && Number.isSafeInteger(oldest) &&
+    oldest >= 0 && oldest <= sequence && sequence < oldest + PRODUCER_WINDOW;
 }

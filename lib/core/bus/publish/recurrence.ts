@@ -6,8 +6,7 @@
  */
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { encodeHex } from "../../../platform/encoding/bytes.ts";
-import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
-import type { ErrorCode } from "../../../platform/errors/error_code.ts";
+import { type ErrorCode, RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { getLocalTimeZone } from "../../../platform/time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
 

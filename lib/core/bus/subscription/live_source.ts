@@ -9,9 +9,9 @@ import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { GapError, type UnreadableEventError } from "../../event/errors.ts";
 import { type BusEvent, createFallbackId } from "../../event/event.ts";
 import { enforcePayloadLimit } from "../../event/payload.ts";
+import { SharedReaders } from "../../filter/subscription_index.ts";
 import type { Selection, SubscribeOptions, Subscription } from "../bus.ts";
 import { type Backlog, QueuedEvent, QueuedSubscription } from "./queued.ts";
-import { SharedReaders } from "./shared_readers.ts";
 
 /** A source of live events. A backend subscribes at its server to the filters of the readers. */
 export abstract class LiveSource {

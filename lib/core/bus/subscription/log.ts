@@ -3,10 +3,9 @@
  *
  * @module
  */
-import type { BusEvent } from "../../event/event.ts";
+import type { GapError } from "../../event/errors.ts";
+import type { BusEvent, EventKey } from "../../event/event.ts";
 import type { Position, StartPosition } from "../position/position.ts";
-import type { EventReference, Page } from "./page.ts";
-import type { OffsetOrder } from "./tail.ts";
 
 /** The events that one subscription wants. */
 export interface LogQuery {
@@ -80,4 +79,36 @@ export interface Snapshot<Offset> {
   readonly before?: Offset;
   /** The events, in the order of delivery. */
   readonly pages: Iterable<Page<Offset | undefined>> | AsyncIterable<Page<Offset | undefined>>;
+}
+
+/** The order of a log's offsets. */
+export interface OffsetOrder<Offset> {
+  /** Returns a negative number if `a` is before `b`, 0 if they are the same point, and a positive number otherwise. */
+  compare(a: Offset, b: Offset): number;
+}
+
+// The entries of a log, as a backend returns them: stored or live, and a page at a time.
+
+/** Consecutive entries of a log. */
+export interface Page<Offset> {
+  /** The entries, in the order of the log. */
+  readonly entries: readonly Entry<Offset>[];
+  /** The offset up to which the log has been searched. */
+  readonly reached: Offset;
+}
+
+/** One item of a log. */
+export interface Entry<Offset> {
+  /** The offset after it. */
+  readonly offset: Offset;
+  /** `undefined` for something that another program has stored, and that is not an event. */
+  readonly content: BusEvent | EventReference | GapError | undefined;
+}
+
+/** An event that `Log.load` reads, or its tombstone. Consecutive removed events are reported as one gap. */
+export interface EventReference extends EventKey {
+  /** `undefined` for a tombstone that stands for all topics. */
+  readonly topic: string | undefined;
+  /** Whether it is a tombstone. */
+  readonly isRemoved: boolean;
 }

@@ -9,13 +9,12 @@ import { Queue } from "../../../platform/async/queue.ts";
 import { INITIAL_RETRY_DELAY_MS, sleep } from "../../../platform/async/timers.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import { BusEvent } from "../../event/event.ts";
-import { isExpired } from "../../event/expiry.ts";
+import { isExpired } from "../../event/headers.ts";
 import { enforcePayloadLimit } from "../../event/payload.ts";
 import { compileFilters } from "../../filter/filter.ts";
 import type { SubscribeOptions } from "../bus.ts";
 import type { Position } from "../position/position.ts";
-import type { Log, LogQuery, Snapshot } from "./log.ts";
-import type { EventReference, Page } from "./page.ts";
+import type { EventReference, Log, LogQuery, Page, Snapshot } from "./log.ts";
 import { type EventOrError, PullSubscription } from "./subscription.ts";
 import type { QueuedEntry, TailReader, Tails } from "./tail.ts";
 

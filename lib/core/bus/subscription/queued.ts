@@ -8,7 +8,7 @@ import { Queue } from "../../../platform/async/queue.ts";
 import { SlowConsumerError } from "../../../platform/errors/bus_error.ts";
 import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../../platform/runtime/memory_budget.ts";
 import { BusEvent } from "../../event/event.ts";
-import { isExpired } from "../../event/expiry.ts";
+import { isExpired } from "../../event/headers.ts";
 import {
   estimateQueuedBytes,
   EVENT_OVERHEAD_BYTES,

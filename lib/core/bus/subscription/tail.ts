@@ -10,9 +10,9 @@ import { Queue } from "../../../platform/async/queue.ts";
 import type { BudgetedQueue, SharedItem } from "../../../platform/runtime/memory_budget.ts";
 import { GapError } from "../../event/errors.ts";
 import { BusEvent } from "../../event/event.ts";
-import type { Entry, Page } from "./page.ts";
+import { MAX_COMPARED_FILTERS, SharedReaders } from "../../filter/subscription_index.ts";
+import type { Entry, OffsetOrder, Page } from "./log.ts";
 import { Backlog } from "./queued.ts";
-import { MAX_COMPARED_FILTERS, SharedReaders } from "./shared_readers.ts";
 import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "./subscription.ts";
 
 /** Maximum bytes queued for one subscription, unless a single event is longer. */
@@ -39,12 +39,6 @@ export type FollowLog<Offset> = (
   signal: AbortSignal,
   filters: readonly string[],
 ) => Promise<void>;
-
-/** The order of a log's offsets. */
-export interface OffsetOrder<Offset> {
-  /** Returns a negative number if `a` is before `b`, 0 if they are the same point, and a positive number otherwise. */
-  compare(a: Offset, b: Offset): number;
-}
 
 /** An entry in a queue. */
 export interface QueuedEntry<Offset> {

@@ -5,7 +5,7 @@
  * @see https://spec.openapis.org/oas/v3.1.0
  * @module
  */
-import { ERROR_CODES } from "../../../platform/errors/error_code.ts";
+import { ERROR_CODES } from "../../../platform/errors/bus_error.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
 import { ERROR_CODE } from "./events.ts";
 import { convertSchema, type Models } from "./json_schema.ts";

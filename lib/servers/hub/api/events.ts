@@ -5,10 +5,10 @@
  */
 import type { AuthoredEvent } from "../../../core/bus/delayed.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../../core/bus/publish/options.ts";
+import { MAX_PRIORITY, parsePriority, PRIORITY_RANGE } from "../../../core/event/headers.ts";
 import { PAYLOAD_ENCODINGS } from "../../../core/event/json.ts";
-import { MAX_PRIORITY, parsePriority, PRIORITY_RANGE } from "../../../core/event/priority.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
-import { ERROR_CODES } from "../../../platform/errors/error_code.ts";
+import { ERROR_CODES } from "../../../platform/errors/bus_error.ts";
 import { parseDuration } from "../../../platform/time/duration.ts";
 import { parseDue } from "../../../platform/time/parse.ts";
 import { DELAYED_KINDS, type DelayedPage, type DelayedSummary } from "../../../protocols/hub/delayed_page.ts";

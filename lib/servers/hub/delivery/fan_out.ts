@@ -11,7 +11,7 @@ import type { Position } from "../../../core/bus/position/position.ts";
 import type { BatchEvent, BatchOptions, PublishResult } from "../../../core/bus/publish/batch.ts";
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
-import { isExpired } from "../../../core/event/expiry.ts";
+import { isExpired } from "../../../core/event/headers.ts";
 import { SubscriptionIndex } from "../../../core/filter/subscription_index.ts";
 import { isTimeSliceOver, LARGE_MESSAGE_BYTES, queueMacrotask } from "../../../platform/async/event_loop.ts";
 import type { Timer } from "../../../platform/time/clock.ts";

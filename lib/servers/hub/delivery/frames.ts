@@ -4,8 +4,7 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
-import { needsTextMark, removeTextMark, TEXT_MARK } from "../../../core/event/readable_payload.ts";
+import { type BusEvent, needsTextMark, removeTextMark, TEXT_MARK } from "../../../core/event/event.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { QUOTE, stringifyJson } from "../../../platform/encoding/json.ts";

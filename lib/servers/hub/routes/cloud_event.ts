@@ -7,10 +7,9 @@
  * @module
  */
 import type { Bus } from "../../../core/bus/bus.ts";
-import type { BusEvent, EventHeaders } from "../../../core/event/event.ts";
+import { type BusEvent, type EventHeaders, isJsonMediaType, readPayload } from "../../../core/event/event.ts";
 import { MAX_HEADER_CHARACTERS } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson, toSingleLineJson } from "../../../core/event/json.ts";
-import { isJsonMediaType, readPayload } from "../../../core/event/readable_payload.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { parseBase64 } from "../../../platform/encoding/base64.ts";
 import { isPortableJson, minifyJson, parsePlainJson, visitRawMembers } from "../../../platform/encoding/json.ts";

@@ -7,21 +7,20 @@
  * @module
  */
 import type { Published } from "../../../core/bus/bus.ts";
-import { isScheduled } from "../../../core/bus/delayed.ts";
 import { MAX_BATCH_SIZE, type PublishResult } from "../../../core/bus/publish/batch.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { EventLineError, extractLineContent } from "../../../core/bus/publish/json_line.ts";
+import { isScheduled } from "../../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
-import { normalizeHeaders } from "../../../core/event/headers.ts";
+import { addPriorityHeader, normalizeHeaders } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
-import { addPriorityHeader } from "../../../core/event/priority.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { parsePlainJson } from "../../../platform/encoding/json.ts";
-import { ERROR_CODE_HEADER } from "../../../platform/errors/error_code.ts";
+import { ERROR_CODE_HEADER } from "../../../platform/errors/bus_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import type { Access } from "../../auth/access.ts";
 import { checkMayPublish, checkMaySchedule } from "../../auth/client_access.ts";

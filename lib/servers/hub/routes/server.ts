@@ -6,7 +6,7 @@
  */
 import type { Bus } from "../../../core/bus/bus.ts";
 import { type PublishResult, unwrapResult } from "../../../core/bus/publish/batch.ts";
-import { adaptTextMark } from "../../../core/event/readable_payload.ts";
+import { adaptTextMark } from "../../../core/event/event.ts";
 import { REPLY_PREFIX } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";

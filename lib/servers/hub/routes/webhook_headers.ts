@@ -6,9 +6,13 @@
  */
 import { REPLY_ERROR, REPLY_TO } from "../../../core/bus/request.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
-import { TTL_HEADER } from "../../../core/event/expiry.ts";
-import { isHeaders, MAX_HEADER_CHARACTERS, PUBLISHED_BY } from "../../../core/event/headers.ts";
-import { PRIORITY_HEADER } from "../../../core/event/priority.ts";
+import {
+  isHeaders,
+  MAX_HEADER_CHARACTERS,
+  PRIORITY_HEADER,
+  PUBLISHED_BY,
+  TTL_HEADER,
+} from "../../../core/event/headers.ts";
 import { decodeHeader, type HttpHeader, stripHttpPriority, toEventHeaders } from "../../http/event_message.ts";
 
 /** Matches a name that only senders of webhooks use, such as `x-github-event` or `stripe-signature`. */

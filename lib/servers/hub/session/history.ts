@@ -5,7 +5,7 @@
  */
 import type { BusEvent } from "../../../core/event/event.ts";
 import { checkFilter } from "../../../core/filter/filter.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import { readMembers } from "../../../protocols/hub/message.ts";

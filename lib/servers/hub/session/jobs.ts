@@ -13,8 +13,7 @@ import {
   yieldToEventLoop,
 } from "../../../platform/async/event_loop.ts";
 import { Wakeup } from "../../../platform/async/timers.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";

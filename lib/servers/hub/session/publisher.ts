@@ -7,13 +7,12 @@
  *
  * @module
  */
-import { isScheduled } from "../../../core/bus/delayed.ts";
 import { createSkippedError, MAX_BATCH_SIZE } from "../../../core/bus/publish/batch.ts";
+import { isScheduled } from "../../../core/bus/publish/options.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { sleep } from "../../../platform/async/timers.ts";
-import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
 import { scopeDeduplicationId } from "../../auth/access.ts";

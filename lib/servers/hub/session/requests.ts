@@ -6,10 +6,10 @@
  */
 import type { PublishOptions } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
-import { selectStripe } from "../../../core/bus/publish/producer.ts";
+import { selectStripe } from "../../../core/bus/publish/options.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
-import { addTtlHeader, readTtlMs } from "../../../core/event/expiry.ts";
-import { adaptTextMark } from "../../../core/event/readable_payload.ts";
+import { adaptTextMark } from "../../../core/event/event.ts";
+import { addTtlHeader, readTtlMs } from "../../../core/event/headers.ts";
 import { checkTopic, REPLY_PREFIX, TopicError, typeAndIdToTopic } from "../../../core/event/topic.ts";
 import { FilterError } from "../../../core/filter/filter.ts";
 import {
@@ -24,8 +24,7 @@ import {
 } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { copyString, measureUtf8 } from "../../../platform/encoding/bytes.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";

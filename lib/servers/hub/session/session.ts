@@ -7,7 +7,7 @@ import type { Position } from "../../../core/bus/position/position.ts";
 import type { GapError, UnreadableEventError } from "../../../core/event/errors.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import type { Job } from "../../../core/work/job.ts";
-import type { ErrorCode } from "../../../platform/errors/error_code.ts";
+import type { ErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";

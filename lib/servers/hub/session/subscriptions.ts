@@ -6,7 +6,7 @@
  * @module
  */
 import { runTimeSlice, type SlicedTask } from "../../../platform/async/event_loop.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";

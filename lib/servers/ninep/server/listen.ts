@@ -3,8 +3,7 @@
  *
  * @module
  */
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { wrapError } from "../../../platform/errors/bus_error.ts";
 import { acceptConnection } from "../../../platform/network/accept.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { formatNinepAddress, type NinepAddress } from "../../../protocols/ninep/address.ts";
@@ -49,9 +48,7 @@ export function listen(address: NinepAddress): NinepListener {
   try {
     return address.transport === "unix" ? listenAtPath(address.path) : listenAtPort(address);
   } catch (error) {
-    throw new BusError(toErrorCode(error), `cannot listen at ${formatNinepAddress(address)}: ${errorReason(error)}`, {
-      cause: error,
-    });
+    throw wrapError(error, `cannot listen at ${formatNinepAddress(address)}: ${errorReason(error)}`);
   }
 }
 

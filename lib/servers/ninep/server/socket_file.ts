@@ -5,8 +5,7 @@
  *
  * @module
  */
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode } from "../../../platform/files/regular_file.ts";
 import { resolveTrustedSymlink } from "../../../platform/files/trust.ts";
@@ -169,5 +168,5 @@ function toListenError(path: string, error: unknown): BusError {
   const remedy = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotFound
     ? "; choose a path in a directory that you may write to, such as unix:/tmp/ollie.9p"
     : "";
-  return new BusError(toErrorCode(error), `cannot listen at unix:${path}: ${reason}${remedy}`, { cause: error });
+  return wrapError(error, `cannot listen at unix:${path}: ${reason}${remedy}`);
 }

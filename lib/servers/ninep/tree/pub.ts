@@ -7,7 +7,7 @@ import type { Bus, Published } from "../../../core/bus/bus.ts";
 import type { Capabilities } from "../../../core/bus/capabilities.ts";
 import { publishInOrder } from "../../../core/bus/publish/batch.ts";
 import { type EventLine, EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
-import { adaptTextMark } from "../../../core/event/readable_payload.ts";
+import { adaptTextMark } from "../../../core/event/event.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";

@@ -7,7 +7,7 @@
 import type { Bus, Subscription } from "../../../core/bus/bus.ts";
 import type { CatalogEntry, EventCatalog } from "../../../core/bus/catalog.ts";
 import { type BusEvent, type EventHead, isNewer } from "../../../core/event/event.ts";
-import { findExpiry, hasPassed } from "../../../core/event/expiry.ts";
+import { findExpiry, hasPassed } from "../../../core/event/headers.ts";
 import { encodeTopic } from "../../../core/event/topic.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import { createStandardError } from "../../../protocols/ninep/error.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { MAX_COMPARED_FILTERS, SharedReaders } from "../../../../lib/core/bus/subscription/shared_readers.ts";
+import { MAX_COMPARED_FILTERS, SharedReaders } from "../../../../lib/core/filter/subscription_index.ts";
 
 Deno.test("an event reaches the readers whose filters match, each once", () => {
   const readers = new SharedReaders<string>(["a.>"]);

@@ -2,15 +2,15 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { jsonToPayload } from "../../../../lib/core/event/readable_payload.ts";
+import { jsonToPayload } from "../../../../lib/core/event/event.ts";
 import { decodeEnvelopePayload, parseEnvelope } from "../../../../lib/protocols/hub/envelope.ts";
-import { until } from "../../../support/deadline.ts";
-import { OLLIE, Running, shell, startServer } from "../../../support/ollie.ts";
-import { temporaryDirectory } from "../../../support/temporary.ts";
 import { EventStream, parseStreamedEnvelope } from "../../../servers/hub/event_stream.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { LocalHub } from "../../../servers/hub/local_hub.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
+import { until } from "../../../support/deadline.ts";
+import { OLLIE, Running, shell, startServer } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 const utf8 = new TextEncoder();
 const toBytes = (payload: Uint8Array | string) => typeof payload === "string" ? utf8.encode(payload) : payload;
