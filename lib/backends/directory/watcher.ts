@@ -10,6 +10,7 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
 import { watchDirectory } from "../../platform/files/watch_directory.ts";
 import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../platform/files/writer.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { parseName } from "./name.ts";
 
 /** Time after which a barrier counts as dropped, in milliseconds. */
@@ -119,13 +120,8 @@ export class DirectoryWatcher {
   close(): void {
     this.#isClosed = true;
     this.#pendingBarrier?.pass();
-    for (const watcher of this.#watchers) {
-      try {
-        watcher.close();
-      } catch {
-        // The watcher has already closed itself.
-      }
-    }
+    // A watcher may have closed itself.
+    for (const watcher of this.#watchers) tryOrUndefined(() => watcher.close());
   }
 
   #watch(directory: string, onEvent: (event: Deno.FsEvent) => void): void {

@@ -9,7 +9,7 @@ import type { EventTable, Row } from "../store/event_table.ts";
 import { type Pruned, type PruneOptions, Pruner, type PruneRun, type RunOptions } from "../store/retention/pruning.ts";
 import type { RetentionTarget } from "../store/retention/retention.ts";
 import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../store/retention/rules.ts";
-import { compileUnfinished } from "../store/work/unfinished_events.ts";
+import { compileUnfinished } from "../store/work/group_position.ts";
 import { removeExpiredKeys } from "./appender.ts";
 import { Connection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";

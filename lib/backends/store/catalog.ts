@@ -60,7 +60,7 @@ export abstract class TableCatalog implements EventCatalog {
   #readAfter(table: EventTable, key: string, limit: number): Row[] {
     const maxSeq = Number.MAX_SAFE_INTEGER;
     try {
-      return table.readAfterKey(key, { filters: [">"], upTo: maxSeq, removedAfter: maxSeq, limit });
+      return table.readPage("afterKey", key, { filters: [">"], upTo: maxSeq, removedAfter: maxSeq, limit });
     } catch (error) {
       throw this.wrapError(error);
     }

@@ -101,6 +101,9 @@ const PAGE_QUERIES = {
 
 type Order = keyof typeof PAGE_QUERIES;
 
+/** The value after which an order begins. */
+type Start<Name extends Order> = Name extends `${string}Seq` ? number : string;
+
 /** Whether all events of a topic count, or only the retained ones. */
 type Scope = "all" | "retained";
 
@@ -401,7 +404,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       let id = topicIds.get(topic);
       if (id !== undefined) return id;
       const name = encodeTopic(topic);
-      id = this.#queryNumber("SELECT id AS number FROM topics WHERE name = ?", name) ??
+      id = this.database.getNumber("SELECT id AS number FROM topics WHERE name = ?", name) ??
         this.database.insert("INSERT INTO topics (name) VALUES (?)", name);
       topicIds.set(copyString(topic), id);
       return id;
@@ -422,7 +425,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Returns the number of an event, also of a tombstone. */
   findSeq(id: string): number | undefined {
-    return this.#queryNumber("SELECT max(seq) AS number FROM log WHERE key = ?", this.ids.toKey(id));
+    return this.database.getNumber("SELECT max(seq) AS number FROM log WHERE key = ?", this.ids.toKey(id));
   }
 
   /** Returns the key of an event, also of a tombstone. */
@@ -434,18 +437,13 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   findFirstSeqAfter(key: string): number | undefined {
     const first = this.database.get<Pick<Row, "seq" | "key">>("SELECT seq, key FROM log ORDER BY seq LIMIT 1");
     if (first === undefined || first.key > key) return first?.seq;
-    return this.#queryNumber("SELECT min(+seq) AS number FROM log INDEXED BY by_key WHERE key > ?", key);
+    return this.database.getNumber("SELECT min(+seq) AS number FROM log INDEXED BY by_key WHERE key > ?", key);
   }
 
   /** Returns the key of the stored event that comes a number of events after a key, by date. It reads no row. */
   findKeyAfter(key: string, count: number): string | undefined {
     const sql = "SELECT key FROM log WHERE key > ? AND removed = 0 ORDER BY key LIMIT 1 OFFSET ? - 1";
     return this.database.get<Pick<Row, "key">>(sql, key, count)?.key;
-  }
-
-  /** Returns the rows after a number, in order of arrival. */
-  readAfterSeq(seq: number, query: RowQuery): Row[] {
-    return this.#queryRows(query, "afterSeq", seq);
   }
 
   /** Returns the last number of an event that has a positive priority and may match. */
@@ -457,7 +455,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     if (topics === undefined) return last;
     const sql = `SELECT max((SELECT max(seq) FROM log INDEXED BY urgent_by_topic WHERE priority > 0 AND topic = value))
       AS number FROM json_each(?)`;
-    return this.#queryNumber(sql, formatList(topics));
+    return this.database.getNumber(sql, formatList(topics));
   }
 
   /** Returns the first number in a range whose priority is above a floor. Below 0, it reads each row before that. */
@@ -474,16 +472,6 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return new Set(this.database.allArrays<[number]>(sql, encodeTopic(suffix)).flat());
   }
 
-  /** Returns the rows before a number, the last to arrive first. */
-  readBeforeSeq(seq: number, query: RowQuery): Row[] {
-    return this.#queryRows(query, "beforeSeq", seq);
-  }
-
-  /** Returns the rows after a key, by date. */
-  readAfterKey(key: string, query: RowQuery): Row[] {
-    return this.#queryRows(query, "afterKey", key);
-  }
-
   /** Returns the events that have expired by a time, in that order, after one of them. */
   readExpired(now: number, limit: number, after?: Row): Row[] {
     this.verify();
@@ -493,12 +481,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.#readRows(sql, ...values);
   }
 
-  /** Returns the rows before a key, the newest first. */
-  readBeforeKey(key: string, query: RowQuery): Row[] {
-    return this.#queryRows(query, "beforeKey", key);
-  }
-
-  #queryRows(query: RowQuery, order: Order, start: string | number): Row[] {
+  /** Returns the rows that follow a start in an order: a number in order of arrival, or a key by date. */
+  readPage<Name extends Order>(order: Name, start: Start<Name>, query: RowQuery): Row[] {
     this.verify();
     const { column, direction, [query.withContent ? "withContent" : "plain"]: statements } = PAGE_QUERIES[order];
     const { upTo, removedAfter, expiredBy = null, limit } = query;
@@ -529,9 +513,9 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /** Searches the summaries for the events after a start, and a few before it. By date, it leaves out the late ones. */
   #search(topics: ReadonlySet<number>, order: Order, start: string | number, upTo: number) {
     const { column, direction, findSample } = PAGE_QUERIES[order];
-    const bound = typeof start === "number" ? start : this.#queryNumber(findSample, start);
+    const bound = typeof start === "number" ? start : this.database.getNumber(findSample, start);
     // All rows after the highest key are late. If that key is dated in the future, they may be millions.
-    if (column === "key") upTo = Math.min(upTo, this.#queryNumber(FIND_HIGHEST_KEY) ?? 0);
+    if (column === "key") upTo = Math.min(upTo, this.database.getNumber(FIND_HIGHEST_KEY) ?? 0);
     const range = direction === "ASC" ? { after: bound ?? 0, upTo } : { after: 0, upTo: Math.min(upTo, bound ?? upTo) };
     return this.#summaries.find({ topics, withLate: column === "seq", direction, ...range });
   }
@@ -587,7 +571,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const rows: Row[] = [];
     for (const [topic, row] of newest) {
       const lastQuery = { ...query, filters: [], topics: new Set([topic]), removedAfter: MAX_SEQ, limit: 1 };
-      rows.push(this.#correctSkew(row, (order, start) => this.#queryRows(lastQuery, order, start).at(0)));
+      rows.push(this.#correctSkew(row, (order, start) => this.readPage(order, start, lastQuery).at(0)));
       yield;
     }
     return rows;
@@ -670,7 +654,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Whether so many topics have no event that {@linkcode findUnusedTopics} should not wait. */
   get hasTooManyEmptyTopics(): boolean {
-    const count = this.#queryNumber("SELECT count(*) AS number FROM topics") ?? 0;
+    const count = this.database.getNumber("SELECT count(*) AS number FROM topics") ?? 0;
     return count > MAX_EMPTY_TOPICS && count > 1.1 * MAX_EMPTY_TOPICS + this.readTotals().events;
   }
 
@@ -745,10 +729,6 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       metadata,
       payload,
     };
-  }
-
-  #queryNumber(sql: string, ...values: string[]): number | undefined {
-    return this.database.get<{ number: number | null }>(sql, ...values)?.number ?? undefined;
   }
 }
 

@@ -6,6 +6,7 @@
  */
 import type { Position } from "../../core/bus/position/position.ts";
 import type { Entry, EventReference, Log, LogQuery, LogStart, Page } from "../../core/bus/subscription/log.ts";
+import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { Tails } from "../../core/bus/subscription/tail.ts";
 import { GapError } from "../../core/event/errors.ts";
 import type { BusEvent } from "../../core/event/event.ts";
@@ -185,8 +186,8 @@ export class TableLog implements Log<Offset> {
       !signal.aborted;
     ) {
       const rows = order === "date"
-        ? table.readBeforeKey(before.key, { ...query, limit })
-        : table.readBeforeSeq(before.seq, { ...query, limit });
+        ? table.readPage("beforeKey", before.key, { ...query, limit })
+        : table.readPage("beforeSeq", before.seq, { ...query, limit });
       for (const row of rows) if (this.#matches(row) && row.key < this.#endKey && ++found === count) return row;
       if (rows.length < limit) break;
       [before, limit] = [rows[limit - 1], ROWS_PER_PAGE];
@@ -217,7 +218,7 @@ export class TableLog implements Log<Offset> {
       const page = await this.#reader.read(this.#query, (table) => {
         const upTo = locatePosition(table, head)?.seq ?? 0;
         const query = { filters, upTo, removedAfter: upTo, limit: ROWS_PER_PAGE, withContent: true };
-        const rows = table.readAfterKey(key, query);
+        const rows = table.readPage("afterKey", key, query);
         return { rows: dropBelowFloor(table, selection, rows), lastKey: rows[ROWS_PER_PAGE - 1]?.key };
       });
       yield this.#toUnpositionedPage(page?.rows ?? []);
@@ -245,7 +246,7 @@ export class TableLog implements Log<Offset> {
 
   #readRange(table: EventTable, { seq, selection }: Offset, { epoch, seq: upTo }: Offset): Page<Offset> {
     const { filters } = this.#query;
-    const rows = table.readAfterSeq(seq, {
+    const rows = table.readPage("afterSeq", seq, {
       filters,
       upTo,
       removedAfter: selection?.upTo ?? 0,
@@ -302,7 +303,7 @@ export class TableLog implements Log<Offset> {
 export function readNewRows(table: EventTable, after: TableHead): Page<Offset> | undefined {
   const { epoch, seq } = table.head();
   if (seq === after.seq) return undefined;
-  const rows = table.readAfterSeq(after.seq, {
+  const rows = table.readPage("afterSeq", after.seq, {
     filters: [">"],
     upTo: seq,
     removedAfter: 0,
@@ -409,4 +410,48 @@ export function dropBelowFloor(table: EventTable, selection: ReplayRange | undef
   const floorKey = firstKey?.startsWith(time) ? firstKey : time;
   // A tombstone also stands for the earlier removals of its topic, whatever their dates.
   return rows.filter((row) => row.key >= floorKey || row.seq > selection.upTo || row.removed > 0);
+}
+
+// A cache of the events that the subscriptions of one bus have just loaded.
+
+/** Time for which an event is kept, in milliseconds. It may be removed meanwhile. */
+const CACHE_TTL_MS = 1000;
+
+/** Maximum bytes of the events that are kept, besides the last one. Each counts as its payload and 256 bytes. */
+const MAX_CACHE_BYTES = 4 * 1024 * 1024;
+
+/**
+ * Events that several subscriptions read at about the same time. After a server was restarted, all its clients resume
+ * at once. To read each event for each of them took most of the time, and on a busy bus they never caught up.
+ */
+export class SharedEventCache {
+  readonly #load: LoadEvent;
+  /** By sequence number, since a new file can have the name of a removed one. */
+  readonly #events = new Map<number, BusEvent>();
+  #bytes = 0;
+  /** When the whole cache expires, on the clock of `performance.now()`. */
+  #expiresAt = 0;
+
+  constructor(load: LoadEvent) {
+    this.#load = load;
+  }
+
+  /** Loads the event of a row, unless it is in the cache. */
+  load(row: Row): ReturnType<LoadEvent> {
+    const now = performance.now();
+    if (now >= this.#expiresAt || this.#bytes > MAX_CACHE_BYTES) {
+      this.#events.clear();
+      this.#bytes = 0;
+      this.#expiresAt = now + CACHE_TTL_MS;
+    }
+    const cached = this.#events.get(row.seq);
+    // Another index numbers the events differently.
+    if (cached?.id === row.id) return cached;
+    const event = this.#load(row);
+    if (typeof event !== "string") {
+      this.#events.set(row.seq, event);
+      this.#bytes += estimateQueuedBytes(event);
+    }
+    return event;
+  }
 }

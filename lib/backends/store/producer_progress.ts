@@ -73,7 +73,7 @@ export class LoggedProducers {
     const sql = this.#sql;
     const version = sql.readVersion();
     if (version === this.#lastRead.version) return;
-    const saved = sql.get<{ seq: number }>("SELECT seq FROM saved_producers")?.seq ?? 0;
+    const saved = sql.getNumber("SELECT seq AS number FROM saved_producers") ?? 0;
     const isValid = saved === this.#lastRead.saved && sql.rollbacks === this.#lastRead.rollbacks;
     if (!isValid) this.#recent.clear();
     let seq = isValid ? this.#lastRead.seq : saved;

@@ -226,7 +226,7 @@ export class Summaries {
   }
 
   #findTail(): number {
-    return this.#sql.get<{ seq: number }>(`SELECT ${SUMMARIZED} AS seq`)?.seq ?? 0;
+    return this.#sql.getNumber(`SELECT ${SUMMARIZED} AS number`) ?? 0;
   }
 
   #read(after: number): Summary | undefined {

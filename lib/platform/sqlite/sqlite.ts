@@ -155,7 +155,7 @@ export class Sqlite {
 
   /** Counts the rows that this connection has changed. */
   countChanges(): number {
-    return this.get<{ count: number }>("SELECT total_changes() AS count")?.count ?? 0;
+    return this.getNumber("SELECT total_changes() AS number") ?? 0;
   }
 
   /** Runs statements that return nothing. */
@@ -177,6 +177,11 @@ export class Sqlite {
   get<Row>(sql: string, ...values: SQLInputValue[]): Row | undefined {
     // The tables are strict, so the query decides the types.
     return this.#prepareCached(sql).get(...values) as Row | undefined;
+  }
+
+  /** Returns the column `number` of the first row of a query; `undefined` if it is `NULL`, or there is no row. */
+  getNumber(sql: string, ...values: SQLInputValue[]): number | undefined {
+    return this.get<{ number: number | null }>(sql, ...values)?.number ?? undefined;
   }
 
   /** Returns all rows of a query. */
@@ -230,17 +235,9 @@ export class Sqlite {
     return { [Symbol.dispose]: () => this.tryExec("ROLLBACK") };
   }
 
-  /**
-   * Runs cleanup statements without throwing, so that they cannot mask an earlier error. Returns whether they
-   * succeeded.
-   */
-  tryExec(sql: string): boolean {
-    try {
-      this.exec(sql);
-      return true;
-    } catch {
-      return false;
-    }
+  /** Runs cleanup statements without throwing, so that they cannot mask an earlier error. */
+  tryExec(sql: string): void {
+    tryOrUndefined(() => this.exec(sql));
   }
 
   /** Closes the connection. */

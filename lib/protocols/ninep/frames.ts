@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { writeAll } from "../../platform/encoding/bytes.ts";
 import { type ByteStream, ReadBuffer } from "../../platform/network/byte_stream.ts";
 import { Encoder } from "./codec.ts";
 import { FrameError, HEADER_BYTES, type Message } from "./message.ts";
@@ -103,8 +104,7 @@ export class FrameWriter extends Encoder {
   async #writeAll(): Promise<void> {
     try {
       while (this.size > 0) {
-        const bytes = this.take();
-        for (let written = 0; written < bytes.length;) written += await this.#stream.write(bytes.subarray(written));
+        await writeAll(this.#stream, this.take());
         if (this.size <= HIGH_WATER_BYTES) this.#releaseBackpressure();
       }
     } catch (error) {

@@ -25,8 +25,8 @@ import {
   type RunOptions,
 } from "../../store/retention/pruning.ts";
 import { listRules, type Rule } from "../../store/retention/rules.ts";
+import { compileUnfinished } from "../../store/work/group_position.ts";
 import { releaseForgotten } from "../../store/work/job_store.ts";
-import { compileUnfinished } from "../../store/work/unfinished_events.ts";
 import {
   INDEX_LOCK_TIMEOUT_MS,
   INDEX_LOCKED_MESSAGE,

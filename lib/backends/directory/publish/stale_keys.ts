@@ -9,6 +9,7 @@ import { openLocked } from "../../../platform/files/locked_file.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode, readRegularFile } from "../../../platform/files/regular_file.ts";
 import { createFile, inheritPermissions, syncPath } from "../../../platform/files/writer.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
 import { type DeduplicationWindow, isWaiting, KEY_DIRECTORIES, parseSlot, type Slot, SLOT_BYTES } from "./key_file.ts";
 
@@ -99,11 +100,7 @@ export async function removeStaleKeys(
 
 /** Returns `undefined` unless the file is a key that this user may read. Any other is removed when its window ends. */
 function readSlot(path: string): Slot | undefined {
-  try {
-    return parseSlot(readRegularFile(path, true, SLOT_BYTES));
-  } catch {
-    return undefined;
-  }
+  return tryOrUndefined(() => parseSlot(readRegularFile(path, true, SLOT_BYTES)));
 }
 
 /**

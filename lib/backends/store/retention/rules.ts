@@ -181,9 +181,7 @@ export class RuleEvents {
         removedAfter: Number.MAX_SAFE_INTEGER,
         limit,
       };
-      const rows: Row[] = typeof after === "string"
-        ? this.#table.readAfterKey(after, query)
-        : this.#table.readAfterSeq(after, query);
+      const rows: Row[] = this.#table.readPage(typeof after === "string" ? "afterKey" : "afterSeq", after, query);
       const selected = rows.filter(({ topicId }) => topics?.has(topicId) ?? true);
       yield selected;
       if (rows.length < limit) return;

@@ -350,8 +350,8 @@ export class JobStore {
   }
 
   #addWorker(name: string, process: string | null, options: StoredWorkerOptions): GroupMember {
-    const sql = "INSERT INTO workers VALUES (NULL, ?, ?, ?, ?) RETURNING number";
-    return { number: this.#queryNumber(sql, name, process, formatFiniteJson(options), this.#now) ?? 0, options };
+    const sql = "INSERT INTO workers VALUES (NULL, ?, ?, ?, ?)";
+    return { number: this.#sql.insert(sql, name, process, formatFiniteJson(options), this.#now), options };
   }
 
   #createGroup(name: string, filters: readonly string[], order: WorkOrder, position: string): Group {
@@ -456,12 +456,12 @@ export class JobStore {
     const group = this.getGroup(name);
     const { limit, rate } = group.settings;
     const countRunningSql = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
-    if (group.paused || (limit && (this.#queryNumber(countRunningSql, name) ?? 0) >= limit)) return Infinity;
+    if (group.paused || (limit && (this.#sql.getNumber(countRunningSql, name) ?? 0) >= limit)) return Infinity;
     let lastStartNumber = 0;
     if (rate) {
-      lastStartNumber = this.#queryNumber("SELECT max(number) AS number FROM starts WHERE name = ?", name) ?? 0;
+      lastStartNumber = this.#sql.getNumber("SELECT max(number) AS number FROM starts WHERE name = ?", name) ?? 0;
       const sql = "SELECT at AS number FROM starts WHERE name = ? AND number = ?";
-      const nextAllowedAt = (this.#queryNumber(sql, name, lastStartNumber - rate.jobs + 1) ?? -Infinity) +
+      const nextAllowedAt = (this.#sql.getNumber(sql, name, lastStartNumber - rate.jobs + 1) ?? -Infinity) +
         rate.periodMs;
       if (nextAllowedAt > this.#now) return nextAllowedAt;
     }
@@ -521,7 +521,7 @@ export class JobStore {
   /** Visits one priority after the other, since a single query would read all retries that are not due. */
   #listDueRetries(name: string, limit: number): JobRow[] {
     let priority: number | undefined = MAX_PRIORITY + 1;
-    while ((priority = this.#queryNumber(FIND_RETRY_PRIORITY, name, priority)) !== undefined) {
+    while ((priority = this.#sql.getNumber(FIND_RETRY_PRIORITY, name, priority)) !== undefined) {
       const jobs = this.#listJobs(LIST_DUE_RETRIES, name, priority, this.#now, limit);
       if (jobs.length > 0) return jobs;
     }
@@ -734,10 +734,6 @@ export class JobStore {
   removeAnnouncements(ids: readonly string[]): void {
     for (const id of ids) this.#sql.run("DELETE FROM outbox WHERE id = ?", id);
   }
-
-  #queryNumber(sql: string, ...values: (string | number | null)[]): number | undefined {
-    return this.#sql.get<{ number: number | null }>(sql, ...values)?.number ?? undefined;
-  }
 }
 
 /** Returns all groups of a database, by name. */
@@ -753,7 +749,7 @@ export function findGroup(sql: Sqlite, name: string): Group | undefined {
 
 /** Counts the workers of a group, in all processes. */
 export function countWorkers(sql: Sqlite, name: string): number {
-  return sql.get<{ count: number }>("SELECT count(*) AS count FROM workers WHERE name = ?", name)?.count ?? 0;
+  return sql.getNumber("SELECT count(*) AS number FROM workers WHERE name = ?", name) ?? 0;
 }
 
 /** Deletes what the groups remember of removed events. Call it in a transaction of their database. */

@@ -14,7 +14,7 @@ import { hasPassed } from "../../../core/event/headers.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { openRegularFile } from "../../../platform/files/regular_file.ts";
 import { createFile, createLockFile, inheritPermissions } from "../../../platform/files/writer.ts";
-import { isDiskFull } from "../../../platform/runtime/errors.ts";
+import { isDiskFull, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { type EventTable, type IdFormat, type Row, ROWS_PER_PAGE } from "../event_table.ts";
@@ -79,7 +79,7 @@ export abstract class TableHost {
         if (next === undefined) return { events: [], removed: [], ...createEnd(upTo) };
         seq = next - 1;
       }
-      const rows = table.readAfterSeq(seq, {
+      const rows = table.readPage("afterSeq", seq, {
         filters: search?.topic ? [search.topic] : group.filters,
         topics: search?.suffix ? table.findTopicsBySuffix(search.suffix) : undefined,
         upTo: head.seq,
@@ -157,11 +157,8 @@ export abstract class TableHost {
   }
 
   #ensureSpareFile(): void {
-    try {
-      createLockFile(`${this.checkLockDirectory()}/spare`);
-    } catch {
-      // The disk is full.
-    }
+    // The disk may be full.
+    tryOrUndefined(() => createLockFile(`${this.checkLockDirectory()}/spare`));
   }
 
   /** Also removes the file of a stale lock. */

@@ -66,9 +66,9 @@ Deno.test("an operator counts all waiting jobs if the index is removed meanwhile
   await using bus = new DirectoryBus(path);
   await bus.work("g").return();
   for (const payload of "123") await bus.publish("a", payload);
-  const { readAfterSeq } = EventIndex.prototype;
-  EventIndex.prototype.readAfterSeq = () => {
-    EventIndex.prototype.readAfterSeq = readAfterSeq;
+  const { readPage } = EventIndex.prototype;
+  EventIndex.prototype.readPage = () => {
+    EventIndex.prototype.readPage = readPage;
     Deno.removeSync(`${path}/index`, { recursive: true });
     throw new CorruptDatabaseError("its files were removed");
   };
