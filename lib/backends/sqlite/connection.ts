@@ -9,11 +9,10 @@
  */
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
-import { writeAllSync } from "../../platform/encoding/bytes.ts";
 import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import { isSameInode, openRegularFile } from "../../platform/files/regular_file.ts";
 import { hasCode, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
-import { DurableSqlite, MAX_KEPT_WAL_BYTES } from "../../platform/sqlite/durable_sqlite.ts";
+import { DurableSqlite, MAX_KEPT_WAL_BYTES, resizeReserve } from "../../platform/sqlite/durable_sqlite.ts";
 import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import { isCorrupt, isFailedSync, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import type { Row } from "../store/event_table.ts";
@@ -38,9 +37,6 @@ type ChangeKind = keyof typeof HEADROOM_BYTES;
 
 /** Time in milliseconds, and bytes of changes, after which a commit checks the files and the reserve again. */
 const CHECK_INTERVAL = { ms: 100, bytes: 256 * 1024 } as const;
-
-/** Bytes by which the reserve grows at once. */
-const RESERVE_STEP_BYTES = 64 * 1024;
 
 /** Number of retries of a removal on a full disk. Its checkpoint fails while a refused publisher runs another one. */
 const REMOVAL_RETRIES = 8;
@@ -394,15 +390,6 @@ function emptyWal({ sql, reserve }: WriteAccess, kind: ChangeKind): "empty" | "b
     }
   }
   return "failed";
-}
-
-function resizeReserve(file: Deno.FsFile, minBytes: number, maxBytes: number): void {
-  let size = file.seekSync(0, Deno.SeekMode.End);
-  for (; size < minBytes; size += RESERVE_STEP_BYTES) {
-    // Random bytes, since some file systems allocate no blocks for zeros.
-    writeAllSync(file, crypto.getRandomValues(new Uint8Array(RESERVE_STEP_BYTES)));
-  }
-  if (size > maxBytes) file.truncateSync(maxBytes);
 }
 
 function toUnknownOutcome(cause: unknown): Error {

@@ -7,7 +7,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { normalizeTime } from "../../platform/time/parse.ts";
 import type { BusEvent } from "../event/event.ts";
 import { toFilterList } from "../filter/filter.ts";
-import { NO_WORK_GROUPS } from "../work/errors.ts";
+import { NO_WORK_GROUPS } from "../work/rules.ts";
 import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from "../work/work.ts";
 import type {
   Bus,

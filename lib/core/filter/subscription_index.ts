@@ -1,12 +1,12 @@
 /**
- * Finds the subscribers of a topic: with a map for filters that match one topic, and a tree for the others.
+ * Finds the subscribers of a topic, and the readers that share a source of events.
  *
  * @module
  */
 import { filterCovers, FilterTree, isLiteral } from "./filter.ts";
 
 /**
- * Subscribers by filter.
+ * Subscribers by filter: a map for the filters that match one topic, and a tree for the others.
  *
  * @typeParam Subscriber compared as a `Set` compares
  */

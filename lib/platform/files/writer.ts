@@ -224,11 +224,8 @@ export function generateTemporaryPath(path: string): string {
 
 /** Removes a file or a directory that is not needed. It ignores a failure, since the caller may have an earlier one. */
 export function removeQuietly(path: string): void {
-  try {
-    Deno.removeSync(path, { recursive: true });
-  } catch {
-    // It is missing, or it stays and does no harm.
-  }
+  // It may be missing. If it stays, it does no harm.
+  tryOrUndefined(() => Deno.removeSync(path, { recursive: true }));
 }
 
 // Directories and lock files.

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 /** A connection, such as a `Deno.Conn`. */
 export interface ByteStream {
@@ -35,11 +36,8 @@ export interface DuplexStream extends ByteStream {
  * @param stream the connection; `undefined` does nothing
  */
 export function closeStream(stream: ByteStream | undefined): void {
-  try {
-    stream?.close();
-  } catch {
-    // Already closed.
-  }
+  // It may be closed already.
+  tryOrUndefined(() => stream?.close());
 }
 
 /** Bytes of the buffer of a quiet connection. Ten thousand of them should take little memory. */

@@ -9,6 +9,7 @@
  * @see https://sqlite.org/wal.html
  * @module
  */
+import { writeAllSync } from "../encoding/bytes.ts";
 import { ignoreNotFound } from "../files/paths.ts";
 import { openRegularFile } from "../files/regular_file.ts";
 import { createLockFile, removeQuietly } from "../files/writer.ts";
@@ -165,6 +166,14 @@ export class DurableSqlite extends Sqlite {
       throw error;
     }
   }
+}
+
+/** Grows or shrinks a file that reserves disk space, so that its size is within two bounds. */
+export function resizeReserve(file: Deno.FsFile, minBytes: number, maxBytes: number, stepBytes = 64 * 1024): void {
+  let size = file.seekSync(0, Deno.SeekMode.End);
+  // Random bytes, since some file systems allocate no blocks for zeros.
+  for (; size < minBytes; size += stepBytes) writeAllSync(file, crypto.getRandomValues(new Uint8Array(stepBytes)));
+  if (size > maxBytes) file.truncateSync(maxBytes);
 }
 
 /** Reads a part of a file. The bytes beyond its end are zero. */

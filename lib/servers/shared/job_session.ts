@@ -14,7 +14,7 @@
  */
 import type { Bus } from "../../core/bus/bus.ts";
 import { isAnswer, isLost, type Job, type JobAction, type JobLease, type SettleResult } from "../../core/work/job.ts";
-import { WORKER_LOST_REASON } from "../../core/work/outcomes.ts";
+import { WORKER_LOST_REASON } from "../../core/work/rules.ts";
 import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";

@@ -4,13 +4,12 @@
  *
  * @module
  */
-import { writeAllSync } from "../../../platform/encoding/bytes.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode, openRegularFile } from "../../../platform/files/regular_file.ts";
 import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../platform/files/writer.ts";
-import { DurableSqlite } from "../../../platform/sqlite/durable_sqlite.ts";
+import { DurableSqlite, resizeReserve } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
 import { isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
@@ -199,10 +198,7 @@ class DiskReserve {
     this.#nextFillAt = performance.now() + DISK_FULL_RETRY_MS;
     try {
       using file = this.#open();
-      for (let size = file.seekSync(0, Deno.SeekMode.End); size < RESERVE_BYTES; size += RESERVE_STEP_BYTES) {
-        // Random bytes, since some file systems allocate no blocks for zeros.
-        writeAllSync(file, crypto.getRandomValues(new Uint8Array(RESERVE_STEP_BYTES)));
-      }
+      resizeReserve(file, RESERVE_BYTES, Infinity, RESERVE_STEP_BYTES);
       this.isLow = false;
     } catch {
       // The disk is full, or the file is another user's.

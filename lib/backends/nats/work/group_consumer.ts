@@ -5,7 +5,7 @@
  * @module
  */
 import { compileFilters } from "../../../core/filter/filter.ts";
-import { checkGroupFilters } from "../../../core/work/errors.ts";
+import { checkGroupFilters } from "../../../core/work/rules.ts";
 import type { WorkOptions } from "../../../core/work/work.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";

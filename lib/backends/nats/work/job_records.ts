@@ -11,7 +11,7 @@
  */
 import type { BusEvent } from "../../../core/event/event.ts";
 import type { JobAnswer } from "../../../core/work/job.ts";
-import { computeNextAttemptDelay, formatFiniteJson, toExpiredLeaseOutcome } from "../../../core/work/outcomes.ts";
+import { computeNextAttemptDelay, formatFiniteJson, toExpiredLeaseOutcome } from "../../../core/work/rules.ts";
 import type { OpenJobState, WorkOptions } from "../../../core/work/work.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { parseEventId } from "../event_id.ts";

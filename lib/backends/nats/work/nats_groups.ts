@@ -5,10 +5,9 @@
  * @module
  */
 import type { BusEvent } from "../../../core/event/event.ts";
-import { createGroupInUseError, createMissingGroupError } from "../../../core/work/errors.ts";
 import { RECENT_STATES } from "../../../core/work/format.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../../core/work/job.ts";
-import { toLeaseStatus } from "../../../core/work/outcomes.ts";
+import { createGroupInUseError, createMissingGroupError, toLeaseStatus } from "../../../core/work/rules.ts";
 import {
   compareJobs,
   type GroupStatus,

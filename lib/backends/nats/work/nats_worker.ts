@@ -7,7 +7,7 @@
 import { isExpired } from "../../../core/event/headers.ts";
 import { enforcePayloadLimit } from "../../../core/event/payload.ts";
 import { Job, type JobAnswer } from "../../../core/work/job.ts";
-import { WORKER_LOST_REASON } from "../../../core/work/outcomes.ts";
+import { WORKER_LOST_REASON } from "../../../core/work/rules.ts";
 import { computeJobBackoffMs, type Jobs, type WorkOptions, type WorkRequest } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
 import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";

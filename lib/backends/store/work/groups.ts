@@ -6,9 +6,8 @@
  * @module
  */
 import { hasPassed } from "../../../core/event/headers.ts";
-import { createMissingGroupError } from "../../../core/work/errors.ts";
 import { isAnswer, type JobLease, type LeaseAction, NO_OUTPUT, type SettleResult } from "../../../core/work/job.ts";
-import { toLeaseStatus } from "../../../core/work/outcomes.ts";
+import { createMissingGroupError, toLeaseStatus } from "../../../core/work/rules.ts";
 import {
   type Attempt,
   compareJobs,

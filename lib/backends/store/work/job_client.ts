@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { createMissingGroupError } from "../../../core/work/errors.ts";
+import { createMissingGroupError } from "../../../core/work/rules.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { warn } from "../../../platform/runtime/errors.ts";

@@ -19,12 +19,6 @@ import { MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic } from "../../../core/event/topic.ts";
 import { createAnnouncement } from "../../../core/work/announcements.ts";
 import {
-  checkGroupFilters,
-  checkGroupOrder,
-  createGroupInUseError,
-  createMissingGroupError,
-} from "../../../core/work/errors.ts";
-import {
   isAnswer,
   type JobAnswer,
   type JobLease,
@@ -36,11 +30,15 @@ import {
   type SettleResult,
 } from "../../../core/work/job.ts";
 import {
+  checkGroupFilters,
+  checkGroupOrder,
   computeNextAttemptDelay,
+  createGroupInUseError,
+  createMissingGroupError,
   formatFiniteJson,
   toExpiredLeaseOutcome,
   WORKER_LOST_REASON,
-} from "../../../core/work/outcomes.ts";
+} from "../../../core/work/rules.ts";
 import {
   type Attempt,
   DEFAULT_JOB_HISTORY,

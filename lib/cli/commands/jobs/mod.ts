@@ -6,7 +6,7 @@
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../../core/bus/bus.ts";
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
-import { NO_WORK_GROUPS } from "../../../core/work/errors.ts";
+import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
 import { JOB_STATES, type JobState, type WorkGroups } from "../../../core/work/work.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { UsageError } from "../../errors.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Bus } from "../../../core/bus/bus.ts";
-import { NO_WORK_GROUPS } from "../../../core/work/errors.ts";
+import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 
 /**
