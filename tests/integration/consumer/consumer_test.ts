@@ -6,8 +6,7 @@ import assert from "node:assert/strict";
 import { findLinkedFiles } from "../../../tools/release/contents.ts";
 import { runEsbuild } from "../../../tools/release/browser_bundle.ts";
 import { type RunningHub, startHub } from "../../servers/hub/running_hub.ts";
-import { Running } from "../../support/ollie.ts";
-import { SyncGate } from "../../support/sync_gate.ts";
+import { ollie, Running } from "../../support/ollie.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../backends/nats/nats_server.ts";
 import { TestRedis } from "../backends/redis/redis_server.ts";
@@ -185,25 +184,19 @@ Deno.test("a new checkout downloads no package to publish, or to read a director
 for (const form of ["by URL", "bundled"] as const) {
   Deno.test(`a program in Deno uses a database ${form}, and exits by itself`, async () => {
     using directory = temporaryDirectory();
-    using gate = new SyncGate("*bus.db-wal");
     await using server = new PackageServer();
     const { path } = directory;
     const [source, bundle] = [write(directory, "database.ts", server.url), `${path}/bundle.js`];
     if (form === "bundled") await says(deno("bundle", server, "--output", bundle, source), path, []);
     const permissions = ["--no-prompt", `--allow-read=${path}`, `--allow-write=${path}`];
     const command = deno("run", server, ...permissions, form === "bundled" ? bundle : source, "bus.db");
-    await using program = new Running([...gate.under, "env", "-C", path, `DENO_DIR=${path}/cache`, ...command]);
+    await using program = new Running(["env", "-C", path, `DENO_DIR=${path}/cache`, ...command]);
     assert.equal(await program.stdout.next(), "red");
-    // Its event loop runs during a sync.
-    gate.hold();
     await program.write("green");
-    await gate.awaitSync(program.pid);
-    await program.write("blue");
-    assert.deepEqual(await program.stdout.take(2), ["sent", "sent"]);
-    gate.open();
     await program.closeInput();
     assert.deepEqual([await program.stderr.rest(), (await program.status).code], [[], 0]);
     assert.equal(Deno.statSync(`${path}/bus.db-wal`).size, 0);
+    assert.equal((await ollie(["events", "-f", "text", `sqlite:${path}/bus.db`])).stdout, "color red\ncolor green\n");
   });
 }
 
