@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
 import type { BatchEvent, BatchOptions, Bus, Published, Publisher, PublishOptions, PublishResult } from "../bus.ts";
@@ -50,7 +51,10 @@ export async function publishEach(
     } catch (error) {
       results.push(recordFailure(error));
     }
-    if (mustWait) await results.at(-1);
+    if (!mustWait) continue;
+    await results.at(-1);
+    // A backend may block while it stores an event.
+    if (isTimeSliceOver()) await yieldToEventLoop();
   }
   return await Promise.all(results);
 }
