@@ -86,7 +86,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   readonly sql: Sqlite;
   /** A second connection, for long snapshots. It closes last and can only read, so SQLite leaves the side files. */
   readonly readOnlySql: Sqlite;
-  /** The tasks that take such snapshots. A connection can hold only one at a time. */
+  /** The tasks that take snapshots of `readOnlySql`, which can hold only one at a time. */
   readonly snapshotTasks = new SingleFlight();
   readonly table: DatabaseTable;
   readonly commitSignal: CommitSignal;

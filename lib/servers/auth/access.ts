@@ -286,7 +286,7 @@ export function chainVerifiers(verifiers: readonly TokenVerifier[]): TokenVerifi
  * The name counts towards the size of the headers. If it does not fit, the bus refuses the event: a client cannot hide
  * its name by sending long headers.
  *
- * @param headers They come from the client, so their names may be in any letter case.
+ * @param headers the client's headers, whose names may be in any letter case
  * @param access the permissions of the client; `undefined` if the server has no tokens
  * @param bus where the event is published
  * @returns `undefined` if there are none

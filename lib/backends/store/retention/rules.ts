@@ -92,9 +92,9 @@ export function listRules(policy: PrunePolicy): Rule[] {
 export interface Quota {
   /** Its stored events when the run began. */
   readonly stored: Counts;
-  /** The same without those dated in the future. */
+  /** Its stored events when the run began, without those dated in the future. */
   readonly present: Counts;
-  /** The key of the last one of these that exceeds a limit. */
+  /** The key of the last event in `present` that exceeds a limit. */
   lastKey: string;
   /** The number up to which the events dated in the future exceed a limit. */
   lastSeq: number;

@@ -354,7 +354,7 @@ export class RecentEvents {
   /**
    * Lists the events after a position, without the expired ones.
    *
-   * @param position It may come from any subscription to the same bus.
+   * @param position the position of any subscription to the same bus
    * @param firstIndex index of the oldest event that may be among them
    * @returns `undefined` if the position is before these events, or ahead of them
    */
