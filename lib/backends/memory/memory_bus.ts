@@ -11,7 +11,7 @@ import { type DelayedEvent, type DelayedEvents, generateDelayedId } from "../../
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
-import { createRecurrenceError, deriveRecurringId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { createRecurrenceError, deriveScheduleId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
 import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusEvent, type EventParts } from "../../core/event/event.ts";
@@ -134,7 +134,7 @@ export class MemoryBus extends AbstractBus {
     if (recurrence !== undefined) {
       const schedule = await loadCronSchedule(topic, recurrence);
       const nextOccurrence = (after: string) => formatEpochMs(schedule.next(parseEpochMs(after)));
-      const id = await deriveRecurringId(topic, parts.payload, { ...options, headers: parts.headers, ...recurrence });
+      const id = await deriveScheduleId(topic, parts.payload, { ...options, headers: parts.headers, ...recurrence });
       const event = { id, time: nextOccurrence(formatTime(this.#clock())), topic, ...recurrence };
       return this.#delayed.add(event, parts, () => this.#deliver(parts), nextOccurrence);
     }

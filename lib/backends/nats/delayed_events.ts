@@ -25,8 +25,8 @@ import {
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
   createRecurrenceError,
-  deriveRecurringId,
-  isRecurringId,
+  deriveScheduleId,
+  isKeyedScheduleId,
   type Recurrence,
 } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
@@ -139,7 +139,7 @@ export class NatsDelayedEvents implements DelayedEvents {
         "unsupported",
       );
     }
-    const id = await deriveRecurringId(topic, payload, { ...options, ...recurrence });
+    const id = await deriveScheduleId(topic, payload, { ...options, ...recurrence });
     const stream = await this.#store(id, event, [[SCHEDULE_HEADER, pattern], [TIME_ZONE_HEADER, timeZone], [
       CRON_HEADER,
       cron,
@@ -239,7 +239,7 @@ export class NatsDelayedEvents implements DelayedEvents {
   /** Returns the stream of the schedules, if it may have one with this id. */
   async #findStream(id: string): Promise<Stream | undefined> {
     // Refuse any other text, since one such as `*` would match other events.
-    if (parseDueTime(id) === undefined && !isRecurringId(id)) return undefined;
+    if (parseDueTime(id) === undefined && !isKeyedScheduleId(id)) return undefined;
     return (await this.#sideStream.open(false))?.stream;
   }
 

@@ -7,7 +7,7 @@
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
 import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
 import { createUnreadableScheduleError, loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
-import { deriveRecurringId, type Recurrence } from "../../core/bus/publish/recurrence.ts";
+import { deriveScheduleId, type Recurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { Wakeup } from "../../platform/async/timers.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
@@ -66,7 +66,7 @@ export class DatabaseDelayedEvents implements DelayedEvents {
     const { topic, payload } = event;
     const { cron, timeZone } = options;
     const schedule = await loadCronSchedule(topic, options);
-    const id = await deriveRecurringId(topic, payload, options);
+    const id = await deriveScheduleId(topic, payload, options);
     const now = Date.now();
     const times = { last: now, since: now, due: formatEpochMs(schedule.next(now)) };
     const published = await this.#withConnection(

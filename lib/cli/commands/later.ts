@@ -5,7 +5,7 @@
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { type AuthoredEvent, type DelayedEvents, formatDelayedJson, listWithAuthors } from "../../core/bus/delayed.ts";
-import { hashRecurringKey } from "../../core/bus/publish/recurrence.ts";
+import { hashScheduleKey } from "../../core/bus/publish/recurrence.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { UsageError } from "../errors.ts";
@@ -114,7 +114,7 @@ export async function run(args: readonly string[]): Promise<number> {
 async function findIdsByKey(later: DelayedEvents, key: string): Promise<string[]> {
   const ids = [];
   for (const { id, topic, cron } of await later.list()) {
-    if (cron !== undefined && id === await hashRecurringKey(topic, key)) ids.push(id);
+    if (cron !== undefined && id === await hashScheduleKey(topic, key)) ids.push(id);
   }
   return ids;
 }

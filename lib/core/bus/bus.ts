@@ -238,6 +238,11 @@ export interface Published {
   readonly id: string;
   /** The event's {@linkcode BusEvent.time}. */
   readonly time: string;
+  /**
+   * Present if the bus stored nothing, since an earlier event had the same topic and `deduplicationId`. The id and the
+   * time are then those of the earlier event.
+   */
+  readonly duplicate?: true;
 }
 
 /** An event of a batch: the arguments of {@linkcode Publisher.publish}. */

@@ -10,7 +10,7 @@ import type { Bus, PublishOptions } from "../../core/bus/bus.ts";
 import { type AuthoredEvent, listWithAuthors } from "../../core/bus/delayed.ts";
 import type { BatchEvent, PublishResult } from "../../core/bus/publish/batch.ts";
 import { isScheduled } from "../../core/bus/publish/options.ts";
-import { deriveRecurringId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { deriveScheduleId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../core/event/event.ts";
 import { toPayloadBytes } from "../../core/event/payload.ts";
 import { Semaphore } from "../../platform/async/semaphore.ts";
@@ -327,7 +327,7 @@ export class ClientLimiter {
       throw new RefusedEventError(`${failure}: ${this.#recordHit(usage, "scheduledBytes", "shorten the payload")}`);
     }
     const recurrence = resolveRecurrence(topic, options);
-    const replacedId = recurrence && await deriveRecurringId(topic, payload, { ...options, ...recurrence });
+    const replacedId = recurrence && await deriveScheduleId(topic, payload, { ...options, ...recurrence });
     if (usage.schedules === undefined) usage.loadSchedules(this.#lastListing ??= await listWithAuthors(bus));
     // One listing serves all requests that have waited for it.
     if (usage.findScheduleLimit(payload.length, replacedId) !== undefined && usage.listedAt <= requestedAt) {

@@ -6,7 +6,7 @@
  */
 import type { Published, PublishOptions } from "../../../core/bus/bus.ts";
 import { compareByDueTime, type DelayedEvent, type DelayedEvents } from "../../../core/bus/delayed.ts";
-import { isRecurringId } from "../../../core/bus/publish/recurrence.ts";
+import { isKeyedScheduleId } from "../../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { wrapError } from "../../../platform/errors/bus_error.ts";
@@ -98,7 +98,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   }
 
   async read(id: string): Promise<EventParts | undefined> {
-    if (isRecurringId(id)) return await this.recurring.readEvent(id);
+    if (isKeyedScheduleId(id)) return await this.recurring.readEvent(id);
     // Any other id could be a path traversal.
     if (parseName(id) === undefined) return undefined;
     const event = this.statDirectory() === undefined ? "gone" : new EventFiles(this.path).read(id);
@@ -120,7 +120,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
 
   async cancel(id: string): Promise<boolean> {
     try {
-      if (isRecurringId(id)) return await this.recurring.cancel(id);
+      if (isKeyedScheduleId(id)) return await this.recurring.cancel(id);
       // Any other id could be a path traversal.
       if (parseName(id) === undefined || !this.#remove("events", id)) return false;
       await syncPath(`${this.path}/events`);

@@ -26,7 +26,7 @@ import type { Published, PublishOptions } from "../../../core/bus/bus.ts";
 import type { DelayedEvent } from "../../../core/bus/delayed.ts";
 import { createUnreadableScheduleError, loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { type EventLine, parseEventLine } from "../../../core/bus/publish/json_line.ts";
-import { deriveRecurringId, isRecurringId, type Recurrence } from "../../../core/bus/publish/recurrence.ts";
+import { deriveScheduleId, isKeyedScheduleId, type Recurrence } from "../../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
@@ -100,7 +100,7 @@ export class RecurringEvents {
   async add(topic: string, payload: Uint8Array, options: PublishOptions & Recurrence): Promise<Published> {
     const { cron, timeZone, headers, via } = options;
     const schedule = await loadCronSchedule(topic, options);
-    const id = await deriveRecurringId(topic, payload, options);
+    const id = await deriveScheduleId(topic, payload, options);
     // Without `events/`, the directory is not a bus yet, and subscribers would not poll `later/`.
     ensureSubdirectory(this.#busPath, "events");
     ensureSubdirectory(this.#busPath, "later");
@@ -164,7 +164,7 @@ export class RecurringEvents {
     if (this.statDirectory() === undefined) return events;
     for await (const { name: id } of Deno.readDir(this.#path)) {
       try {
-        const series = isRecurringId(id) ? await this.#read(id) : undefined;
+        const series = isKeyedScheduleId(id) ? await this.#read(id) : undefined;
         if (series === undefined) continue;
         const { event: { topic, cron, timeZone }, claim, nextDue } = series;
         const hasPendingOccurrence = ignoreNotFound(() =>

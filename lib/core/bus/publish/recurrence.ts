@@ -9,6 +9,7 @@ import { encodeHex } from "../../../platform/encoding/bytes.ts";
 import { type ErrorCode, RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { getLocalTimeZone } from "../../../platform/time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
+import { generateDelayedId } from "../delayed.ts";
 
 /** When an event recurs. */
 export interface Recurrence {
@@ -52,33 +53,33 @@ export function createRecurrenceError(topic: string, reason: string, code: Error
 }
 
 /**
- * Returns the id of a recurring event. An event that is published again gets the same id, and replaces itself. The
- * topic always counts, so a client cannot replace an event on a topic that its token does not allow.
+ * Returns the id of a schedule, which is a delayed or a recurring event. A schedule replaces one with the same id. So
+ * the id follows from the topic and the key, and that of a recurring event without a key from all its parts.
  *
- * @param options The caller has checked them. They include the recurrence.
+ * @param options checked options, with `due` or with the whole recurrence
  */
-export function deriveRecurringId(
+export async function deriveScheduleId(
   topic: string,
   payload: Uint8Array,
-  { cron, timeZone, headers = {}, deduplicationId }: PublishOptions & Recurrence,
+  { due, cron, timeZone, headers = {}, deduplicationId }: PublishOptions,
 ): Promise<string> {
-  return hashRecurringKey(
-    topic,
-    deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), encodeBase64(payload)],
-  );
+  if (deduplicationId === undefined && due !== undefined) return generateDelayedId(due);
+  const key = deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), encodeBase64(payload)];
+  return await hashScheduleKey(topic, key);
 }
 
 /**
- * Returns the id of the recurring event with a topic and a key.
+ * Returns the id of the schedule with a topic and a key. The topic always counts, so a client cannot replace a schedule
+ * on a topic that its token does not allow.
  *
- * @param key its `deduplicationId`, or else the parts that identify it
+ * @param key a `deduplicationId`, or else the parts that identify a recurring event
  */
-export async function hashRecurringKey(topic: string, key: string | readonly unknown[]): Promise<string> {
+export async function hashScheduleKey(topic: string, key: string | readonly unknown[]): Promise<string> {
   const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify([topic, key])));
-  return `cron-${encodeHex(new Uint8Array(hash, 0, 10))}`;
+  return `key-${encodeHex(new Uint8Array(hash, 0, 10))}`;
 }
 
-/** Whether a text is the id of a recurring event. */
-export function isRecurringId(text: string): boolean {
-  return /^cron-[0-9a-f]{20}$/.test(text);
+/** Whether a text is a result of {@linkcode hashScheduleKey}. */
+export function isKeyedScheduleId(text: string): boolean {
+  return /^key-[0-9a-f]{20}$/.test(text);
 }
