@@ -4,9 +4,17 @@
  * @module
  */
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
-import { formatTime, systemClock } from "../../../platform/time/clock.ts";
+import { formatTime, parseEpochMs, systemClock } from "../../../platform/time/clock.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
-import { addPriorityHeader, addTtlHeader, MAX_TTL_MS, normalizeHeaders, readPriority } from "../../event/headers.ts";
+import type { EventHeaders } from "../../event/event.ts";
+import {
+  addPriorityHeader,
+  addTtlHeader,
+  MAX_TTL_MS,
+  normalizeHeaders,
+  readPriority,
+  readTtlMs,
+} from "../../event/headers.ts";
 import type { ProducerSequence, PublishOptions } from "../bus.ts";
 import type { Capabilities } from "../capabilities.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
@@ -15,19 +23,14 @@ import { isVia, MAX_HOPS } from "../identity.ts";
  * Checks the options, by the same rules for each backend.
  *
  * @param topic the event's topic, for the error
- * @returns the options, with names of headers in lower case and times as in events. Without `due` if that time has
- * passed, and without an empty `via`
+ * @returns the options, with names of headers in lower case and times as in events. Without an empty `via`, and
+ * without a `due` that has passed, unless the event has a key and so replaces a schedule
  * @throws {RefusedEventError} If an option is invalid.
  */
 export function normalizePublishOptions(topic: string, options: PublishOptions): PublishOptions {
   const { ttlMs, time, due, via, deduplicationId, producer } = options;
   if (deduplicationId === "") refuseOption(topic, "its deduplication id is empty; name the event, or leave out the id");
-  if (producer !== undefined) {
-    if (!isProducerSequence(producer)) refuseOption(topic, PRODUCER_RULE);
-    if ((deduplicationId ?? time ?? due ?? options.cron) !== undefined) {
-      refuseOption(topic, '"producer" goes with no deduplication id, time or schedule; leave out one of them');
-    }
-  }
+  if (producer !== undefined && !isProducerSequence(producer)) refuseOption(topic, PRODUCER_RULE);
   if (ttlMs !== undefined && !(typeof ttlMs === "number" && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) {
     refuseOption(topic, `its time to live takes 0 to ${MAX_TTL_MS} ms`);
   }
@@ -38,13 +41,24 @@ export function normalizePublishOptions(topic: string, options: PublishOptions):
   if (time !== undefined && originalTime === undefined) {
     refuseOption(topic, `${JSON.stringify(time)} is not a time such as 2026-05-08T12:34:56.123456789Z`);
   }
-  return {
+  const checked = {
     ...options,
     via: via?.length ? via : undefined,
     headers: normalizeHeaders(topic, headers),
     time: originalTime,
     due: resolveDueTime(topic, options),
   };
+  if (checked.due === undefined || deduplicationId !== undefined) return checked;
+  const now = formatTime(systemClock());
+  if (checked.due > now) return checked;
+  const remaining = deductLateness(checked.headers, parseEpochMs(now) - parseEpochMs(checked.due));
+  return { ...checked, headers: remaining, ttlMs: ttlMs && readTtlMs(remaining), due: undefined };
+}
+
+/** Returns the headers of an event that is published late. Its time to live counts from when it was due. */
+export function deductLateness(headers: EventHeaders | undefined, lateMs: number): EventHeaders | undefined {
+  const ttlMs = readTtlMs(headers);
+  return ttlMs === undefined ? headers : addTtlHeader(headers, ttlMs - Math.max(0, lateMs));
 }
 
 function refuseOption(topic: string, reason: string): never {
@@ -75,7 +89,7 @@ export function isScheduled({ due, cron }: { readonly due?: unknown; readonly cr
  * Returns when an event is due.
  *
  * @param topic the event's topic, for the error
- * @returns in the form of `formatTime`; `undefined` if the event is to be published now
+ * @returns in the form of `formatTime`; `undefined` without the option
  * @throws {RefusedEventError} If `due` is not a time, or another option does not go with it.
  */
 function resolveDueTime(topic: string, { due, time }: PublishOptions): string | undefined {
@@ -90,7 +104,7 @@ function resolveDueTime(topic: string, { due, time }: PublishOptions): string | 
   if (canonical === undefined) {
     throw createError(`${JSON.stringify(due)} is not a time; write one such as 2026-12-24T18:00Z`);
   }
-  return canonical > formatTime(systemClock()) ? canonical : undefined;
+  return canonical;
 }
 
 /**
