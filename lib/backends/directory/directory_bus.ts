@@ -9,9 +9,7 @@
  * DIR/id        the identity of the bus
  * DIR/via/      the buses that an event has been on, if a link has copied it
  * DIR/headers/  the headers of an event, if it has some
- * DIR/keys/     the producers and deduplication ids of the last minutes; `deliveries/` has ids that last for days
- * DIR/later/    the delayed and the recurring events
- * DIR/work/     the work groups
+ * DIR/work/     the work groups, keys, producers and schedules
  * DIR/cursors/  the paths of the subscribers' cursors
  * ```
  *
@@ -30,8 +28,6 @@ import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
 import { BusEvent, type EventParts } from "../../core/event/event.ts";
-import { validatePayload } from "../../core/event/payload.ts";
-import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
@@ -43,7 +39,6 @@ import { type LoadEvent, type Offset, parsePosition, SharedEventCache, TableLog 
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
 import { DirectoryCatalog, type QueryIndex } from "./catalog.ts";
-import { DueScheduler } from "./delayed/due_publisher.ts";
 import { EventFiles } from "./event_files.ts";
 import { readOrCreateIdentity } from "./identity.ts";
 import type { EventIndex } from "./index/event_index.ts";
@@ -54,6 +49,17 @@ import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
 import { recordCursor } from "./recorded_cursors.ts";
 import { DirectoryHost } from "./work/directory_host.ts";
+
+/** The capabilities of a directory that cannot have a database. */
+const NETWORK_CAPABILITIES: Capabilities = {
+  ...FILE_CAPABILITIES,
+  deduplication: false,
+  longDeduplication: false,
+  delayedDeduplication: false,
+  producers: false,
+  scheduling: false,
+  work: false,
+};
 
 /** Options of a {@linkcode DirectoryBus}. */
 export interface DirectoryBusOptions {
@@ -99,7 +105,7 @@ export class DirectoryBus extends AbstractBus {
   readonly catalog: EventCatalog;
   /** The work groups. All processes that use the directory share them. */
   readonly groups: WorkGroups;
-  /** The delayed events. A process publishes them while it subscribes to the directory. */
+  /** The delayed events. A process publishes them while it subscribes to the directory or serves it. */
   readonly later: DelayedEvents;
   readonly #publisher: CompletePublisher;
   readonly #files: EventFiles;
@@ -119,7 +125,7 @@ export class DirectoryBus extends AbstractBus {
   readonly #privateReaders = new Map<LogQuery, DirectoryReader>();
   #identity: string | undefined;
   #hasExisted = false;
-  #dueScheduler: DueScheduler | undefined;
+  #isServed = false;
   #pendingCleanup: Promise<unknown> = Promise.resolve();
 
   /**
@@ -144,10 +150,10 @@ export class DirectoryBus extends AbstractBus {
       sync: options.sync,
       onRenamed: (event, stored) => this.#reportOwnEvent(event, stored),
     });
-    this.later = this.#publisher.delayed;
+    this.later = this.#publisher.schedules;
     const isStalled = () => this.#reader.follower.stallReason !== undefined;
     this.#host = new DirectoryHost({
-      path,
+      database: this.#publisher.database,
       isStalled,
       getFollower: () => (isStalled() ? this.#fallbackReader : this.#reader).follower,
       update: () => this.#queryIndex((index) => index),
@@ -159,9 +165,9 @@ export class DirectoryBus extends AbstractBus {
     this.groups = new StoredGroups(this.#host);
   }
 
-  /** All but `select`. */
+  /** All but `select`. On a network file system, it has no keys, producers, schedules and work groups either. */
   override get capabilities(): Capabilities {
-    return FILE_CAPABILITIES;
+    return this.#publisher.database.isOnNetwork ? NETWORK_CAPABILITIES : FILE_CAPABILITIES;
   }
 
   /**
@@ -172,22 +178,19 @@ export class DirectoryBus extends AbstractBus {
    * @throws {RefusedEventError} If the payload is longer than 10 MiB, or the headers or the time are not valid.
    * @throws {BusError} If the event cannot be written. Then no part of it is left.
    */
-  override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    return await this.#submit("publish", topic, payload, options);
+  override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    return this.#publisher.publish(topic, payload, options);
   }
 
   /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
   enqueue(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    return this.#submit("enqueue", topic, payload, options);
+    return this.#publisher.enqueue(topic, payload, options);
   }
 
-  #submit(method: "publish" | "enqueue", topic: string, payload: Uint8Array | string, options?: PublishOptions) {
-    checkTopic(topic);
-    const bytes = validatePayload(topic, payload);
-    // The caller may change its bytes before they are written.
-    const publishing = this.#publisher[method](topic, bytes === payload ? new Uint8Array(bytes) : bytes, options);
-    const isDelayed = options?.due !== undefined || options?.cron !== undefined;
-    return isDelayed ? publishing.finally(() => this.#dueScheduler?.poll()) : publishing;
+  /** Prepares the bus for a server: publishes delayed events until the bus is closed, also without a subscription. */
+  serve(): void {
+    this.#isServed = true;
+    this.#publisher.schedules.start();
   }
 
   #reportOwnEvent(event: EventParts, stored: Promise<unknown>): void {
@@ -238,7 +241,7 @@ export class DirectoryBus extends AbstractBus {
     }
     const pending: PendingSubscription = { firstPublished: undefined };
     this.#pendingSubscriptions.add(pending);
-    this.#dueScheduler ??= new DueScheduler(this.#path);
+    this.#publisher.schedules.start();
     const subscription: LogSubscription<Offset> = new LogSubscription({
       filters,
       options,
@@ -330,7 +333,6 @@ export class DirectoryBus extends AbstractBus {
   /** Cancels all subscriptions. Published events stay. */
   protected override async closeBackend(): Promise<void> {
     await this.#workers.close();
-    await this.#host.close();
     for (const subscription of this.#subscriptions) subscription.end();
     await this.#publisher.close();
     await Promise.all([this.#pendingCleanup, this.#reader.follower.close(), this.#fallbackReader.follower.close()]);
@@ -344,10 +346,7 @@ export class DirectoryBus extends AbstractBus {
     const closing: unknown[] = privateReader === undefined
       ? [this.#pendingCleanup]
       : [this.#pendingCleanup, privateReader.follower.close()];
-    if (this.#subscriptions.size === 0) {
-      closing.push(this.#dueScheduler?.close());
-      this.#dueScheduler = undefined;
-    }
+    if (this.#subscriptions.size === 0 && !this.#isServed) closing.push(this.#publisher.schedules.stop());
     if (closing.length > 1) this.#pendingCleanup = Promise.all(closing).then(() => {});
   }
 }

@@ -7,31 +7,22 @@
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
-import { type DelayedEvent, type DelayedEvents, generateDelayedId } from "../../core/bus/delayed.ts";
+import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
-import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
-import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
-import { createRecurrenceError, deriveScheduleId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
 import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
-import { BusEvent, type EventParts } from "../../core/event/event.ts";
+import { BusEvent } from "../../core/event/event.ts";
 import { findExpiry, hasPassed, isExpired, isRetained } from "../../core/event/headers.ts";
-import { validatePayload } from "../../core/event/payload.ts";
-import { checkTopic } from "../../core/event/topic.ts";
 import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { notifyInBatches, yieldToEventLoop } from "../../platform/async/event_loop.ts";
-import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
-import {
-  type Clock,
-  createIncreasingClock,
-  formatEpochMs,
-  formatTime,
-  MAX_SKEW_MS,
-  parseEpochMs,
-  systemClock,
-  type Timer,
-} from "../../platform/time/clock.ts";
+import { BusError, RefusedEventError, wrapError } from "../../platform/errors/bus_error.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
+import { hasSqlite, Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
+import { checkEvent, Ledger, LEDGER_SCHEMA, needsLedger, type NewEvent } from "../store/ledger.ts";
+import { Schedules } from "../store/schedules.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
 import { MemoryHost } from "./memory_host.ts";
@@ -41,17 +32,21 @@ const CAPABILITIES: Capabilities = {
   ...NO_CAPABILITIES,
   headers: true,
   publishedBy: true,
+  delayedDeduplication: true,
   scheduling: true,
   expiry: true,
   work: true,
   priority: true,
 };
 
+/** Upper bound of the bytes that the tables of an empty ledger take. */
+const EMPTY_LEDGER_BYTES = 16 * 1024;
+
 /** Options of a {@linkcode MemoryBus}. */
 export interface MemoryBusOptions {
   /**
-   * Maximum bytes queued for one subscriber, of all delayed events, and of all retained ones. Each event counts as its
-   * payload and 256 bytes. All subscribers and work groups together may have 16 times as many. Beyond that, those with
+   * Maximum bytes queued for one subscriber, of all delayed events, and of all retained ones. An event counts as its
+   * payload and about 256 bytes. All subscribers and work groups together may have 16 times as many. Beyond that, those with
    * the most bytes lose their events, and get a {@linkcode SlowConsumerError}.
    *
    * @default {16_777_216}
@@ -95,9 +90,12 @@ export class MemoryBus extends AbstractBus {
   readonly #workers: Workers;
   /** The work groups. They exist as long as the bus, also without workers. They need `node:sqlite`. */
   readonly groups: WorkGroups;
-  /** The delayed events. They are cancelled when the bus closes. */
+  /** The delayed events. They need `node:sqlite`, and are cancelled when the bus closes. */
   readonly later: DelayedEvents;
-  readonly #delayed: MemoryDelayedEvents;
+  readonly #schedules: Schedules;
+  /** The database of the schedules, from the first one on. */
+  #ledger: Sqlite | undefined;
+  #isClosed = false;
   #publishedCount = 0;
 
   /** Makes a bus that is separate from all others. */
@@ -108,7 +106,17 @@ export class MemoryBus extends AbstractBus {
     this.#workers = new Workers(this.#host);
     this.groups = new StoredGroups(this.#host);
     this.#clock = createIncreasingClock(options.clock ?? systemClock);
-    this.later = this.#delayed = new MemoryDelayedEvents(this.#backlog.maxQueueBytes);
+    this.later = this.#schedules = new Schedules({
+      name: "mem:",
+      clock: systemClock,
+      isPrivate: true,
+      open: () => Promise.resolve(this.#ledger),
+      openForScheduler: () => Promise.resolve(this.#ledger),
+      change: (change) =>
+        Promise.resolve().then(() => change(this.#ledger ??= createLedgerDatabase("change a schedule"))),
+      publish: (event) => Promise.resolve().then(() => this.#record(event)),
+      toBusError: (action, error) => wrapError(error, `cannot ${action}: ${errorReason(error)}`),
+    });
   }
 
   /** The features that need no stored events. */
@@ -118,39 +126,44 @@ export class MemoryBus extends AbstractBus {
 
   /** Delivers an event to the subscribers of its topic. They share one copy of the payload. */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    checkTopic(topic);
-    const bytes = validatePayload(topic, payload);
-    const recurrence = options && resolveRecurrence(topic, options);
-    const checked = normalizePublishOptions(topic, options ?? {});
-    checkCapabilities(topic, checked, this.capabilities);
-    const parts = {
-      topic,
-      payload: bytes === payload ? new Uint8Array(bytes) : bytes,
-      via: checked.via,
-      headers: checked.headers,
-      originalTime: checked.time,
-    };
-    if (isRetained(parts.headers)) this.#checkRetainedLimit(topic, bytes.length);
-    if (recurrence !== undefined) {
-      const schedule = await loadCronSchedule(topic, recurrence);
-      const nextOccurrence = (after: string) => formatEpochMs(schedule.next(parseEpochMs(after)));
-      const id = await deriveScheduleId(topic, parts.payload, { ...options, headers: parts.headers, ...recurrence });
-      const event = { id, time: nextOccurrence(formatTime(this.#clock())), topic, ...recurrence };
-      return this.#delayed.add(event, parts, () => this.#deliver(parts), nextOccurrence);
-    }
-    const { due } = checked;
-    if (due === undefined) {
-      const published = this.#deliver(parts);
-      // If a publisher never paused, the subscribers would have no time to read, and lose what they cannot queue.
-      if (this.#backlog.isCongested) await yieldToEventLoop();
-      return published;
-    }
-    const event = { id: generateDelayedId(due), time: due, topic };
-    return this.#delayed.add(event, parts, () => this.#deliver(parts));
+    const checked = checkEvent({ topic, payload, options });
+    const event = checked instanceof Promise ? await checked : checked;
+    if (options !== undefined) checkCapabilities(topic, options, this.capabilities);
+    if (isRetained(event.headers)) this.#checkRetainedLimit(topic, event.payload.length);
+    if (event.schedule !== undefined) return this.#schedule(event);
+    const published = this.#record(event);
+    // If a publisher never paused, the subscribers would have no time to read, and lose what they cannot queue.
+    if (this.#backlog.isCongested) await yieldToEventLoop();
+    return published;
   }
 
-  #deliver(parts: Omit<EventParts, "id" | "time">): Published {
-    const event = new BusEvent({ ...parts, id: String(++this.#publishedCount), time: formatTime(this.#clock()) });
+  #schedule(event: NewEvent): Published {
+    const action = `publish ${JSON.stringify(event.topic)} later`;
+    // The bus may have closed while `croner` loaded. A timer would then keep the process alive for ever.
+    if (this.#isClosed) throw new RefusedEventError(`cannot ${action}: the bus was closed`, { code: "closed" });
+    const sql = this.#ledger ??= createLedgerDatabase(action);
+    const published = sql.transaction(() => {
+      const published = this.#record(event);
+      const bytes = sql.readPragma("page_size") * (sql.readPragma("page_count") - sql.readPragma("freelist_count"));
+      if (bytes <= this.#backlog.maxQueueBytes + EMPTY_LEDGER_BYTES) return published;
+      const reason = `the delayed events would take more than ${this.#backlog.maxQueueBytes} bytes`;
+      throw new BusError("overloaded", `cannot ${action}: ${reason}; use a directory, or raise maxQueueBytes`);
+    });
+    this.#schedules.start();
+    this.#schedules.wake();
+    return published;
+  }
+
+  /** Passes an event through the ledger. Its ids have no times, since this bus has no keys of events or producers. */
+  #record(event: NewEvent): Published {
+    const sql = this.#ledger;
+    if (sql === undefined || !needsLedger(event)) return this.#deliver(event);
+    return new Ledger(sql, systemClock, () => "").publish(event, () => this.#deliver(event));
+  }
+
+  #deliver({ topic, payload, headers, via, time: originalTime }: NewEvent): Published {
+    const [id, time] = [String(++this.#publishedCount), formatTime(this.#clock())];
+    const event = new BusEvent({ id, time, topic, payload, headers, via, originalTime });
     if (isRetained(event.headers)) this.#retain(event);
     const queued = new QueuedEvent(event);
     notifyInBatches(
@@ -240,118 +253,23 @@ export class MemoryBus extends AbstractBus {
 
   /** Cancels every subscription and every worker. */
   protected override async closeBackend(): Promise<void> {
-    this.#delayed.close();
+    this.#isClosed = true;
+    await this.#schedules.stop();
+    this.#ledger?.close();
+    this.#ledger = undefined;
     await this.#workers.close();
     this.#host.close();
     for (const subscription of this.#subscriptions) subscription.end();
   }
 }
 
-interface ScheduledEvent {
-  event: DelayedEvent;
-  readonly parts: Omit<EventParts, "id" | "time">;
-  readonly bytes: number;
-  readonly publish: () => void;
-  readonly nextOccurrence: ((after: string) => string) | undefined;
-  timer?: Timer;
-}
-
-/** The delayed events of one bus. */
-class MemoryDelayedEvents implements DelayedEvents {
-  readonly #scheduled = new Map<string, ScheduledEvent>();
-  readonly #maxBytes: number;
-  #bytes = 0;
-  #isClosed = false;
-
-  /** @param maxBytes maximum bytes of all events together. Each counts as its payload and 256 bytes */
-  constructor(maxBytes: number) {
-    this.#maxBytes = maxBytes;
+/** @param action completes "cannot" in the error of a runtime without SQLite */
+function createLedgerDatabase(action: string): Sqlite {
+  if (!hasSqlite()) {
+    const reason = "this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later";
+    throw new RefusedEventError(`cannot ${action}: ${reason}`, { code: "unsupported" });
   }
-
-  /**
-   * Adds an event, or replaces the one with the same id.
-   *
-   * @param event Its time is the due time, in the form of `formatTime`.
-   * @param parts its payload and its headers
-   * @param nextOccurrence returns the first occurrence after a time, if the event recurs
-   * @throws {BusError} If the delayed events would exceed their byte limit.
-   */
-  add(
-    event: DelayedEvent,
-    parts: ScheduledEvent["parts"],
-    publish: () => void,
-    nextOccurrence?: ScheduledEvent["nextOccurrence"],
-  ): Published {
-    const { id, time, topic } = event;
-    const bytes = parts.payload.length + EVENT_OVERHEAD_BYTES;
-    if (this.#bytes + bytes - (this.#scheduled.get(id)?.bytes ?? 0) > this.#maxBytes) {
-      throw new BusError(
-        "overloaded",
-        `cannot publish ${JSON.stringify(topic)} later: ` +
-          `${this.#scheduled.size} events (${this.#bytes} bytes) wait already; use a directory, or raise maxQueueBytes`,
-      );
-    }
-    // The bus may have closed while `croner` loaded. A timer would then keep the process alive for ever.
-    if (this.#isClosed && nextOccurrence !== undefined) {
-      throw createRecurrenceError(topic, "the bus was closed", "closed");
-    }
-    this.#remove(id);
-    const scheduled = { event, parts, bytes, publish, nextOccurrence };
-    this.#scheduled.set(id, scheduled);
-    this.#bytes += bytes;
-    this.#publishWhenDue(scheduled);
-    return { id, time };
-  }
-
-  list(): Promise<readonly DelayedEvent[]> {
-    const events = Array.from(this.#scheduled.values(), ({ event }) => event);
-    return Promise.resolve(events.sort((a, b) => a.time < b.time ? -1 : a.time > b.time ? 1 : 0));
-  }
-
-  read(id: string): Promise<EventParts | undefined> {
-    const scheduled = this.#scheduled.get(id);
-    return Promise.resolve(scheduled && { ...scheduled.parts, id, time: scheduled.event.time });
-  }
-
-  cancel(id: string): Promise<boolean> {
-    return Promise.resolve(this.#remove(id));
-  }
-
-  /** Cancels all delayed events. */
-  close(): void {
-    this.#isClosed = true;
-    for (const id of this.#scheduled.keys()) this.#remove(id);
-  }
-
-  #publishWhenDue(scheduled: ScheduledEvent): void {
-    const { event, publish, nextOccurrence } = scheduled;
-    // This clock dates the event. `Date.now()` can be a little ahead of it.
-    const now = formatTime(systemClock());
-    if (now < event.time) {
-      const remainingMs = parseEpochMs(event.time) + 1 - parseEpochMs(now);
-      // A timer does not follow the system's clock, which may be corrected meanwhile.
-      scheduled.timer = setTimeout(() => {
-        const time = nextOccurrence?.(formatEpochMs(Date.now()));
-        const isClockSetBack = time !== undefined && parseEpochMs(event.time) - Date.now() > remainingMs + MAX_SKEW_MS;
-        if (isClockSetBack) scheduled.event = { ...event, time };
-        this.#publishWhenDue(scheduled);
-      }, Math.min(remainingMs, MAX_SKEW_MS));
-      return;
-    }
-    if (nextOccurrence === undefined) {
-      this.#remove(event.id);
-    } else {
-      scheduled.event = { ...event, time: nextOccurrence(now) };
-      this.#publishWhenDue(scheduled);
-    }
-    publish();
-  }
-
-  #remove(id: string): boolean {
-    const scheduled = this.#scheduled.get(id);
-    if (scheduled === undefined) return false;
-    clearTimeout(scheduled.timer);
-    this.#bytes -= scheduled.bytes;
-    return this.#scheduled.delete(id);
-  }
+  const sql = new Sqlite(":memory:");
+  sql.exec(`PRAGMA page_size = 1024; ${LEDGER_SCHEMA.join(";")}`);
+  return sql;
 }

@@ -139,7 +139,7 @@ export class NatsDelayedEvents implements DelayedEvents {
         "unsupported",
       );
     }
-    const id = await deriveScheduleId(topic, payload, { ...options, ...recurrence });
+    const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
     const stream = await this.#store(id, event, [[SCHEDULE_HEADER, pattern], [TIME_ZONE_HEADER, timeZone], [
       CRON_HEADER,
       cron,

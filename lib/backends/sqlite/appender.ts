@@ -1,19 +1,20 @@
 /**
- * Adds events to a database. An event commits together with its headers and its idempotency key.
+ * Adds events to a database. An event commits together with its headers and its changes of the ledger.
+ *
+ * The progress of producers rides in the log, so that a commit writes no further table. The table `producers` catches up
+ * now and then, and a process rebuilds the rest from the tail of the log.
  *
  * @module
  */
-import type { ProducerSequence, Published, PublishOptions } from "../../core/bus/bus.ts";
-import { generateDelayedId } from "../../core/bus/delayed.ts";
-import { DEDUPLICATION_WINDOW_SECONDS } from "../../core/bus/publish/options.ts";
-import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
-import { BusEvent, type EventParts } from "../../core/event/event.ts";
+import type { ProducerSequence, Published } from "../../core/bus/bus.ts";
+import { BusEvent } from "../../core/event/event.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
-import { formatTime, MAX_SKEW_MS, systemClock } from "../../platform/time/clock.ts";
+import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
-import { formatMetadata, type Metadata, type NewRow, parseMetadata, readHeaderColumns } from "../store/event_table.ts";
-import { LoggedProducers, type ProducerRun } from "../store/producer_progress.ts";
+import { formatMetadata, type NewRow, readHeaderColumns } from "../store/event_table.ts";
+import { Ledger, type NewEvent } from "../store/ledger.ts";
+import { Producers, type Receipt } from "../store/producers.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
 
 /** How far one query searches for the end of a series of equal copies, in nanoseconds. */
@@ -26,30 +27,8 @@ const FIND_LAST_EQUAL = `SELECT key FROM log INDEXED BY by_key WHERE key BETWEEN
 /** Number of events after which the progress of their producers is saved. A new process reads at most so many. */
 const MAX_UNSAVED_EVENTS = 4096;
 
-/** An event whose parts have been checked. */
-export interface NewEvent extends Metadata {
-  readonly topic: string;
-  readonly payload: Uint8Array;
-}
-
-/** The options that decide whether and when an event is stored. They have been checked. */
-export type StoreOptions = Pick<
-  PublishOptions,
-  "due" | "time" | "deduplicationId" | "deduplicationWindow" | "producer"
->;
-
-/** The times of a recurring event, as the table `delayed` has them. */
-interface RecurringTimes {
-  readonly last: number;
-  readonly since: number;
-  readonly due: string;
-}
-
-/** The next times of a recurring event. */
-export interface Occurrence extends RecurringTimes {
-  /** Whether to publish it. Otherwise its times are only corrected. */
-  readonly occurs: boolean;
-}
+/** Consecutive events of one producer, in consecutive rows. The column `producer` of the first row has it as JSON. */
+type ProducerRun = [id: string, sequence: number, oldest: number, events: number];
 
 /** The events of one transaction, which have consecutive numbers. */
 export interface AppendedEvents {
@@ -72,13 +51,16 @@ export class Appender {
   #nextTimeNs = 0n;
   /** No stored key is higher. */
   #maxKey = "";
-  #addedIdempotencyKeys = 0;
+  /** Whether a producer has a result that is not in a row of the log: that of a schedule, or of a duplicate. */
+  #hasUnloggedProgress = false;
   readonly #producers: LoggedProducers;
+  readonly #ledger: Ledger;
 
   constructor(table: DatabaseTable) {
     this.#table = table;
     this.#sql = table.database;
     this.#producers = new LoggedProducers(this.#sql);
+    this.#ledger = new Ledger(this.#sql, systemClock, DATABASE_ID_FORMAT.parseTime, this.#producers);
   }
 
   /** Stores the events that a function adds, in the caller's transaction. */
@@ -87,7 +69,7 @@ export class Appender {
     const { hasEpoch } = table;
     const { upTo: after, maxKey, lastKey } = table.readEnd();
     const events = this.#events = [];
-    [this.#rows, this.#seq, this.#maxKey, this.#addedIdempotencyKeys] = [[], after, maxKey, 0];
+    [this.#rows, this.#seq, this.#maxKey, this.#hasUnloggedProgress] = [[], after, maxKey, false];
     this.#runs = [];
     this.#nextTimeNs = systemClock();
     // The clocks of processes differ by a millisecond. Times still rise with the sequence numbers, unless a clock was
@@ -101,53 +83,22 @@ export class Appender {
       // The first transaction of a connection always allocates a sequence number, to begin the epoch.
       return this.#seq > after || hasEpoch ? this.#seq : after + 1;
     });
-    if (this.#seq - after > this.#seq % MAX_UNSAVED_EVENTS) this.saveProducers(this.#seq);
-    if (this.#addedIdempotencyKeys > 0) removeExpiredKeys(this.#sql, 2 * this.#addedIdempotencyKeys);
+    if (this.#hasUnloggedProgress || this.#seq - after > this.#seq % MAX_UNSAVED_EVENTS) this.saveProducers(this.#seq);
     this.#events = [];
     return { after: hasEpoch ? after : undefined, events };
   }
 
-  /** Adds an event, a delayed one, or a copy. */
-  publish(event: NewEvent, options: StoreOptions = {}): Published {
-    const { due, time, deduplicationId, deduplicationWindow: window = "minutes", producer } = options;
-    if (producer !== undefined) return this.#appendOnce(event, producer);
-    return this.#deduplicate(options, () => {
-      if (due !== undefined) return this.#addDelayed(event, due, deduplicationId && `${window} ${deduplicationId}`);
-      return time === undefined ? this.#append(event) : this.#appendCopy(event, time, deduplicationId !== undefined);
-    });
-  }
-
-  #addDelayed(event: NewEvent, due: string, key: string | undefined): Published {
-    const id = generateDelayedId(due);
-    const insert = "INSERT INTO delayed (id, due, topic, key, metadata, payload) VALUES (?, ?, ?, ?, ?, ?)";
-    this.#sql.run(insert, id, due, event.topic, key ?? null, formatMetadata(event), event.payload);
-    return { id, time: due };
-  }
-
-  /** Publishes a delayed event, unless another process has done so. Returns its new id. */
-  publishDelayed(id: string): string | undefined {
-    const event = readDelayedEvent(this.#sql, id);
-    this.#sql.run("DELETE FROM delayed WHERE id = ?", id);
-    return event && this.#append(event).id;
-  }
-
-  /** Adds a recurring event, or replaces the one with the same id. */
-  addRecurring(id: string, event: NewEvent, { cron, timeZone }: Recurrence, times: RecurringTimes): Published {
-    // A deployment that runs during a downtime must not drop the occurrence that was missed.
-    const select = "SELECT last, since, due FROM delayed WHERE id = ? AND cron = ? AND zone = ? AND since <= ?";
-    const existing = this.#sql.get<RecurringTimes>(select, id, cron, timeZone, times.since + MAX_SKEW_MS);
-    const { last, since, due } = existing ?? times;
-    const insert = "INSERT OR REPLACE INTO delayed VALUES (?, ?, ?, ?, ?, ?, ?, NULL, ?, ?)";
-    this.#sql.run(insert, id, due, event.topic, cron, timeZone, last, since, formatMetadata(event), event.payload);
-    return { id, time: due };
-  }
-
-  /** Moves a recurring event, unless another process has moved or replaced it. Returns the id of its occurrence. */
-  advanceRecurring(id: string, oldSince: number, { due, last, since, occurs }: Occurrence): string | undefined {
-    const update = "UPDATE delayed SET due = ?, last = ?, since = ? WHERE id = ? AND since = ? RETURNING 1";
-    const hasMoved = this.#sql.get(update, due, last, since, id, oldSince) !== undefined;
-    const event = hasMoved && occurs ? readDelayedEvent(this.#sql, id) : undefined;
-    return event && this.#append(event).id;
+  /** Adds an event or a schedule, unless the ledger has it already. */
+  publish(event: NewEvent): Published {
+    const { time, deduplicationId, producer } = event;
+    const seqBefore = this.#seq;
+    const published = this.#ledger.publish(
+      event,
+      () => time === undefined ? this.#append(event) : this.#appendCopy(event, time, deduplicationId !== undefined),
+    );
+    if (producer !== undefined && this.#seq > seqBefore) this.#logProgress(producer);
+    else if (producer !== undefined) this.#hasUnloggedProgress = true;
+    return published;
   }
 
   /** Adds an event with the current time. */
@@ -187,27 +138,8 @@ export class Appender {
     return this.#sql.get<{ key: string }>(FIND_LAST_EQUAL, ...values)?.key;
   }
 
-  /** Calls `publish` only for the first event with a deduplication id, and returns the first result. */
-  #deduplicate(options: StoreOptions, publish: () => Published): Published {
-    const { deduplicationId, deduplicationWindow: window = "minutes" } = options;
-    if (deduplicationId === undefined) return publish();
-    const sql = `SELECT id, time FROM keys WHERE name = ?1 AND window = ?2 AND added BETWEEN ?3 AND ?4
-      UNION ALL SELECT id, due FROM delayed WHERE key = ?2 || ' ' || ?1`;
-    const first = this.#sql.get<Published>(sql, deduplicationId, window, ...computeWindowBounds(window));
-    if (first !== undefined) return { id: first.id, time: first.time };
-    const { id, time } = publish();
-    this.#sql.run("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?)", deduplicationId, window, id, time, Date.now());
-    this.#addedIdempotencyKeys++;
-    return { id, time };
-  }
-
-  #appendOnce(event: NewEvent, producer: ProducerSequence): Published {
-    if (this.#runs.length === 0) this.#producers.catchUp();
-    const progress = this.#producers.get(producer.id);
-    const id = progress.find(producer);
-    if (id !== undefined) return { id, time: DATABASE_ID_FORMAT.parseTime(id) };
-    const published = this.#append(event);
-    progress.add(producer, published.id);
+  /** Records that the last row is an event of a producer. */
+  #logProgress(producer: ProducerSequence): void {
     const run = this.#runs.at(-1);
     const isNext = run?.id === producer.id && run.sequence + run.events === producer.sequence &&
       run.firstSeq + run.events === this.#seq;
@@ -215,14 +147,11 @@ export class Appender {
       run.events++;
       run.oldest = Math.max(run.oldest, producer.oldest);
     } else this.#runs.push({ ...producer, firstSeq: this.#seq, events: 1 });
-    return published;
   }
 
   /** Saves the progress of the producers, in the caller's transaction. Call it before events are removed. */
   saveProducers(end: number): void {
-    this.#producers.catchUp();
-    const count = this.#producers.save(end);
-    if (count > 0) removeExpiredKeys(this.#sql, 2 * count);
+    this.#producers.saveUpTo(end);
   }
 
   #insertRows(): void {
@@ -242,30 +171,46 @@ export class Appender {
   }
 }
 
-/** Reads a delayed or a recurring event. Its time is when it is due. */
-export function readDelayedEvent(sql: Sqlite, id: string): EventParts | undefined {
-  const select = "SELECT due, topic, metadata, payload FROM delayed WHERE id = ?";
-  const row = sql.get<{ due: string; topic: string; metadata: string | null; payload: Uint8Array }>(select, id);
-  return row && { id, time: row.due, topic: row.topic, payload: row.payload, ...parseMetadata(row.metadata) };
-}
+/** The producers of a database: those in their table, and those in the tail of the log. */
+class LoggedProducers extends Producers {
+  /** The state of the database when it last read the log, and the last number there. */
+  #lastRead = { version: -1, rollbacks: 0, saves: 0, seq: 0 };
 
-/** Returns the times between which an unexpired key was added. A later time is from a wrong clock. */
-function computeWindowBounds(window: keyof typeof DEDUPLICATION_WINDOW_SECONDS): [earliest: number, latest: number] {
-  return [Date.now() - DEDUPLICATION_WINDOW_SECONDS[window] * 1000, Date.now() + MAX_SKEW_MS];
-}
-
-/** Removes some expired idempotency keys and producers, in a transaction. Returns whether there were any. */
-export function removeExpiredKeys(sql: Sqlite, limit: number): boolean {
-  const expired = `SELECT name FROM keys WHERE window = ?1 AND added < ?2
-    UNION ALL SELECT name FROM keys WHERE window = ?1 AND added > ?3 LIMIT ?4 + 0`;
-  const remove = `DELETE FROM keys WHERE +window = ?1 AND name IN (${expired})`;
-  let count = sql.run(
-    "DELETE FROM producers WHERE rowid IN (SELECT rowid FROM producers WHERE saved < ? OR saved > ? LIMIT ? + 0)",
-    ...computeWindowBounds("minutes"),
-    limit,
-  );
-  for (const window of ["minutes", "days"] as const) {
-    count += sql.run(remove, window, ...computeWindowBounds(window), limit);
+  override find(producer: ProducerSequence): Receipt | undefined {
+    this.#catchUp();
+    return super.find(producer);
   }
-  return count > 0;
+
+  /** Writes the progress up to the end of the log into the table. */
+  saveUpTo(end: number): void {
+    this.#catchUp();
+    this.save(Date.now());
+    const saves = this.#lastRead.saves + 1;
+    this.sql.run("INSERT OR REPLACE INTO saved_producers VALUES (1, ?, ?)", saves, end);
+    this.#lastRead = { ...this.#lastRead, saves, seq: end };
+  }
+
+  /** Learns what other processes have added to the log, and forgets what a rollback has undone. */
+  #catchUp(): void {
+    const { sql } = this;
+    const version = sql.readVersion();
+    if (version === this.#lastRead.version) return;
+    const { saves = 0, seq: saved = 0 } = sql.get<{ saves: number; seq: number }>("SELECT * FROM saved_producers") ??
+      {};
+    const isValid = saves === this.#lastRead.saves && sql.rollbacks === this.#lastRead.rollbacks;
+    if (!isValid) this.recent.clear();
+    let seq = isValid ? this.#lastRead.seq : saved;
+    const runs = sql.allArrays<[seq: number, run: string, ids: string]>(
+      `SELECT seq, producer, (SELECT group_concat(key, ' ' ORDER BY seq) FROM log
+         WHERE seq >= own.seq AND seq < own.seq + (own.producer ->> 3))
+       FROM log AS own WHERE seq > ? AND producer NOT NULL`,
+      seq,
+    );
+    for (const [first, run, ids] of runs) {
+      const [id, sequence, oldest]: ProducerRun = JSON.parse(run);
+      for (const [at, eventId] of ids.split(" ").entries()) this.add({ id, sequence: sequence + at, oldest }, eventId);
+      seq = first;
+    }
+    this.#lastRead = { version, rollbacks: sql.rollbacks, saves, seq };
+  }
 }

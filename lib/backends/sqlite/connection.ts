@@ -16,6 +16,7 @@ import { DurableSqlite, MAX_KEPT_WAL_BYTES, resizeReserve } from "../../platform
 import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import { isCorrupt, isFailedSync, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import type { Row } from "../store/event_table.ts";
+import { releaseKeys } from "../store/ledger.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
 import { releaseForgotten } from "../store/work/job_store.ts";
 import { type AppendedEvents, Appender } from "./appender.ts";
@@ -240,10 +241,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
       const { seq } = table.head();
       this.#appender.saveProducers(seq);
       table.allocateSeqs(() => seq + 1);
-      const remove = "DELETE FROM keys WHERE id IN (SELECT value FROM json_each(?)) AND +window = 'days'";
-      const hasKeys = this.sql.get("SELECT 1 FROM keys WHERE window = 'days'") !== undefined;
       const ids = rows.map(({ id }) => id);
-      if (hasKeys) this.sql.run(remove, JSON.stringify(ids));
+      releaseKeys(this.sql, ids);
       releaseForgotten(this.sql, ids);
       return table.markRemoved(rows, seq + 1);
     });

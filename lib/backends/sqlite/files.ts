@@ -20,7 +20,7 @@
  */
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
-import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
+import { describeNetworkFileSystem, isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { getParentDirectory, ignoreNotFound } from "../../platform/files/paths.ts";
 import { NotRegularFileError, openRegularFile } from "../../platform/files/regular_file.ts";
 import { checkPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
@@ -149,11 +149,10 @@ function createDatabase(path: string): void {
 }
 
 function checkLocalFileSystem(path: string, info: Deno.FileInfo): void {
-  if (!path.startsWith("\\\\") && !isOnNetworkFileSystem(path, info)) return;
-  throw new Error(
-    "it is on a network file system, where the locks of SQLite do not hold; " +
-      "run ollie hub on the machine that has the disk, and use its URL",
-  );
+  const directory = getParentDirectory(path);
+  if (path.startsWith("\\\\") || isOnNetworkFileSystem(directory, info)) {
+    throw new Error(describeNetworkFileSystem(directory));
+  }
 }
 
 /** Refuses a hard link that lacks the side files. Each name would get its own WAL, and corrupt the other's commits. */

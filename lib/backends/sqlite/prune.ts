@@ -6,11 +6,11 @@
 import { sleep } from "../../platform/async/timers.ts";
 import { isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
+import { sweepKeys } from "../store/ledger.ts";
 import { type Pruned, type PruneOptions, Pruner, type PruneRun, type RunOptions } from "../store/retention/pruning.ts";
 import type { RetentionTarget } from "../store/retention/retention.ts";
 import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../store/retention/rules.ts";
 import { compileUnfinished } from "../store/work/group_position.ts";
-import { removeExpiredKeys } from "./appender.ts";
 import { Connection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
 import { DatabaseTable } from "./schema.ts";
@@ -114,7 +114,7 @@ class DatabasePruning extends Pruner {
     await this.applyRules(table, rules);
     if (this.options.dryRun) return;
     if (!this.options.isQuick) {
-      while (await this.#write(({ database }) => removeExpiredKeys(database, PRUNE_BATCH_SIZE)));
+      while (await this.#write(({ database }) => sweepKeys(database, PRUNE_BATCH_SIZE)));
       await this.#removeEmptyEpochs();
     }
     await this.#vacuum();

@@ -14,7 +14,7 @@ import {
   type Row,
   type RowContent,
 } from "../store/event_table.ts";
-import { PRODUCER_SCHEMA } from "../store/producer_progress.ts";
+import { LEDGER_SCHEMA } from "../store/ledger.ts";
 import { JOB_SCHEMA } from "../store/work/job_store.ts";
 
 /** `Olli` in ASCII, in the header of the file. See https://sqlite.org/pragma.html#pragma_application_id. */
@@ -23,7 +23,7 @@ export const APPLICATION_ID = 0x4f6c6c69;
 /**
  * The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables.
  */
-export const SCHEMA_VERSION = 5;
+export const SCHEMA_VERSION = 6;
 
 export const PAGE_BYTES = 4096;
 
@@ -35,18 +35,9 @@ export const DATABASE_SCHEMA: readonly string[] = [
   "CREATE INDEX by_key ON log (key)",
   ...JOB_SCHEMA,
   "CREATE TABLE identity (id TEXT NOT NULL) STRICT",
-  // The idempotency keys. `id` and `time` are the result of the first call.
-  `CREATE TABLE keys (name TEXT, window TEXT, id TEXT NOT NULL, time TEXT NOT NULL, added INTEGER NOT NULL,
-    PRIMARY KEY (name, window)) STRICT, WITHOUT ROWID`,
-  "CREATE INDEX keys_by_age ON keys (window, added)",
-  "CREATE INDEX keys_by_event ON keys (id)",
-  ...PRODUCER_SCHEMA,
-  // A recurring event has last occurred or was added at `last`. It is `due` at its first time after `since`.
-  `CREATE TABLE delayed (id TEXT NOT NULL UNIQUE, due TEXT NOT NULL, topic TEXT NOT NULL, cron TEXT, zone TEXT,
-    last INTEGER, since INTEGER, key TEXT, metadata TEXT, payload BLOB NOT NULL) STRICT`,
-  "CREATE INDEX by_due ON delayed (due, id)",
-  "CREATE INDEX delayed_by_key ON delayed (key) WHERE key NOT NULL",
-  "CREATE INDEX recurring ON delayed (since) WHERE since NOT NULL",
+  ...LEDGER_SCHEMA,
+  // The table `producers` has been written `saves` times, and covers the log up to `seq`.
+  "CREATE TABLE saved_producers (id INTEGER PRIMARY KEY, saves INTEGER NOT NULL, seq INTEGER NOT NULL) STRICT",
   // For other programs: docs/reference/sqlite.md.
   `CREATE VIEW events AS SELECT seq, key AS id,
     printf('%.4s-%.2s-%.2sT%.2s:%.2s:%.2s.%.9sZ', key, substr(key, 5), substr(key, 7), substr(key, 9), substr(key, 11),

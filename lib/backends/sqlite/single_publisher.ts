@@ -5,22 +5,20 @@
  */
 import { DatabaseSync } from "node:sqlite";
 import type { Publisher } from "../../core/bus/bus.ts";
-import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
-import { validatePayload } from "../../core/event/payload.ts";
 import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
+import { checkEvent } from "../store/ledger.ts";
 import { Connection } from "./connection.ts";
 import { toBusError } from "./files.ts";
 
-/** Returns a publisher that opens the file for each event. The topic must be valid, and the event must not recur. */
+/** Returns a publisher that opens the file for each event. */
 export function createSinglePublisher(path: string, sync: boolean): Publisher {
   provideSqlite({ DatabaseSync });
   const fail = (action: string) => (error: unknown) => Promise.reject(toBusError(`${action} sqlite:${path}`, error));
   return {
-    async publish(topic, payload, rawOptions = {}) {
-      const options = normalizePublishOptions(topic, rawOptions);
-      const event = { topic, payload: validatePayload(topic, payload), headers: options.headers, via: options.via };
+    async publish(topic, payload, options) {
+      const event = await checkEvent({ topic, payload, options });
       await using connection = await Connection.open(path, "bus").catch(fail("open"));
-      return await connection.append((appender) => appender.publish(event, options), { sync, isAlone: true })
+      return await connection.append((appender) => appender.publish(event), { sync, isAlone: true })
         .catch(fail("publish to"));
     },
     close: () => Promise.resolve(),

@@ -17,27 +17,24 @@ import {
   type PublishResult,
   unwrapResult,
 } from "../../core/bus/publish/batch.ts";
-import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
-import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
 import type { BusEvent } from "../../core/event/event.ts";
-import { validatePayload } from "../../core/event/payload.ts";
-import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { toError, warn } from "../../platform/runtime/errors.ts";
 import { catchRefusal, ROW_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
-import type { Timer } from "../../platform/time/clock.ts";
+import { systemClock, type Timer } from "../../platform/time/clock.ts";
+import "../../platform/time/register_croner.ts";
+import { checkEvent, type NewEvent } from "../store/ledger.ts";
 import { type Offset, parsePosition, TableLog } from "../store/log.ts";
 import { type Retention, RetentionLoop, type RetentionOptions } from "../store/retention/retention.ts";
+import { Schedules } from "../store/schedules.ts";
 import type { GroupCursor, GroupHost } from "../store/work/group_host.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { TableHost } from "../store/work/table_host.ts";
 import { Workers } from "../store/work/workers.ts";
-import type { NewEvent } from "./appender.ts";
 import { Connection, ReplacedFilesError } from "./connection.ts";
-import { DatabaseDelayedEvents } from "./delayed_events.ts";
 import { describeError, toBusError } from "./files.ts";
 import { createRetentionTarget } from "./prune.ts";
 import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
@@ -45,8 +42,6 @@ import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 
 /** Time between two checks of a served database, in milliseconds. */
 const CHECK_INTERVAL_MS = 500;
-
-type CheckedEvent = { readonly event: NewEvent; readonly options: PublishOptions };
 
 /** Options of a {@linkcode SqliteBus}. */
 export interface SqliteBusOptions {
@@ -82,7 +77,7 @@ export class SqliteBus extends AbstractBus {
   readonly #name: string;
   readonly #sync: boolean;
   readonly #catalog: DatabaseCatalog;
-  readonly #delayed: DatabaseDelayedEvents;
+  readonly #schedules: Schedules;
   readonly #workers: Workers;
   readonly #subscriptions = new Set<LogSubscription<Offset>>();
   readonly #retentions: Retention[] = [];
@@ -90,8 +85,6 @@ export class SqliteBus extends AbstractBus {
   readonly #tasks = new Set<Promise<unknown>>();
   #connection: Promise<Connection> | undefined;
   #reader: DatabaseReader | undefined;
-  /** Stops publishing the delayed events. */
-  #schedulerController: AbortController | undefined;
   /** Is set while the bus is served. */
   #checkTimer: Timer | undefined;
 
@@ -107,7 +100,16 @@ export class SqliteBus extends AbstractBus {
     this.#path = path;
     this.#sync = sync;
     this.catalog = this.#catalog = new DatabaseCatalog(name, connect);
-    this.later = this.#delayed = new DatabaseDelayedEvents(name, connect);
+    this.later = this.#schedules = new Schedules({
+      name,
+      clock: systemClock,
+      open: async () => (await connect()).sql,
+      // The subscriber or the server reports a database that cannot be opened.
+      openForScheduler: () => connect().then(({ sql, writeError }) => writeError ? undefined : sql, () => undefined),
+      change: async (change) => (await connect()).remove(({ database }) => change(database)),
+      publish: (event) => this.#storeOne({ ...event, sync: true }),
+      toBusError,
+    });
     const host = new DatabaseHost(name, connect, this);
     this.#workers = new Workers(host);
     this.groups = new StoredGroups(host);
@@ -138,46 +140,43 @@ export class SqliteBus extends AbstractBus {
   }
 
   /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
-  enqueue(topic: string, payload: Uint8Array | string, rawOptions: PublishOptions = {}): Promise<Published> {
-    const { event, options } = checkEvent({ topic, payload, options: rawOptions });
-    const recurrence = resolveRecurrence(topic, rawOptions);
-    if (recurrence !== undefined) return this.#track(this.#delayed.addRecurring(event, { ...options, ...recurrence }));
-    return this.#store([{ event, options }]).then(([result]) => unwrapResult(result));
+  enqueue(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    const event = checkEvent({ topic, payload, options });
+    return event instanceof Promise ? this.#track(event.then(this.#storeOne)) : this.#storeOne(event);
   }
 
-  /** Publishes events in one transaction. A recurring event is stored apart, so it makes each a batch of its own. */
-  override async publishBatch(events: readonly BatchEvent[], batchOptions?: BatchOptions): Promise<PublishResult[]> {
-    const recurs = events.some(({ options }) => (options?.cron ?? options?.timeZone) !== undefined);
-    if (recurs) return await super.publishBatch(events, batchOptions);
-    const batch: CheckedEvent[] = [];
-    const refusals = new Map<number, Error>();
-    for (const [index, event] of events.entries()) {
+  readonly #storeOne = async (event: NewEvent): Promise<Published> => unwrapResult((await this.#store([event]))[0]);
+
+  /** Publishes events in one transaction. */
+  override async publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]> {
+    const batch: (NewEvent | Error)[] = [];
+    for (const raw of events) {
       try {
-        if (batchOptions?.stopOnFailure && refusals.size > 0) throw createSkippedError(event.topic);
-        batch.push(checkEvent(event));
+        const event = checkEvent(raw);
+        batch.push(event instanceof Promise ? await this.#track(event) : event);
       } catch (error) {
-        refusals.set(index, toError(error));
+        batch.push(toError(error));
       }
     }
-    const results = await this.#store(batch, batchOptions).catch((error) => batch.map(() => toError(error)));
-    for (const [index, refusal] of refusals) results.splice(index, 0, refusal);
-    return results;
+    return await this.#store(batch, options).catch((error) => batch.map((it) => it instanceof Error ? it : error));
   }
 
-  /** Stores checked events in one transaction. Returns the result or the refusal of each. */
-  async #store(batch: readonly CheckedEvent[], { stopOnFailure }: BatchOptions = {}): Promise<PublishResult[]> {
-    const sync = batch.some(({ options }) => options.sync ?? this.#sync);
-    const bytes = batch.reduce((sum, { event }) => sum + event.payload.length + ROW_OVERHEAD_BYTES, 0);
+  /** Stores the checked events of a batch in one transaction. Returns the result or the refusal of each. */
+  async #store(batch: readonly (NewEvent | Error)[], { stopOnFailure }: BatchOptions = {}): Promise<PublishResult[]> {
+    const events = batch.filter((event): event is NewEvent => !(event instanceof Error));
+    const sync = events.some(({ sync }) => sync ?? this.#sync);
+    const bytes = events.reduce((sum, { payload }) => sum + payload.length + ROW_OVERHEAD_BYTES, 0);
     try {
       const connection = await this.#connect();
       const results = await connection.append((appender) => {
         let previous: PublishResult | undefined;
-        return batch.map(({ event, options }) => {
+        return batch.map((event) => {
+          if (event instanceof Error) return previous = event;
           if (stopOnFailure && previous instanceof Error) return createSkippedError(event.topic);
-          return previous = catchRefusal(() => appender.publish(event, options));
+          return previous = catchRefusal(() => appender.publish(event));
         });
       }, { sync, bytes });
-      if (batch.some(({ options }) => options.due !== undefined)) this.#delayed.wake();
+      if (events.some(({ schedule }) => schedule !== undefined)) this.#schedules.wake();
       return results;
     } catch (error) {
       throw toBusError(`publish to ${this.#name}`, error);
@@ -263,13 +262,8 @@ export class SqliteBus extends AbstractBus {
   }
 
   #updateScheduler(): void {
-    if (this.#checkTimer === undefined && this.#subscriptions.size === 0) {
-      this.#schedulerController?.abort();
-      this.#schedulerController = undefined;
-    } else if (this.#schedulerController === undefined) {
-      this.#schedulerController = new AbortController();
-      this.#track(this.#delayed.runScheduler(this.#schedulerController.signal));
-    }
+    if (this.#checkTimer !== undefined || this.#subscriptions.size > 0) this.#schedules.start();
+    else this.#track(this.#schedules.stop());
   }
 
   #track<Result>(task: Promise<Result>): Promise<Result> {
@@ -321,16 +315,6 @@ export class SqliteBus extends AbstractBus {
     this.#connection = this.#reader = undefined;
     await (await connection?.catch(() => undefined))?.[Symbol.asyncDispose]();
   }
-}
-
-/** Checks an event, and returns it as the store takes it. */
-function checkEvent({ topic, payload, options: raw = {} }: BatchEvent): CheckedEvent {
-  checkTopic(topic);
-  const checked = validatePayload(topic, payload);
-  // The caller may change its bytes before they are written, or before a subscriber of this process has read them.
-  const bytes = checked === payload ? new Uint8Array(checked) : checked;
-  const options = normalizePublishOptions(topic, raw);
-  return { event: { topic, payload: bytes, headers: options.headers, via: options.via }, options };
 }
 
 /** A database as the host of work groups. Their tables are in the same file as the events. */

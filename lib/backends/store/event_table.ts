@@ -145,7 +145,7 @@ export interface NewRow extends RowContent {
   readonly expires?: number | null;
   /** The priority of its jobs. */
   readonly priority: number;
-  /** The progress of its producer: `producer_progress.ts`. */
+  /** The progress of its producer: `sqlite/appender.ts`. */
   producer?: string;
 }
 

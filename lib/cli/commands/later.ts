@@ -114,7 +114,7 @@ export async function run(args: readonly string[]): Promise<number> {
 async function findIdsByKey(later: DelayedEvents, key: string): Promise<string[]> {
   const ids = [];
   for (const { id, topic, cron } of await later.list()) {
-    if (cron !== undefined && id === await hashScheduleKey(topic, key)) ids.push(id);
+    if (cron !== undefined && id === hashScheduleKey(topic, key)) ids.push(id);
   }
   return ids;
 }

@@ -3,14 +3,12 @@
  *
  * @module
  */
-import { DuePublisher } from "../../backends/directory/delayed/due_publisher.ts";
-import { errorMessage } from "../../platform/runtime/errors.ts";
+import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION } from "../options/args.ts";
 import { parseBusArgs, parseBusOperand, resolveBus } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
-import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
@@ -47,35 +45,15 @@ export async function run(args: readonly string[]): Promise<number> {
   const address = parseBusOperand(operands[0]);
   const resolved = await resolveBus(address, backendFlags);
   requireBus(resolved);
-  if (resolved.path === undefined) {
-    await using bus = resolved.bus;
-    const { later } = bus;
-    if (later?.publishDue === undefined) {
-      throw new UsageError(
-        `cannot publish the delayed events of ${address}: it is not a directory or a database; ` +
-          "name one of these, since a hub, a 9P server and NATS publish their own",
-      );
-    }
-    dropPermissionsExcept(...resolved.permissions);
-    const ids = await later.publishDue();
-    if (values.verbose) await printResult(formatIdLines(ids));
-    return 0;
+  await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
+  if (bus.later?.publishDue === undefined) {
+    throw new UsageError(
+      `cannot publish the delayed events of ${address}: it is not a directory or a database; ` +
+        "name one of these, since a hub, a 9P server and NATS publish their own",
+    );
   }
-  const { path } = resolved;
-  dropPermissionsExcept("read", "write");
-
-  const published: string[] = [];
-  let status = 0;
-  const onFailure = (error: unknown) => {
-    logLine("ollie tick", errorMessage(error));
-    status = 1;
-  };
-  await using publisher = new DuePublisher(path, { onPublished: (id) => void published.push(id), onFailure });
-  await publisher.publishDue(await publisher.delayed.list(onFailure));
-  if (values.verbose) await printResult(formatIdLines(published));
-  return status;
-}
-
-function formatIdLines(ids: readonly string[]): string {
-  return ids.map((id) => `${id}\n`).join("");
+  dropPermissionsExcept(...resolved.permissions);
+  const ids = await bus.later.publishDue();
+  if (values.verbose) await printResult(ids.map((id) => `${id}\n`).join(""));
+  return 0;
 }

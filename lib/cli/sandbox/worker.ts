@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { DueScheduler } from "../../backends/directory/delayed/due_publisher.ts";
 import { ensureBusDirectory } from "../../backends/directory/presence.ts";
 import { startRetention } from "../../backends/directory/prune/retention.ts";
 import { openBus } from "../../backends/open.ts";
@@ -144,14 +143,9 @@ async function openServedBus(
     await bus.serve(onFailure);
     return addRetention(bus, () => bus.startRetention({ rules: retention, log }));
   }
-  const bus = resources.use(
-    path === undefined
-      ? await openBus(address, options)
-      : new (await import("../../backends/directory/directory_bus.ts")).DirectoryBus(path, { sync }),
-  );
-  // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
-  // server has none until a client reads.
-  if (path !== undefined) resources.use(new DueScheduler(path));
-  if (path === undefined) return { bus };
+  if (path === undefined) return { bus: resources.use(await openBus(address, options)) };
+  const { DirectoryBus } = await import("../../backends/directory/directory_bus.ts");
+  const bus = resources.use(new DirectoryBus(path, { sync }));
+  bus.serve();
   return addRetention(bus, () => startRetention(path, { rules: retention, log }));
 }

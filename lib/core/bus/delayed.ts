@@ -97,7 +97,7 @@ export interface DelayedEvents {
   cancel(id: string): Promise<boolean>;
 
   /**
-   * Publishes the events that are due. Only a database has this method.
+   * Publishes the events that are due. Only a directory, a database and `mem:` have this method.
    *
    * @returns the ids of the published events
    * @throws {BusError} If one of them cannot be published.
@@ -105,7 +105,7 @@ export interface DelayedEvents {
   publishDue?(): Promise<readonly string[]>;
 }
 
-// The ids of delayed events on NATS and `mem:`. An id has the time when the event is due, and then a unique text
+// The ids of delayed events without a key. An id has the time when the event is due, and then a unique text
 // that begins with the time when the id was made. So sorted ids are in the order in which the events are due. Events
 // that are due at the same time are in the order in which programs delayed them.
 

@@ -43,18 +43,13 @@ function isAtPath(file: Deno.FsFile, path: string): boolean {
 
 /** Reads a file that this process has locked. */
 export function readLocked(file: Deno.FsFile): string {
-  return new TextDecoder().decode(readLockedBytes(file, file.statSync().size));
-}
-
-/** Reads the first `size` bytes of a file that this process has locked. */
-export function readLockedBytes(file: Deno.FsFile, size: number): Uint8Array {
   file.seekSync(0, Deno.SeekMode.Start);
-  const bytes = new Uint8Array(size);
+  const bytes = new Uint8Array(file.statSync().size);
   let bytesRead = 0;
   for (let count; bytesRead < bytes.length && (count = file.readSync(bytes.subarray(bytesRead))) !== null;) {
     bytesRead += count;
   }
-  return bytes.subarray(0, bytesRead);
+  return new TextDecoder().decode(bytes.subarray(0, bytesRead));
 }
 
 /**
@@ -71,14 +66,6 @@ export async function openLockFile(path: string, timeoutMs = LOCK_TIMEOUT_MS): P
     if (file !== undefined) return file;
     createLockFile(path);
   }
-}
-
-/** Does what {@linkcode openLockFile} does, but returns `undefined` instead of waiting for another process. */
-export function tryOpenLockFile(path: string): Deno.FsFile | undefined {
-  createLockFile(path);
-  const file = ignoreNotFound(() => openRegularFile(path, { read: true, write: true }));
-  if (file?.tryLockSync(true) && isAtPath(file, path)) return file;
-  file?.close();
 }
 
 /**
@@ -112,18 +99,11 @@ export function breakHardLink(path: string, file: Deno.FsFile): Deno.FsFile {
   // A new lock file is empty, and has a second name for a moment.
   if ((info.nlink ?? 1) <= 1 || info.size === 0) return file;
   using shared = file;
-  return replaceByCopy(path, shared);
-}
-
-/** Replaces a locked file by a synced copy, and then closes it. Returns the copy, which is locked. */
-export function replaceByCopy(path: string, file: Deno.FsFile): Deno.FsFile {
-  const copy = writeLocked(path, readLocked(file), copyPermissions(file.statSync()), "replace");
-  file.close();
-  return copy;
+  return writeLocked(path, readLocked(shared), copyPermissions(info), "replace");
 }
 
 /** Returns the error for a file that another process has locked. */
-export function createBusyError(): Error {
+function createBusyError(): Error {
   return new Deno.errors.Busy("another process is using it");
 }
 

@@ -3,6 +3,13 @@
  *
  * @module
  */
+import { tryOrUndefined } from "../runtime/errors.ts";
+
+/**
+ * The file by which a user declares a directory local. The kernel reports one type for all of FUSE, whether it is sshfs
+ * or mergerfs. Unlike an option, a file makes all processes agree.
+ */
+export const LOCAL_MARKER = ".ollie-local";
 
 /** The types of NFS, SMB, CIFS, SMB2, 9P, Ceph, AFS, Lustre and FUSE in statfs(2). */
 const NETWORK_FILE_SYSTEM_TYPES = [
@@ -17,10 +24,19 @@ const NETWORK_FILE_SYSTEM_TYPES = [
   0x65735546,
 ];
 
-/** Whether other machines may change a file or a directory. SQLite cannot share memory with them. */
-export function isOnNetworkFileSystem(path: string, { dev }: Deno.FileInfo): boolean {
+/** Whether other machines may change the files in a directory. SQLite cannot share memory with them. */
+export function isOnNetworkFileSystem(directory: string, { dev }: Deno.FileInfo): boolean {
   // Skip statfs for a local disk, which has a major device number: loading node:fs takes 28 ms.
   if (Deno.build.os !== "linux" || (dev & 0xfff00) !== 0) return false;
   if (Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state !== "granted") return false;
-  return NETWORK_FILE_SYSTEM_TYPES.includes(globalThis.process.getBuiltinModule("node:fs").statfsSync(path).type >>> 0);
+  const { type } = globalThis.process.getBuiltinModule("node:fs").statfsSync(directory);
+  if (!NETWORK_FILE_SYSTEM_TYPES.includes(type >>> 0)) return false;
+  return tryOrUndefined(() => Deno.lstatSync(`${directory}/${LOCAL_MARKER}`)) === undefined;
+}
+
+/** Returns why a directory on a network file system cannot hold a database, with the remedies. */
+export function describeNetworkFileSystem(directory: string): string {
+  return "it is on a network file system, where the locks of SQLite do not hold; " +
+    "run ollie hub on the machine that has the disk, and use its URL; " +
+    `if only this machine uses the files, as with mergerfs, create the file ${directory}/${LOCAL_MARKER}`;
 }

@@ -58,6 +58,11 @@ export class DurableSqlite extends Sqlite {
     this.#options = options;
   }
 
+  /** Whether an I/O error of this connection may have left a commit in the WAL, which the next process recovers. */
+  get hasFailed(): boolean {
+    return this.#hasFailed;
+  }
+
   /**
    * Runs a transaction that writes.
    *

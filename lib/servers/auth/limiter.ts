@@ -327,7 +327,7 @@ export class ClientLimiter {
       throw new RefusedEventError(`${failure}: ${this.#recordHit(usage, "scheduledBytes", "shorten the payload")}`);
     }
     const recurrence = resolveRecurrence(topic, options);
-    const replacedId = recurrence && await deriveScheduleId(topic, payload, { ...options, ...recurrence });
+    const replacedId = recurrence && deriveScheduleId(topic, payload, { ...options, ...recurrence });
     if (usage.schedules === undefined) usage.loadSchedules(this.#lastListing ??= await listWithAuthors(bus));
     // One listing serves all requests that have waited for it.
     if (usage.findScheduleLimit(payload.length, replacedId) !== undefined && usage.listedAt <= requestedAt) {

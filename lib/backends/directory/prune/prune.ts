@@ -8,15 +8,15 @@
  * @module
  */
 import { hasPassed } from "../../../core/event/headers.ts";
-import { wrapError } from "../../../platform/errors/bus_error.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode } from "../../../platform/files/regular_file.ts";
 import { caller } from "../../../platform/files/trust.ts";
 import { generateTemporaryPath, syncPath, TEMPORARY_FILE_PREFIX, tryLinkFile } from "../../../platform/files/writer.ts";
-import { errorMessage, errorReason, isDiskFull, tryOrUndefined, warn } from "../../../platform/runtime/errors.ts";
+import { errorReason, isDiskFull, tryOrUndefined, warn } from "../../../platform/runtime/errors.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
+import { releaseKeys, sweepKeys } from "../../store/ledger.ts";
 import {
   type Pruned,
   type PruneOptions,
@@ -41,10 +41,9 @@ import { recordPruned, type Removal } from "../index/last_pruned.ts";
 import { refreshIndex, writeWhenUnlocked } from "../index/listing.ts";
 import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../index/open.ts";
 import { checkSubdirectory, isNameInUse, MTIME_GRANULARITY_MS, statEvent, type Subdirectory } from "../layout.ts";
-import { mayBeCopiedByLink, mayHaveHeaders } from "../name.ts";
-import type { DeduplicationWindow } from "../publish/key_file.ts";
-import { removeStaleKeys } from "../publish/stale_keys.ts";
-import { DirectoryGroupDatabase } from "../work/group_database.ts";
+import { isEventName, mayBeCopiedByLink, mayHaveHeaders } from "../name.ts";
+import { StagedEvents } from "../publish/staged_events.ts";
+import { SharedDatabase } from "../work/database.ts";
 
 /** Number of removals between two yields. On a busy machine, fewer fit in a time slice than arrive until the next. */
 const REMOVALS_PER_TURN = 128;
@@ -81,10 +80,7 @@ const TEMPORARY_NAME_PATTERN = new RegExp(`^${TEMPORARY_FILE_PREFIX}.*-[0-9a-f-]
  * ```
  */
 export async function prune(directory: string, options: PruneOptions): Promise<Pruned> {
-  const { removed } = await pruneOnce(directory, listRules(options), options);
-  if (options.dryRun) return removed;
-  for (const window of ["minutes", "days"] as const) await pruneKeys(directory, window, options.signal);
-  return removed;
+  return (await pruneOnce(directory, listRules(options), options)).removed;
 }
 
 /** Keeps the shared index open between runs. */
@@ -104,7 +100,7 @@ function findFollowedIndex({ index, usedAt = Infinity }: IndexCache = {}): Event
 }
 
 /**
- * Does what {@linkcode prune} does, except for the keys, for a caller that prunes repeatedly.
+ * Does what {@linkcode prune} does, for a caller that prunes repeatedly.
  *
  * @param indexCache holds the shared index between runs, since each opening that writes takes an epoch; the caller
  * closes it
@@ -116,40 +112,21 @@ export async function pruneOnce(
   options: RunOptions,
   indexCache?: IndexCache,
 ): Promise<PruneRun> {
-  const pruning = new DirectoryPruning(busPath, options);
+  await using database = new SharedDatabase(busPath);
+  const pruning = new DirectoryPruning(database, options);
   try {
     if (ignoreNotFound(() => Deno.statSync(busPath)) === undefined) throw new Error("there is no such directory");
     if (ignoreNotFound(() => checkSubdirectory(busPath, "events")) === undefined) {
       throw new Error("it is not a bus, since it has no events/");
     }
     // Remove the orphans first. They may take the space that the index needs.
-    if (!options.isQuick) {
-      await pruning.removeOrphans();
-      // The delayed events stay, but killed publishers may have left files beside them.
-      if (ignoreNotFound(() => checkSubdirectory(busPath, "later")) !== undefined) {
-        await new DirectoryPruning(`${busPath}/later`, options).removeOrphans();
-      }
-    }
+    if (!options.isQuick) await pruning.removeOrphans();
     await pruning.removeEvents(rules, indexCache);
-    await pruning.releaseForgotten();
+    await pruning.releaseRows();
   } catch (error) {
     pruning.fail(busPath, isLocked(error) ? INDEX_LOCKED_MESSAGE : errorReason(error, busPath), error);
   }
   return pruning;
-}
-
-/**
- * Removes the expired idempotency keys of one window.
- *
- * @returns the number of removed files
- * @throws {BusError} If their directory cannot be read.
- */
-export async function pruneKeys(busPath: string, window: DeduplicationWindow, signal?: AbortSignal): Promise<number> {
-  try {
-    return await removeStaleKeys(busPath, window, signal);
-  } catch (error) {
-    throw wrapError(error, `cannot prune ${busPath}: ${errorReason(error, busPath)}`);
-  }
 }
 
 /** One run over one directory. */
@@ -163,6 +140,7 @@ class DirectoryPruning extends Pruner {
   /** Why some removals are not in `DIR/pruned`; otherwise `undefined`. */
   #recordFailureReason: string | undefined;
   readonly #busPath: string;
+  readonly #database: SharedDatabase;
   /** The directories from which files were removed, as they were at the first removal. */
   readonly #subdirectories = new Map<Subdirectory, Deno.FileInfo>();
   /** The removals that run on other threads. One that fails leaves an orphan in `tmp/`. */
@@ -170,19 +148,21 @@ class DirectoryPruning extends Pruner {
   /** The events that a quick run has removed. */
   readonly #removedIds: string[] = [];
 
-  constructor(busPath: string, options: RunOptions) {
+  constructor(database: SharedDatabase, options: RunOptions) {
     super(options);
-    this.#busPath = busPath;
+    this.#database = database;
+    this.#busPath = database.busPath;
   }
 
   /** Removes the files that killed writers have left, and the sidecar files of events that were removed by hand. */
   async removeOrphans(): Promise<void> {
     const workedMsBefore = this.timeSlice.busyMs;
-    this.removed.orphans = await this.#removeOrphanFiles("tmp", () => true);
+    // If the ledger cannot be read, any event in `tmp/` may be one that it has accepted.
+    const staged = await new StagedEvents(this.#database).finish().catch(() => undefined);
+    this.removed.orphans = await this.#removeOrphanFiles("tmp", (name) => !(staged?.has(name) ?? isEventName(name)));
     await this.#removeOrphanFiles(".", (name) => TEMPORARY_NAME_PATTERN.test(name));
-    await this.#removeOrphanFiles("recurring", (name) => name.startsWith(TEMPORARY_FILE_PREFIX));
     for (const subdirectory of ["via", "headers"] as const) {
-      await this.#removeOrphanFiles(subdirectory, (name) => statEvent(this.#busPath, name) === undefined);
+      await this.#removeOrphanFiles(subdirectory, (name) => !isNameInUse(this.#busPath, name));
     }
     this.removalMs += this.timeSlice.busyMs - workedMsBefore;
   }
@@ -291,39 +271,44 @@ class DirectoryPruning extends Pruner {
     await this.reportStep();
   }
 
-  protected async findUnfinished(index: EventTable, resources: DisposableStack): Promise<(row: Row) => boolean> {
+  protected async findUnfinished(index: EventTable): Promise<(row: Row) => boolean> {
     try {
-      const { sql } = resources.use(await DirectoryGroupDatabase.open(this.#busPath));
-      return compileUnfinished(sql, this.#sharedIndex ?? index);
+      const database = await this.#database.open();
+      return database === undefined ? () => false : compileUnfinished(database.sql, this.#sharedIndex ?? index);
     } catch (error) {
-      if (error instanceof Deno.errors.NotFound) return () => false;
-      throw new Error(`cannot read its work groups: ${errorMessage(error)}`, { cause: error });
+      throw new Error(`cannot read its work groups: ${this.#database.describeError(error)}`, { cause: error });
     }
   }
 
   /**
-   * Deletes what the work groups remember of removed events. A full run checks all their rows, as it does for sidecar
-   * files. So it makes up for a failure here, and for files that were removed by hand.
+   * Deletes what the work groups and the ledger remember of removed events. A full run checks all their rows, as it does
+   * for sidecar files. So it makes up for a failure here, and for files that were removed by hand.
    */
-  async releaseForgotten(): Promise<void> {
+  async releaseRows(): Promise<void> {
     const { isQuick, dryRun } = this.options;
     if (dryRun || (isQuick && this.#removedIds.length === 0)) return;
     try {
-      using groups = await DirectoryGroupDatabase.open(this.#busPath);
-      if (groups.sql.get("SELECT 1 FROM forgotten") === undefined) return;
-      const select = `SELECT DISTINCT id FROM forgotten WHERE id > ? ORDER BY id LIMIT ${this.maxBatchRows}`;
-      const readPage = (last = "") =>
-        isQuick ? this.#removedIds.splice(0) : groups.sql.allArrays<[string]>(select, last).flat();
-      for (let page = readPage(); page.length > 0; page = readPage(page.at(-1))) {
-        const ids = isQuick ? page : page.filter((id) => statEvent(this.#busPath, id) === undefined);
+      const database = await this.#database.open();
+      if (database === undefined) return;
+      const { sql } = database;
+      const change = <Result>(change: () => Result) => this.timeSlice.awaitUntimed(database.changeJobs(change, false));
+      while (!isQuick && await change(() => sweepKeys(sql, this.maxBatchRows))) await this.reportStep();
+      const select = `SELECT id FROM forgotten WHERE id > ?1 UNION SELECT id FROM keys WHERE long AND id > ?1
+        ORDER BY id LIMIT ${this.maxBatchRows}`;
+      const readPage = (last = "") => sql.allArrays<[string]>(select, last).flat();
+      for (let page = readPage(); page.length > 0; page = isQuick ? [] : readPage(page.at(-1))) {
+        const ids = isQuick ? this.#removedIds : page.filter((id) => !isNameInUse(this.#busPath, id));
         await this.reportStep();
         if (ids.length === 0) continue;
         // A power cut must not bring back an event without its rows.
         await this.timeSlice.awaitUntimed(syncPath(`${this.#busPath}/events`));
-        await this.timeSlice.awaitUntimed(groups.changeJobs(() => releaseForgotten(groups.sql, ids), false));
+        await change(() => {
+          releaseForgotten(sql, ids);
+          releaseKeys(sql, ids);
+        });
       }
     } catch {
-      // The bus has no groups, this user may not write them, or the disk is full.
+      // This user may not write the database, or the disk is full.
     }
   }
 

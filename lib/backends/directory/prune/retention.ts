@@ -1,5 +1,5 @@
 /**
- * Keeps a directory within limits while a server runs: its events, and the files of its keys.
+ * Keeps a directory within limits while a server runs.
  *
  * @module
  */
@@ -16,13 +16,7 @@ import { DirectoryFollower } from "../follower.ts";
 import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../index/open.ts";
 import { MTIME_GRANULARITY_MS } from "../layout.ts";
 import { isBusDirectory } from "../presence.ts";
-import { type IndexCache, pruneKeys, pruneOnce } from "./prune.ts";
-
-/** Minimum time between two removals of the keys whose two minutes have ended, in milliseconds. */
-const KEY_PRUNE_INTERVAL_MS = 45_000;
-
-/** Time until `deliveries/` is read again after a scan that removed nothing, as a multiple of that scan's duration. */
-const DELIVERIES_BACKOFF_FACTOR = 20;
+import { type IndexCache, pruneOnce } from "./prune.ts";
 
 /**
  * Keeps a directory within limits until it is closed, as `--retention` of `ollie hub` does. It removes events when
@@ -52,10 +46,6 @@ class DirectoryTarget implements RetentionTarget {
   readonly #indexCache: IndexCache = {};
   /** Keeps the index up to date, if the rules have filters. */
   #follower: DirectoryFollower | undefined;
-  /** When each task may run next, on the clock of `performance.now()`. */
-  readonly #nextRunAt = { keys: 0, deliveries: 0 };
-  /** Whether `deliveries/` may have stale keys. */
-  #hasStaleDeliveries = false;
 
   constructor(busPath: string) {
     this.name = busPath;
@@ -72,25 +62,7 @@ class DirectoryTarget implements RetentionTarget {
 
   async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
     if (rules.some(({ filters }) => !filters.includes(">"))) await this.#follow(options.signal);
-    const run = await pruneOnce(this.name, rules, options, this.#indexCache);
-    this.#hasStaleDeliveries ||= !options.isQuick || run.removed.events > 0;
-    return run;
-  }
-
-  async pruneKeys(signal: AbortSignal): Promise<void> {
-    const nextRunAt = this.#nextRunAt;
-    if (this.#hasStaleDeliveries && performance.now() >= nextRunAt.deliveries) {
-      const startedAt = performance.now();
-      this.#hasStaleDeliveries = false;
-      const removed = await pruneKeys(this.name, "days", signal);
-      // This reads each key, which is wasted if the removed events were not webhooks.
-      nextRunAt.deliveries = performance.now() +
-        (performance.now() - startedAt) * (removed > 0 ? 1 : DELIVERIES_BACKOFF_FACTOR);
-    }
-    if (performance.now() >= nextRunAt.keys) {
-      await pruneKeys(this.name, "minutes", signal);
-      nextRunAt.keys = performance.now() + KEY_PRUNE_INTERVAL_MS;
-    }
+    return await pruneOnce(this.name, rules, options, this.#indexCache);
   }
 
   /** Watches the directory. Otherwise each run for a busy topic would list the events of all other topics. */

@@ -3,7 +3,8 @@
  * four steps: a group commit.
  *
  * 1. Stage each event: create `tmp/NAME`, which locks the name, and its sidecar files in `headers/` and `via/`.
- * 2. Sync these files, and the directories of the sidecar files.
+ * 2. Sync these files, and the directories of the sidecar files. If an event has a key, a producer or a schedule, the
+ *    ledger then decides about the batch: `staged_events.ts`.
  * 3. Rename each `tmp/NAME` into `events/`. So a reader never sees a part of an event, also after a power cut.
  * 4. Sync `events/`, while the next batch begins. Acknowledge the events after those of the earlier batches.
  *
@@ -12,10 +13,10 @@
  * @module
  */
 import type * as NodeFs from "node:fs";
-import type { PublishOptions } from "../../../core/bus/bus.ts";
+import type { Published, PublishOptions, PublishResult } from "../../../core/bus/bus.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
+import { BusError, toErrorCode, toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
 import { ignoreNotFound, statLikelyMissing } from "../../../platform/files/paths.ts";
 import {
   createFile,
@@ -26,9 +27,10 @@ import {
   syncPath,
   tryLinkFile,
 } from "../../../platform/files/writer.ts";
-import { errorReason, isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
-import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
-import type { Origin } from "../name.ts";
+import { errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import type { NewEvent } from "../../store/ledger.ts";
+import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
+import { isEventName, type Origin, parseNameTime } from "../name.ts";
 
 /** Maximum number of events in a batch. Each holds a file open. */
 const MAX_BATCH_SIZE = 100;
@@ -40,44 +42,54 @@ const NAME_POLL_INTERVAL_MS = 1;
 export const ABANDONED_FILE_AGE_MS = 2000;
 
 /** An event that is to be written. Its options have been checked. */
-export interface NewEvent extends Pick<PublishOptions, "sync" | "via" | "headers"> {
-  /** The payload, or a function that checks and returns the path of a synced file that becomes the event. */
-  readonly payload: Uint8Array | (() => string);
+export interface EventFile extends Pick<PublishOptions, "sync" | "via" | "headers"> {
+  readonly payload: Uint8Array;
   /**
    * Yields names until one is free, once the earlier events are staged. It yields `undefined` to wait for them or for
-   * another process. It may return the name of a stored event that stands for this one.
+   * another process. If the event needs no file, it returns the id of the event or the schedule that stands for it.
    */
   readonly names: Iterator<string | undefined, string>;
-  /** Resolves when `names` can begin; until then it yields `undefined`. If it rejects, the event fails. */
-  readonly ready?: Promise<void>;
+  /** The event as the ledger takes it, if that has to decide about it. */
+  readonly entry?: NewEvent;
   /** Whether it must fail if an earlier event with this flag fails while it waits. `@default {false}` */
   readonly isChained?: boolean;
-  /** Is called when the event holds its name, with its file in `tmp/`. If it throws, the event fails. */
-  readonly onStaged?: (name: string, file: Deno.FsFile) => void;
-  /** Syncs another file that must reach the disk before the event does. */
-  readonly syncFirst?: () => Promise<void>;
-  /** Is called when the event fails in steps 1 to 3, before any later event is renamed. */
-  readonly onFailed?: (error: unknown) => void;
-  /** Returns the failure of an earlier event that stands for this one. This one then fails, too. */
-  readonly findFailure?: () => { readonly error: unknown } | undefined;
   /** Is called when the event is in `events/`, in the order of the events. `stored` settles after step 4. */
   readonly onRenamed?: (name: string, stored: Promise<unknown>) => void;
 }
 
-/** The members by which an event gets its name, and is published once. */
-export type Naming = Pick<NewEvent, "names" | "ready" | "onStaged" | "syncFirst" | "onFailed" | "findFailure">;
-
 /** A call of {@linkcode EventWriter.write}. */
 interface PendingWrite {
-  readonly event: NewEvent;
-  readonly result: PromiseWithResolvers<string>;
+  readonly event: EventFile;
+  readonly result: PromiseWithResolvers<Published>;
 }
 
 /** An event of a batch. */
-interface StagedWrite extends PendingWrite {
+export interface StagedWrite extends PendingWrite {
   readonly name: string;
-  /** Whether the batch has its files. Otherwise the directory had the event already. */
+  /** Its file in `tmp/`, if it needs one. It is open until step 3. */
+  readonly file: Deno.FsFile | undefined;
+}
+
+/** An event after step 3. */
+interface StoredWrite extends PendingWrite {
+  readonly published: Published;
+  /** Whether the batch has added its file. Otherwise the directory had the event already, or it is a schedule. */
   readonly isNew: boolean;
+}
+
+/** The decision of the ledger about an event. */
+export interface Decision {
+  readonly result: PublishResult;
+  /** Whether the ledger lists its file, or may. That file must then not be removed. */
+  readonly isStaged: boolean;
+}
+
+/** The ledger of a directory, as its writer uses it. */
+export interface BatchLedger {
+  /** Decides about the events of a batch, once their files are synced. If it fails, plain events have no decision. */
+  decide(writes: readonly StagedWrite[], filesSynced: Promise<void>): Promise<(Decision | undefined)[]>;
+  /** Takes over the staged files of the last batch, since the writer could not rename one. */
+  recordFailedRename(): void;
 }
 
 type Sidecar = "headers" | "via";
@@ -90,7 +102,7 @@ export function findOrigin({ via, headers }: PublishOptions): Origin {
 /** Writes the events of one directory, in the order of the calls. Missing directories are created. */
 export class EventWriter {
   readonly #busPath: string;
-  readonly #checkBus: () => void;
+  readonly #ledger: BatchLedger | undefined;
   readonly #queue = new Queue<PendingWrite>();
   readonly #nameChecker = new FreeNameChecker();
   /** The batch between steps 1 and 3. */
@@ -100,21 +112,20 @@ export class EventWriter {
   #isRunning = false;
   #isBusSynced = false;
 
-  /** @param checkBus throws if another user has replaced the directory itself */
-  constructor(busPath: string, checkBus: () => void = () => {}) {
+  /** @param ledger is needed for events that have an `entry` */
+  constructor(busPath: string, ledger?: BatchLedger) {
     this.#busPath = busPath;
-    this.#checkBus = checkBus;
+    this.#ledger = ledger;
   }
 
   /**
    * Writes an event.
    *
-   * @returns its name
    * @throws {BusError} If the event is published, but cannot be synced.
    * @throws {Error} If the event cannot be written. Then no part of it is left.
    */
-  write(event: NewEvent): Promise<string> {
-    const result = Promise.withResolvers<string>();
+  write(event: EventFile): Promise<Published> {
+    const result = Promise.withResolvers<Published>();
     this.#queue.push({ event, result });
     if (!this.#isRunning) this.#run();
     return result.promise;
@@ -130,7 +141,7 @@ export class EventWriter {
     // Yield one microtask, so that the caller's next events join this batch.
     await undefined;
     while (this.#queue.size > 0) {
-      const batch = this.#batch = new Batch(this.#busPath, this.#checkBus, this.#nameChecker);
+      const batch = this.#batch = new Batch(this.#busPath, this.#nameChecker);
       const staged = await this.#stage(batch);
       const renamed = await this.#rename(batch, staged);
       this.#batch = undefined;
@@ -148,13 +159,13 @@ export class EventWriter {
     for (let write; staged.length < MAX_BATCH_SIZE && (write = this.#queue.first) !== undefined;) {
       let name: string | undefined;
       try {
-        if (write.event.ready !== undefined && staged.length === 0) await write.event.ready;
         // Fail before the rename, so that a rejected event is not published.
         if (write.event.sync !== false && !this.#isBusSynced && staged.length === 0) this.#checkSyncable();
         const { done, value } = write.event.names.next();
         if ((name = value) === undefined) break;
-        if (done || batch.stage(name, write.event)) {
-          staged.push({ ...write, name, isNew: !done });
+        const file = done ? undefined : batch.stage(name, write.event);
+        if (done || file !== undefined) {
+          staged.push({ ...write, name, file });
           this.#queue.shift();
         }
       } catch (error) {
@@ -172,33 +183,52 @@ export class EventWriter {
   }
 
   /** Does steps 2 and 3. Returns the events that are published. */
-  async #rename(batch: Batch, staged: readonly StagedWrite[]): Promise<StagedWrite[]> {
-    const renamed: StagedWrite[] = [];
-    const syncFailure = await batch.sync().then(() => undefined, (error) => ({ error }));
+  async #rename(batch: Batch, staged: readonly StagedWrite[]): Promise<StoredWrite[]> {
+    const syncing = batch.sync();
+    const [syncFailure, decisions] = await Promise.all([
+      syncing.then(() => undefined, (error) => ({ error })),
+      staged.some(({ event }) => event.entry) ? this.#ledger?.decide(staged, syncing) : undefined,
+    ]);
+    if (decisions !== undefined) batch.expireChecks();
+    batch.close(decisions === undefined);
+    const stored: StoredWrite[] = [];
     let chainFailure: typeof syncFailure;
-    for (const write of staged) {
+    for (const [index, write] of staged.entries()) {
+      const { name, file, event } = write;
+      const decision = decisions?.[index];
+      const published = decision?.result ?? { id: name, time: parseNameTime(name) };
       try {
-        const failure = syncFailure ?? write.event.findFailure?.() ??
-          (write.event.isChained ? chainFailure : undefined);
+        const failure = syncFailure ?? (event.isChained ? chainFailure : undefined);
         if (failure !== undefined) throw failure.error;
-        if (write.isNew) batch.rename(write.name, write.event);
-        renamed.push(write);
+        if (published instanceof Error) throw published;
+        const isNew = file !== undefined && decision?.isStaged !== false;
+        if (isNew) batch.rename(name, decision !== undefined);
+        else if (file !== undefined) batch.unstage(name, event);
+        stored.push({ ...write, published, isNew });
       } catch (error) {
-        if (write.isNew) batch.unstage(write.name, write.event);
-        if (write.event.isChained) chainFailure = { error };
-        this.#fail(write, error);
+        if (decision?.isStaged) this.#ledger?.recordFailedRename();
+        else if (file !== undefined) batch.unstage(name, event);
+        if (breaksChain(event, error)) chainFailure = { error };
+        const isCommitted = decision !== undefined && !(published instanceof Error);
+        this.#fail(write, isCommitted ? this.#toUnknownOutcome(error) : error);
       }
     }
-    for (const { name, isNew, event, result } of renamed) if (isNew) event.onRenamed?.(name, result.promise);
-    return renamed;
+    for (const { published, isNew, event, result } of stored) {
+      if (isNew) event.onRenamed?.(published.id, result.promise);
+    }
+    return stored;
+  }
+
+  /** Returns the error of an event that the ledger has accepted. Any process may still do its rename. */
+  #toUnknownOutcome(cause: unknown): BusError {
+    const message = `cannot publish to ${this.#busPath}: ${errorReason(cause, this.#busPath)}`;
+    return toUnacknowledgedError(new Error(message, { cause }));
   }
 
   /** Rejects a write, and those in the queue that are chained to it. */
   #fail({ event, result }: PendingWrite, error: unknown): void {
-    event.onFailed?.(error);
     result.reject(error);
-    // A conflict is a stale retry, whose producer has had its result. The chain has the events of other clients, too.
-    if (!event.isChained || (error instanceof BusError && error.code === "conflict")) return;
+    if (!breaksChain(event, error)) return;
     const queued = [...this.#queue];
     this.#queue.clear();
     for (const laterWrite of queued) {
@@ -212,15 +242,17 @@ export class EventWriter {
    *
    * @param previousBatches step 4 of the earlier batches, which may have more to sync
    */
-  async #acknowledge(renamed: readonly StagedWrite[], previousBatches: Promise<void>): Promise<void> {
-    for (const { name, event, result } of renamed) if (event.sync === false) result.resolve(name);
+  async #acknowledge(renamed: readonly StoredWrite[], previousBatches: Promise<void>): Promise<void> {
+    for (const { published, event, result } of renamed) if (event.sync === false) result.resolve(published);
     const awaitingSync = renamed.filter(({ event }) => event.sync !== false);
     if (awaitingSync.length === 0) return await previousBatches;
     // The writer of a stored event may have been killed before its syncs, or may have opted out of them.
-    const extraSyncPaths = awaitingSync.filter(({ isNew }) => !isNew).flatMap(({ name, event }) => [
-      `events/${name}`,
-      ...listSidecars(event).flatMap(([subdirectory]) => [subdirectory, `${subdirectory}/${name}`]),
-    ]);
+    const extraSyncPaths = awaitingSync.flatMap(({ isNew, published: { id }, event }) =>
+      isNew || !isEventName(id) ? [] : [
+        `events/${id}`,
+        ...listSidecars(event).flatMap(([subdirectory]) => [subdirectory, `${subdirectory}/${id}`]),
+      ]
+    );
     // Another program may have created the bus a moment ago.
     if (!this.#isBusSynced) extraSyncPaths.push(".", "..");
     try {
@@ -228,12 +260,12 @@ export class EventWriter {
       await Promise.all([syncPath(`${this.#busPath}/events`), ...syncs]);
       this.#isBusSynced = true;
       await previousBatches;
-      for (const { name, result } of awaitingSync) result.resolve(name);
+      for (const { published, result } of awaitingSync) result.resolve(published);
     } catch (error) {
       await previousBatches;
       const warning = `but it may not survive a power cut: ${errorReason(error)}`;
-      for (const { name, result } of awaitingSync) {
-        result.reject(new BusError("unknown-outcome", `published as ${name}, ${warning}`, { cause: error }));
+      for (const { published, result } of awaitingSync) {
+        result.reject(new BusError("unknown-outcome", `published as ${published.id}, ${warning}`, { cause: error }));
       }
     }
   }
@@ -250,8 +282,13 @@ export class EventWriter {
   }
 }
 
+/** A conflict is a stale retry, whose producer has had its result. The chain has the events of other clients, too. */
+function breaksChain({ isChained }: EventFile, error: unknown): boolean {
+  return isChained === true && toErrorCode(error) !== "conflict";
+}
+
 /** Returns the sidecar files of an event, each with its content. */
-function listSidecars({ via, headers }: NewEvent): (readonly [Sidecar, string])[] {
+function listSidecars({ via, headers }: EventFile): (readonly [Sidecar, string])[] {
   return [
     ...via === undefined ? [] : [["via", `${via.join("\n")}\n`] as const],
     ...headers === undefined ? [] : [["headers", JSON.stringify(headers)] as const],
@@ -261,22 +298,20 @@ function listSidecars({ via, headers }: NewEvent): (readonly [Sidecar, string])[
 /** The files of one batch. */
 class Batch {
   readonly #busPath: string;
-  readonly #checkBus: () => void;
   readonly #nameChecker: FreeNameChecker;
   readonly #startedAt = performance.now();
   readonly #names = new Set<string>();
   /** The open files, each with whether to sync it. */
   readonly #files = new Map<Deno.FsFile, boolean>();
-  /** The other syncs of step 2. */
-  readonly #syncs = new Set<() => Promise<void>>();
+  /** The directories of the sidecar files that are synced. */
+  readonly #sidecarDirectories = new Set<string>();
   /** The path of a sidecar file, by its content. Further events with that content get a hard link to it. */
   readonly #sidecars = new Map<string, string>();
   /** The permissions of new files in the directories that have been checked. */
   readonly #checkedDirectories = new Map<string, Permissions>();
 
-  constructor(busPath: string, checkBus: () => void, nameChecker: FreeNameChecker) {
+  constructor(busPath: string, nameChecker: FreeNameChecker) {
     this.#busPath = busPath;
-    this.#checkBus = checkBus;
     this.#nameChecker = nameChecker;
   }
 
@@ -284,17 +319,17 @@ class Batch {
     return this.#names.has(name);
   }
 
-  /** Creates the files of an event. Returns `false` if the name is taken. */
-  stage(name: string, event: NewEvent): boolean {
-    const { payload, sync = true, syncFirst } = event;
+  /** Creates the files of an event. Returns the one in `tmp/`; `undefined` if the name is taken. */
+  stage(name: string, event: EventFile): Deno.FsFile | undefined {
+    const { payload, sync = true } = event;
     const permissions = this.#checkSubdirectory("events");
     this.#checkSubdirectory("tmp");
     const temporary = `${this.#busPath}/tmp/${name}`;
     let file: Deno.FsFile;
     try {
-      file = createFile(temporary, payload instanceof Uint8Array ? payload : "", permissions);
+      file = createFile(temporary, payload, permissions);
     } catch (error) {
-      if (error instanceof Deno.errors.AlreadyExists) return false;
+      if (error instanceof Deno.errors.AlreadyExists) return undefined;
       throw error;
     }
     let isFree = false;
@@ -308,18 +343,16 @@ class Batch {
         removeQuietly(temporary);
       }
     }
-    if (!isFree) return false;
-    this.#files.set(file, sync && payload instanceof Uint8Array);
+    if (!isFree) return undefined;
+    this.#files.set(file, sync);
     try {
       for (const [subdirectory, text] of listSidecars(event)) this.#stageSidecar(subdirectory, name, text, sync);
-      event.onStaged?.(name, file);
     } catch (error) {
       this.unstage(name, event);
       throw error;
     }
-    if (sync && syncFirst !== undefined) this.#syncs.add(syncFirst);
     this.#names.add(name);
-    return true;
+    return file;
   }
 
   #stageSidecar(subdirectory: Sidecar, name: string, text: string, sync: boolean): void {
@@ -337,20 +370,28 @@ class Batch {
       this.#files.set(createFile(path, text, permissions), sync);
     }
     this.#sidecars.set(key, path);
-    if (sync) this.#syncs.add(() => syncPath(`${this.#busPath}/${subdirectory}`));
+    if (sync) this.#sidecarDirectories.add(`${this.#busPath}/${subdirectory}`);
   }
 
-  /** Syncs the files, and closes them. To close one in `events/` would cause a second watch event. */
+  /** Syncs the files, and the directories of the sidecar files. */
   async sync(): Promise<void> {
     const files = [...this.#files].filter(([, sync]) => sync).map(([file]) => file.sync());
-    const results = await Promise.allSettled([...files, ...this.#syncs.values().map((sync) => sync())]);
+    const results = await Promise.allSettled([...files, ...this.#sidecarDirectories.values().map(syncPath)]);
     if (results.length > 0) this.expireChecks();
-    using openFiles = new DisposableStack();
-    for (const file of this.#files.keys()) openFiles.use(file);
     for (const result of results) if (result.status === "rejected") throw result.reason;
-    // Without their locks, old files would count as abandoned until they are renamed.
-    if (performance.now() - this.#startedAt < ABANDONED_FILE_AGE_MS / 2) return;
-    for (const file of this.#files.keys()) file.utimeSync(new Date(), new Date());
+  }
+
+  /**
+   * Closes the files, which unlocks them. To close one in `events/` would cause a second watch event.
+   *
+   * @param renews whether to date old files anew. They would count as abandoned, unless the ledger lists them
+   */
+  close(renews: boolean): void {
+    const isOld = performance.now() - this.#startedAt > ABANDONED_FILE_AGE_MS / 2;
+    for (const file of this.#files.keys()) {
+      if (renews && isOld) tryOrUndefined(() => file.utimeSync(new Date(), new Date()));
+      file.close();
+    }
   }
 
   /** Checks each directory again before its next use. Another user has had the time to replace it by a link. */
@@ -358,18 +399,25 @@ class Batch {
     this.#checkedDirectories.clear();
   }
 
-  /** Publishes a staged event. */
-  rename(name: string, { payload }: NewEvent): void {
+  /**
+   * Publishes a staged event.
+   *
+   * @param isShared whether the ledger lists its file, so that another process may have done the rename
+   */
+  rename(name: string, isShared: boolean): void {
     this.#checkSubdirectory("events");
     this.#checkSubdirectory("tmp");
-    const [temporary, published] = [`${this.#busPath}/tmp/${name}`, `${this.#busPath}/events/${name}`];
-    Deno.renameSync(payload instanceof Uint8Array ? temporary : payload(), published);
-    if (!(payload instanceof Uint8Array)) removeQuietly(temporary);
+    const published = `${this.#busPath}/events/${name}`;
+    try {
+      Deno.renameSync(`${this.#busPath}/tmp/${name}`, published);
+    } catch (error) {
+      if (!(isShared && error instanceof Deno.errors.NotFound && statEvent(this.#busPath, name))) throw error;
+    }
     this.#nameChecker.recordExisting(published);
   }
 
   /** Removes the files of an event that is not published. */
-  unstage(name: string, event: NewEvent): void {
+  unstage(name: string, event: EventFile): void {
     try {
       // Without the temporary file, another process may have published the same copy. Its sidecar files must stay.
       Deno.lstatSync(`${this.#busPath}/tmp/${name}`);
@@ -385,7 +433,6 @@ class Batch {
 
   /** Refuses a link in the place of a directory. Returns the permissions of a new file there. */
   #checkSubdirectory(subdirectory: "events" | "tmp" | Sidecar): Permissions {
-    if (this.#checkedDirectories.size === 0) this.#checkBus();
     const permissions = this.#checkedDirectories.get(subdirectory) ??
       inheritPermissions(ensureSubdirectory(this.#busPath, subdirectory), "file");
     this.#checkedDirectories.set(subdirectory, permissions);

@@ -11,7 +11,7 @@ import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { type Clock, createIncreasingClock, systemClock } from "../../../platform/time/clock.ts";
 import { formatName, parseNameTime } from "../name.ts";
-import { EventWriter, findOrigin, type Naming, type NewEvent } from "./event_writer.ts";
+import { type BatchLedger, type EventFile, EventWriter, findOrigin } from "./event_writer.ts";
 
 /** Options of a {@linkcode DirectoryPublisher}. */
 export interface DirectoryPublisherOptions {
@@ -24,7 +24,7 @@ export interface DirectoryPublisherOptions {
 }
 
 /** The options of an event, and how it was submitted. */
-export type WriteOptions = PublishOptions & Pick<NewEvent, "isChained">;
+export type WriteOptions = PublishOptions & Pick<EventFile, "isChained">;
 
 /**
  * Publishes new events into one directory. Missing directories are created. {@linkcode CompletePublisher} takes the
@@ -35,16 +35,17 @@ export class DirectoryPublisher implements Publisher {
   protected readonly path: string;
   /** Returns a time that no other event of this publisher has. */
   protected readonly nextTimeNs: Clock;
-  protected readonly sync: boolean;
+  readonly #sync: boolean;
   protected readonly writer: EventWriter;
   readonly #onRenamed: DirectoryPublisherOptions["onRenamed"];
   readonly #pendingWrites = new Set<Promise<Published>>();
 
-  constructor(path: string, { clock = systemClock, sync = true, onRenamed }: DirectoryPublisherOptions = {}) {
+  constructor(path: string, options: DirectoryPublisherOptions = {}, ledger?: BatchLedger) {
+    const { clock = systemClock, sync = true, onRenamed } = options;
     this.path = path;
     this.nextTimeNs = createIncreasingClock(clock);
-    this.sync = sync;
-    this.writer = new EventWriter(path);
+    this.#sync = sync;
+    this.writer = new EventWriter(path, ledger);
     this.#onRenamed = onRenamed;
   }
 
@@ -91,16 +92,15 @@ export class DirectoryPublisher implements Publisher {
   }
 
   /** Writes an event whose options have been checked. */
-  protected async write(
+  protected write(
     topic: string,
     payload: Uint8Array,
-    { sync = this.sync, via, headers, isChained }: WriteOptions,
-    naming: Naming,
+    { sync = this.#sync, via, headers, isChained }: WriteOptions,
+    { names, entry }: Pick<EventFile, "names" | "entry">,
   ): Promise<Published> {
     const onRenamed = (id: string, stored: Promise<unknown>) =>
       this.#onRenamed?.({ id, time: parseNameTime(id), topic, payload, via, headers }, stored);
-    const name = await this.writer.write({ payload, sync, via, headers, isChained, onRenamed, ...naming });
-    return { id: name, time: parseNameTime(name) };
+    return this.writer.write({ payload, sync, via, headers, isChained, onRenamed, names, entry });
   }
 
   /** Converts a system error to a `BusError` that names the bus. */

@@ -2,7 +2,7 @@
  * A directory as the host of work groups.
  *
  * ```
- * DIR/work/groups.db      the groups, their jobs and the history
+ * DIR/work/groups.db      the groups, their jobs and the history, and the ledger
  * DIR/work/workers/       a locked file for each process with workers
  * DIR/work/failed         exists from an I/O error until the next checkpoint
  * DIR/work/lock           is locked while the database is created
@@ -14,16 +14,14 @@
  */
 import type { SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
-import { SingleFlight } from "../../../platform/async/single_flight.ts";
-import { errorReason } from "../../../platform/runtime/errors.ts";
-import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
+import { WriteRetrier } from "../../store/work/job_client.ts";
 import { TableHost } from "../../store/work/table_host.ts";
 import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
 import { FILE_NAME_ID_FORMAT, isEventName } from "../name.ts";
-import { DirectoryGroupDatabase } from "./group_database.ts";
+import type { DirectoryDatabase, SharedDatabase } from "./database.ts";
 
 const WORK_SUBDIRECTORIES = ["work", "work/workers"] as const;
 
@@ -32,7 +30,7 @@ const STALLED_POLL_INTERVAL_MS = 1000;
 
 /** The methods of a bus that its groups need. */
 export interface GroupBus extends Pick<GroupHost, "publish"> {
-  readonly path: string;
+  readonly database: SharedDatabase;
   /** Returns the follower of the bus's index, or of one in memory while that has stalled. */
   getFollower(): DirectoryFollower;
   /** Whether the bus's index has stalled. */
@@ -50,54 +48,31 @@ export class DirectoryHost extends TableHost implements GroupHost {
   readonly publish: GroupHost["publish"];
   protected readonly subscribe: GroupBus["subscribe"];
   readonly #bus: GroupBus;
-  protected database: DirectoryGroupDatabase | undefined;
   /** The index that the last update has filled. */
   #updatedIndex: EventIndex | undefined;
-  /** Opens and closes the database one call at a time. */
-  readonly #openCloseQueue = new SingleFlight();
 
   constructor(bus: GroupBus) {
     super(FILE_NAME_ID_FORMAT);
     this.#bus = bus;
-    this.name = bus.path;
+    this.name = bus.database.busPath;
     this.publish = bus.publish;
     this.subscribe = bus.subscribe;
   }
 
   // The database.
 
-  async open(): Promise<GroupDatabase | undefined> {
-    try {
-      return await this.#open(false);
-    } catch (error) {
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-    }
+  protected get database(): DirectoryDatabase | undefined {
+    return this.#bus.database.current;
   }
 
-  create(): Promise<GroupDatabase> {
-    return this.#open(true);
+  open(): Promise<GroupDatabase | undefined> {
+    return this.#bus.database.open();
   }
 
-  #open(create: boolean): Promise<GroupDatabase> {
-    return this.#openCloseQueue.runExclusive(async () => {
-      if (this.database?.isRemoved) this.#close();
-      if (create) {
-        for (const subdirectory of ["events", ...WORK_SUBDIRECTORIES] as const) {
-          ensureSubdirectory(this.name, subdirectory);
-        }
-      }
-      return this.database ??= await DirectoryGroupDatabase.open(this.name, create);
-    });
-  }
-
-  /** Closes the database. The next use opens it again. */
-  close(): Promise<void> {
-    return this.#openCloseQueue.runExclusive(() => Promise.resolve(this.#close()));
-  }
-
-  #close(): void {
-    this.database?.[Symbol.dispose]();
-    this.database = undefined;
+  async create(): Promise<GroupDatabase> {
+    const database = await new WriteRetrier(this.name).write(() => this.#bus.database.create());
+    for (const subdirectory of ["events", ...WORK_SUBDIRECTORIES] as const) ensureSubdirectory(this.name, subdirectory);
+    return database;
   }
 
   // The events.
@@ -148,7 +123,6 @@ export class DirectoryHost extends TableHost implements GroupHost {
   }
 
   describeError(error: unknown): string {
-    const remedy = `; restore ${this.name}/work from a backup, or remove it to begin all groups anew`;
-    return errorReason(error, this.name) + (isCorrupt(error) ? remedy : "");
+    return this.#bus.database.describeError(error);
   }
 }

@@ -35,9 +35,6 @@ const MAX_INTERVAL_MS = 600_000;
 /** Number of removed events from which a run is worth its fixed cost, so that the minimum time does not apply. */
 const FULL_RUN_EVENTS = 256;
 
-/** Maximum time between two calls of `pruneKeys`, in milliseconds. */
-const KEY_CHECK_INTERVAL_MS = 10_000;
-
 /** Retention is behind if new events take a bus to this multiple of a limit, and this many events above it. */
 const BEHIND_FACTOR = 3;
 const BEHIND_EVENTS = 1000;
@@ -94,8 +91,6 @@ export interface RetentionTarget {
   /** Returns a number that changes when events arrive; `undefined` if it might not. */
   readVersion(): number | undefined;
   prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun>;
-  /** Removes the idempotency keys that are due, if `prune` does not. The two may run at the same time. */
-  pruneKeys?(signal: AbortSignal): Promise<void>;
   close(): void | Promise<void>;
 }
 
@@ -117,9 +112,8 @@ export class RetentionLoop implements Retention {
   #versionAtLastRun: number | undefined;
   /** When it was last behind, on the clock of `performance.now()`. */
   #behindAt = -Infinity;
-  #pruningKeys: Promise<void> | undefined;
-  /** The last message of each task in the log, which is not repeated. */
-  readonly #warnings: { events?: string; keys?: string } = {};
+  /** The last message in the log, which is not repeated. */
+  #warning: string | undefined;
 
   constructor(target: RetentionTarget, { log = () => {}, ...policy }: RetentionOptions) {
     this.#target = target;
@@ -140,7 +134,6 @@ export class RetentionLoop implements Retention {
   async close(): Promise<void> {
     this.#stop.abort();
     await this.#running;
-    await this.#pruningKeys;
     await this.#target.close();
   }
 
@@ -154,9 +147,9 @@ export class RetentionLoop implements Retention {
       let delayMs = MISSING_BUS_RETRY_MS;
       try {
         if (this.#target.exists()) delayMs = await this.#runDueTasks();
-        else this.#setWarning("events", undefined);
+        else this.#setWarning(undefined);
       } catch (error) {
-        this.#setWarning("events", errorMessage(error));
+        this.#setWarning(errorMessage(error));
         this.#behindAt = performance.now();
         delayMs = FAILURE_RETRY_MS;
         this.#versionAtLastRun = undefined;
@@ -165,7 +158,7 @@ export class RetentionLoop implements Retention {
     }
   }
 
-  /** Removes events, orphans and keys, each at its own pace. Returns the time until the next call, in milliseconds. */
+  /** Removes events and orphans, each at its own pace. Returns the time until the next call, in milliseconds. */
   async #runDueTasks(): Promise<number> {
     const nextRunAt = this.#nextRunAt;
     let removedEvents = 0;
@@ -176,19 +169,7 @@ export class RetentionLoop implements Retention {
       if (removesOrphans) nextRunAt.orphans = performance.now() + ORPHAN_SWEEP_INTERVAL_MS;
       nextRunAt.events = performance.now() + Math.min(MAX_INTERVAL_MS, this.#delayMs);
     }
-    // The keys of a busy minute take many seconds, for which the events cannot wait.
-    this.#pruningKeys ??= this.#pruneKeys().finally(() => this.#pruningKeys = undefined);
-    const delayMs = Math.min(nextRunAt.events - performance.now(), KEY_CHECK_INTERVAL_MS);
-    return Math.max(delayMs, removedEvents < FULL_RUN_EVENTS ? MIN_INTERVAL_MS : 0);
-  }
-
-  async #pruneKeys(): Promise<void> {
-    try {
-      await this.#target.pruneKeys?.(this.#stop.signal);
-      this.#setWarning("keys", undefined);
-    } catch (error) {
-      this.#setWarning("keys", errorMessage(error));
-    }
+    return Math.max(nextRunAt.events - performance.now(), removedEvents < FULL_RUN_EVENTS ? MIN_INTERVAL_MS : 0);
   }
 
   /** Whether events may be over a limit: new ones, or some that are too old by now. */
@@ -213,7 +194,7 @@ export class RetentionLoop implements Retention {
     });
     this.#lastRun = { removed, rules, scanMs, hasUnread, startedAt };
     if (hasUnread) this.#versionAtLastRun = undefined;
-    this.#setWarning("events", removed.unfinished > 0 ? `${this.#target.name}: ${UNFINISHED_WARNING}` : undefined);
+    this.#setWarning(removed.unfinished > 0 ? `${this.#target.name}: ${UNFINISHED_WARNING}` : undefined);
     // The rate of new events is not known yet.
     if (last === undefined) return removed.events;
 
@@ -253,8 +234,8 @@ export class RetentionLoop implements Retention {
     this.#log(`${this.#target.name}: ${BEHIND_WARNING}`);
   }
 
-  #setWarning(task: "events" | "keys", message: string | undefined): void {
-    if (message !== undefined && message !== this.#warnings[task]) this.#log(message);
-    this.#warnings[task] = message;
+  #setWarning(message: string | undefined): void {
+    if (message !== undefined && message !== this.#warning) this.#log(message);
+    this.#warning = message;
   }
 }

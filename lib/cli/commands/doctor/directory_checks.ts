@@ -8,6 +8,7 @@ import { repairIndex } from "../../../backends/directory/index/repair.ts";
 import { checkSubdirectory, type Subdirectory } from "../../../backends/directory/layout.ts";
 import { mayBeCopiedByLink, parseNameTime } from "../../../backends/directory/name.ts";
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
+import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { GROUP_WRITE, OTHERS_WRITE, STICKY_BIT } from "../../../platform/files/writer.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
@@ -19,16 +20,7 @@ import { checkPermissions } from "./permission_check.ts";
 import type { SystemFacts, Usage } from "./system_facts.ts";
 
 /** Parts of a bus where several users may write. */
-const SHARED_PARTS: readonly Subdirectory[] = [
-  "events",
-  "tmp",
-  "headers",
-  "keys",
-  "deliveries",
-  "via",
-  "later",
-  "work",
-];
+const SHARED_PARTS: readonly Subdirectory[] = ["events", "tmp", "headers", "via", "work"];
 
 /** File systems whose changes by other machines cause no watch events here. */
 const NETWORK_FILE_SYSTEMS =
@@ -77,7 +69,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     await checkIndex(path),
     await checkClock(path),
     hasRights("rx", facts.rights.tmp) ? await checkOrphanFiles(path) : undefined,
-    checkFileSystem(facts),
+    checkFileSystem(path, facts),
     checkTemporaryDirectory(path),
     checkUsage("space", "of the disk is", facts.space, "remove events with ollie prune, or other files"),
     checkUsage("inodes", "of the inodes are", facts.inodes, "remove events with ollie prune, or other files"),
@@ -224,17 +216,19 @@ async function checkOrphanFiles(path: string): Promise<Finding> {
   return note(
     "leftovers",
     `killed publishers have left files in tmp/: ${count}`,
-    "in the bus's directory, run find tmp -mmin +60 -type f -delete; ollie prune removes them, too",
+    "in the bus's directory, run ollie tick && find tmp -mmin +60 -type f -delete; ollie prune removes them, too",
   );
 }
 
-function checkFileSystem({ fileSystem }: SystemFacts): Finding | undefined {
+function checkFileSystem(path: string, { fileSystem }: SystemFacts): Finding | undefined {
   if (fileSystem === undefined) return undefined;
+  const marker = `${path}/${LOCAL_MARKER}`;
   if (NETWORK_FILE_SYSTEMS.test(fileSystem)) {
+    if (ignoreNotFound(() => Deno.lstatSync(marker))) return ok("disk", `${marker} declares ${fileSystem} local`);
     return note(
       "disk",
-      `${fileSystem} reports no events of other machines, so they arrive up to a second late`,
-      "for less delay, run ollie hub where the disk is",
+      `on ${fileSystem}, a bus has no keys, schedules or work groups, and events arrive up to a second late`,
+      `run ollie hub where the disk is; if only this machine uses the files, create ${marker}`,
     );
   }
   if (/^(?:overlay|aufs)/.test(fileSystem)) {

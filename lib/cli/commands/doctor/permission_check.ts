@@ -15,10 +15,10 @@ const EXECUTE = 1;
 
 /** The files of a bus that a subscriber needs, and those that only its writers need. */
 const READER_PATHS = ["events", "headers", "via", "id", "pruned"];
-const WRITER_PATHS = ["tmp", "keys", "deliveries", "cursors", "later", "index", "work"];
+const WRITER_PATHS = ["tmp", "cursors", "index", "work"];
 
-/** The files that are changed in place: idempotency keys, and those of the databases. */
-const CHANGED_IN_PLACE = /^(?:(?:keys|deliveries)\/[0-9a-f]{32}$|index\/|work\/)/;
+/** The files that are changed in place: those of the databases. */
+const CHANGED_IN_PLACE = /^(?:index|work)\//;
 
 /** The directories whose files only their creator needs. */
 const TEMPORARY_DIRECTORY = /(?:^|\/)(?:tmp|barriers)$/;

@@ -226,8 +226,7 @@ const FILES: Choices = {
   "BUS/events/":
     "events that have been published. The name of such a file is the time, as TZ=UTC date --iso-8601=ns prints " +
     "it, then _ and the topic; its content is the payload. Files may be removed at any time.",
-  "BUS/work/": "the work groups and their jobs",
-  "BUS/later/": "events that ollie pub --in, --at and --cron will publish later",
+  "BUS/work/": "the work groups and their jobs, the idempotency keys, and the delayed and recurring events",
   "BUS/index/": "the order in which the events arrived. If it is removed, each cursor and client " +
     "receives the stored events again.",
 };

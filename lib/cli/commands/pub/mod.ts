@@ -127,10 +127,11 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.retain) explicit.push("retain=true" satisfies `${typeof RETAIN_HEADER}=true`);
   if (values.priority !== undefined) explicit.push(await formatPriorityHeader(values.priority));
   // The trace of this process would not be that of a recurring event.
-  const headers = values.json ? undefined : parseHeaders(explicit, values.cron === undefined);
+  const rawHeaders = values.json ? undefined : parseHeaders(explicit, values.cron === undefined);
   const address = parseTargetAddress("ollie pub", operands, values);
   const topic = operands[1] ?? values.topic ?? "event";
   checkTopic(topic);
+  const headers = rawHeaders && (await (await loadOptional()).loadHeaders()).normalizeHeaders(topic, rawHeaders);
   const publishesMany = values.json || values.lines;
   const sync = !values["no-sync"];
   const needsBus = publishesMany || values.cron !== undefined || Object.keys(backendFlags).length > 0;
@@ -144,8 +145,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const getTimingOptions = (values.in ?? values.at ?? values.cron ?? values.ttl) === undefined
     ? undefined
     : await loadTiming(topic, values);
-  const isPlainEvent = headers === undefined && values.id === undefined && !values.json &&
-    getTimingOptions === undefined;
+  const isPlainEvent = values.id === undefined && !values.json && getTimingOptions === undefined;
   const publisher = resolved === undefined
     ? await (await loadOptional()).openDatabase(address, sync)
     : resolved.path === undefined
@@ -287,7 +287,7 @@ export function parseHeaders(texts: readonly string[], isTraced = true): EventHe
   return traceparent === undefined ? explicit : { traceparent, ...explicit };
 }
 
-/** Opens a directory. Most publishers do not need the modules for headers, keys and copies. */
+/** Opens a directory. Most publishers do not need the modules for keys, schedules and copies. */
 async function openDirectory(path: string, isPlainEvent: boolean, sync: boolean): Promise<Publisher> {
   if (isPlainEvent) return new DirectoryPublisher(path, { sync });
   const complete: typeof import("../../../backends/directory/publish/complete_publisher.ts") = await importModule(

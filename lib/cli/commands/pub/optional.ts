@@ -18,7 +18,7 @@ export async function openDatabase(address: string, sync: boolean): Promise<Publ
   return createSinglePublisher(parseDatabasePath(address), sync);
 }
 
-/** Loads the parser of `--priority`. */
+/** Loads the rules of headers. */
 export function loadHeaders(): Promise<typeof import("../../../core/event/headers.ts")> {
   return import("../../../core/event/headers.ts");
 }

@@ -139,7 +139,7 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
       refuse("recurring events", "use a directory or a database, or let cron run ollie pub");
     }
   }
-  if (!capabilities.deduplication && deduplicationId !== undefined && cron === undefined) {
+  if (!capabilities.deduplication && deduplicationId !== undefined && !isScheduled(options)) {
     refuse("deduplication", "leave out the id, or use a bus that stores events");
   }
   if (!capabilities.delayedDeduplication && deduplicationId !== undefined && due !== undefined) {

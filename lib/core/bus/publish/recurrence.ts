@@ -5,7 +5,6 @@
  * @module
  */
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
-import { encodeHex } from "../../../platform/encoding/bytes.ts";
 import { type ErrorCode, RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { getLocalTimeZone } from "../../../platform/time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
@@ -58,14 +57,14 @@ export function createRecurrenceError(topic: string, reason: string, code: Error
  *
  * @param options checked options, with `due` or with the whole recurrence
  */
-export async function deriveScheduleId(
+export function deriveScheduleId(
   topic: string,
   payload: Uint8Array,
   { due, cron, timeZone, headers = {}, deduplicationId }: PublishOptions,
-): Promise<string> {
+): string {
   if (deduplicationId === undefined && due !== undefined) return generateDelayedId(due);
   const key = deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), encodeBase64(payload)];
-  return await hashScheduleKey(topic, key);
+  return hashScheduleKey(topic, key);
 }
 
 /**
@@ -74,9 +73,10 @@ export async function deriveScheduleId(
  *
  * @param key a `deduplicationId`, or else the parts that identify a recurring event
  */
-export async function hashScheduleKey(topic: string, key: string | readonly unknown[]): Promise<string> {
-  const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify([topic, key])));
-  return `key-${encodeHex(new Uint8Array(hash, 0, 10))}`;
+export function hashScheduleKey(topic: string, key: string | readonly unknown[]): string {
+  // The hash of Web Crypto is asynchronous, so an earlier schedule could overtake the one that replaces it.
+  const { createHash } = globalThis.process.getBuiltinModule("node:crypto");
+  return `key-${createHash("sha256").update(JSON.stringify([topic, key])).digest("hex").slice(0, 20)}`;
 }
 
 /** Whether a text is a result of {@linkcode hashScheduleKey}. */

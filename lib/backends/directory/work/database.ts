@@ -1,24 +1,41 @@
 /**
- * The SQLite database of a directory's work groups, in `DIR/work/`. Unlike the index, it cannot be rebuilt. So it is
+ * The SQLite database of a directory's work groups and its ledger, in `DIR/work/`. Unlike the index, it cannot be rebuilt. So it is
  * never replaced, and all users who may write to `work/` share it.
  *
  * @module
  */
+import { SingleFlight } from "../../../platform/async/single_flight.ts";
+import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
-import { isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
-import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { describeNetworkFileSystem, isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
+import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode, openRegularFile } from "../../../platform/files/regular_file.ts";
 import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../platform/files/writer.ts";
+import { errorReason, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { DurableSqlite, resizeReserve } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
-import { isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import {
+  CorruptDatabaseError,
+  isCorrupt,
+  isLocked,
+  isOutOfSpaceError,
+  retryWhileLocked,
+  Sqlite,
+} from "../../../platform/sqlite/sqlite.ts";
+import { LEDGER_SCHEMA } from "../../store/ledger.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
-import { WriteRetrier } from "../../store/work/job_client.ts";
 import { JOB_SCHEMA } from "../../store/work/job_store.ts";
 import { checkConnection, checkDatabaseFiles, claimDatabase, resolveDatabasePath } from "../database_file.ts";
-import { checkSubdirectory } from "../layout.ts";
+import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 
 const DATABASE_FILE = "groups.db";
+
+/** The tables. `publish/staged_events.ts` explains the last one. */
+const SCHEMA = [
+  ...JOB_SCHEMA,
+  ...LEDGER_SCHEMA,
+  "CREATE TABLE staged (id INTEGER PRIMARY KEY AUTOINCREMENT, sync INTEGER NOT NULL, files TEXT NOT NULL) STRICT",
+];
 
 /**
  * Size of `DIR/work/reserve` in bytes, and of the steps in which it shrinks. Publishers may fill the disk. If
@@ -36,15 +53,91 @@ const LOCK_WARNING_DELAY_MS = 5000;
 /** Size of the WAL in bytes at which it is recycled. */
 const MAX_WAL_BYTES = 1024 * 1024;
 
-/** The database of one directory. */
-export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
+/** The database of a bus, for all its parts. It opens at its first use, and again if its file has been replaced. */
+export class SharedDatabase implements AsyncDisposable {
+  readonly busPath: string;
+  /** The open database, if there is one. */
+  current: DirectoryDatabase | undefined;
+  /** Opens and closes the database one call at a time. */
+  readonly #openCloseQueue = new SingleFlight();
+  #isOnNetwork: boolean | undefined;
+
+  constructor(busPath: string) {
+    this.busPath = busPath;
+  }
+
+  /** Whether the directory is on a network file system, or will be once it is created. It then has no database. */
+  get isOnNetwork(): boolean {
+    for (let path = this.busPath; this.#isOnNetwork === undefined; path = getParentDirectory(path)) {
+      const info = tryOrUndefined(() => Deno.statSync(path));
+      if (info !== undefined) this.#isOnNetwork = tryOrUndefined(() => isOnNetworkFileSystem(path, info)) ?? false;
+      else if (path === getParentDirectory(path)) this.#isOnNetwork = false;
+    }
+    return this.#isOnNetwork;
+  }
+
+  /** Returns the database; `undefined` if there is none. */
+  async open(): Promise<DirectoryDatabase | undefined> {
+    try {
+      return await this.#open(false);
+    } catch (error) {
+      if (!(error instanceof Deno.errors.NotFound)) throw error;
+    }
+  }
+
+  /** Returns the database, which is created with the bus if it is missing. */
+  create(): Promise<DirectoryDatabase> {
+    return this.#open(true);
+  }
+
+  #open(create: boolean): Promise<DirectoryDatabase> {
+    return this.#openCloseQueue.runExclusive(async () => {
+      if (this.current?.isRemoved) this.#close();
+      if (this.current !== undefined) return this.current;
+      if (!create) Deno.lstatSync(`${this.busPath}/work/${DATABASE_FILE}`);
+      if (this.isOnNetwork) {
+        throw Object.assign(new Error(describeNetworkFileSystem(this.busPath)), { code: "unsupported" });
+      }
+      if (create) { for (const part of ["events", "work"] as const) ensureSubdirectory(this.busPath, part); }
+      return this.current = await DirectoryDatabase.open(this.busPath, create);
+    });
+  }
+
+  /** Returns the reason of an error of the database, with a remedy if there is one. */
+  describeError(error: unknown): string {
+    const reason = errorReason(error, this.busPath);
+    if (isLocked(error)) return "another process holds the lock of work/; if it is stopped, continue or kill it";
+    if (error instanceof Deno.errors.PermissionDenied) return `${reason}; ollie doctor checks the permissions of a bus`;
+    if (!isCorrupt(error)) return reason;
+    return `${reason}; restore ${this.busPath}/work from a backup, or remove it with all groups, keys and schedules`;
+  }
+
+  /** Returns the error for a caller. `action` completes "cannot". */
+  toBusError(action: string, error: unknown): BusError {
+    return error instanceof BusError ? error : wrapError(error, `cannot ${action}: ${this.describeError(error)}`);
+  }
+
+  #close(): void {
+    this.current?.[Symbol.dispose]();
+    this.current = undefined;
+  }
+
+  /** Closes the database. The next use opens it again. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#openCloseQueue.runExclusive(() => Promise.resolve(this.#close()));
+  }
+}
+
+/** An open database. */
+export class DirectoryDatabase implements GroupDatabase, Disposable {
   readonly sql: DurableSqlite;
   readonly #path: string;
   readonly #file: Deno.FileInfo;
   readonly #reserve: DiskReserve;
-  readonly #queue = new CommitQueue(async (changes) => {
+  readonly #queue = new CommitQueue<"publish" | "work">(async (changes) => {
     const sync = changes.some(({ sync }) => sync);
-    await this.#runWithReserve(() => this.sql.commit(() => changes.forEach(({ apply }) => apply()), sync));
+    const commit = () => this.sql.commit(() => changes.forEach(({ apply }) => apply()), sync);
+    await this.#retry(commit, changes.every(({ kind }) => kind === "work"));
     this.sql.recycleWal();
     this.#reserve.fill();
   });
@@ -71,16 +164,9 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
    * @param create whether to create a missing one. Then `work/` must exist
    * @throws {Deno.errors.NotFound} If it is missing.
    */
-  static async open(busPath: string, create = false): Promise<DirectoryGroupDatabase> {
+  static async open(busPath: string, create: boolean): Promise<DirectoryDatabase> {
     const workDirectory = checkSubdirectory(busPath, "work");
     const path = resolveDatabasePath(`${busPath}/work`, DATABASE_FILE);
-    if (!create) Deno.lstatSync(path);
-    if (isOnNetworkFileSystem(busPath, workDirectory)) {
-      throw new Error(
-        "it is on a network file system, where SQLite cannot share them; " +
-          "run ollie hub on the machine that has the disk and let the workers use its URL, or use NATS",
-      );
-    }
     if (create && checkDatabaseFiles(path)[0] === undefined) {
       using _lock = await openLockFile(`${busPath}/work/lock`, LOCK_WARNING_DELAY_MS);
       // Its readers can lock it, and can read the output of jobs.
@@ -90,14 +176,13 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     const file = checkDatabaseFiles(path)[0] ?? Deno.lstatSync(path);
     if (!claimDatabase(path)) {
       throw new Error(
-        "their database is a hard link to that of another bus; stop the programs of both, " +
+        "the database in work/ is a hard link to that of another bus; stop the programs of both, " +
           `and run this in ${busPath}: cp -a work work.new && rm -r work && mv work.new work`,
       );
     }
-    const database = new DirectoryGroupDatabase(busPath, path, file);
+    const database = new DirectoryDatabase(busPath, path, file);
     try {
-      const prepare = () => database.#runWithReserve(() => database.#prepare());
-      await (create ? new WriteRetrier(busPath).write(prepare) : prepare());
+      await database.#retry(() => database.#prepare(), true);
       return database;
     } catch (error) {
       database.sql.close();
@@ -112,11 +197,11 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
       if (!sql.usesWal) {
         sql.exec("PRAGMA page_size = 1024; PRAGMA journal_mode = MEMORY; PRAGMA journal_mode = WAL");
       }
-      sql.commit(() => sql.readSchema() === "" && sql.exec(JOB_SCHEMA.join(";")));
+      sql.commit(() => sql.readSchema() === "" && sql.exec(SCHEMA.join(";")));
     }
     // Another user may have added a trigger or a view that never ends.
-    if (sql.readSchema() !== JOB_SCHEMA.toSorted().join()) {
-      throw new Error("their database has other tables than Ollie writes; remove work/, and with it all groups");
+    if (sql.readSchema() !== SCHEMA.toSorted().join()) {
+      throw new CorruptDatabaseError("the database in work/ has other tables than Ollie writes");
     }
   }
 
@@ -134,8 +219,13 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     return this.#queue.run(change, { kind: "work", sync });
   }
 
-  /** Repeats a step on a full disk, with more of the reserve each time. */
-  async #runWithReserve<Result>(operation: () => Result): Promise<Result> {
+  /** Runs the change of a publisher's batch. It leaves the reserve to the workers. */
+  changeLedger<Result>(change: () => Result, sync: boolean): Promise<Result> {
+    return this.#queue.run(change, { kind: "publish", sync, isAlone: true });
+  }
+
+  /** Repeats a step while the database is locked. On a full disk, it may take more of the reserve each time. */
+  async #retry<Result>(operation: () => Result, usesReserve: boolean): Promise<Result> {
     for (let isFull = false;; isFull = true) {
       try {
         return await retryWhileLocked(() => {
@@ -145,7 +235,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
           return operation();
         }, { timeoutMs: LOCK_WARNING_DELAY_MS });
       } catch (error) {
-        if (!isOutOfSpaceError(error) || (isFull && !this.#reserve.release())) throw error;
+        if (!isOutOfSpaceError(error) || (isFull && !(usesReserve && this.#reserve.release()))) throw error;
       }
     }
   }
@@ -221,6 +311,6 @@ function explainOpenError(error: unknown, busPath: string, path: string, { uid }
   } catch (cause) {
     if (!(cause instanceof Deno.errors.PermissionDenied)) return cause;
     const remedy = `run this as that user, or see ollie doctor ${busPath}`;
-    return new Error(`their database belongs to the user ${uid}; ${remedy}`, { cause });
+    return new Error(`the database in work/ belongs to the user ${uid}; ${remedy}`, { cause });
   }
 }

@@ -1,0 +1,162 @@
+/**
+ * Joins the event files of a directory to its ledger, so that both change or neither does.
+ *
+ * The files of a batch are synced in `tmp/`. One transaction then changes the ledger, and lists the files that it has
+ * accepted in the table `staged`. From then on these events count as published, and any process may do their renames.
+ * So a process calls {@linkcode StagedEvents.finish} before it removes another process's file from `tmp/`.
+ *
+ * @module
+ */
+import type { Published, PublishResult } from "../../../core/bus/bus.ts";
+import { toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
+import { ignoreNotFound, statLikelyMissing } from "../../../platform/files/paths.ts";
+import { syncPath } from "../../../platform/files/writer.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { catchRefusal } from "../../../platform/sqlite/group_commit.ts";
+import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import { type Clock, systemClock } from "../../../platform/time/clock.ts";
+import { Ledger, readEpochMs } from "../../store/ledger.ts";
+import { Producers } from "../../store/producers.ts";
+import { checkSubdirectory, statEvent } from "../layout.ts";
+import { isEventName, parseNameTime } from "../name.ts";
+import type { DirectoryDatabase, SharedDatabase } from "../work/database.ts";
+import type { BatchLedger, Decision, StagedWrite } from "./event_writer.ts";
+
+/** A file in `tmp/`. A copy of an event may use its name again, so it has its size and its time in seconds, too. */
+type StagedFile = [name: string, version: string];
+
+/** The files of one batch: a list of {@linkcode StagedFile} as JSON. */
+interface StagedRow {
+  readonly id: number;
+  readonly sync: number;
+  readonly files: string;
+}
+
+/** The staged events of one directory. */
+export class StagedEvents implements BatchLedger {
+  readonly #database: SharedDatabase;
+  readonly #busPath: string;
+  readonly #clock: Clock;
+  /** The files of a batch that needs no check: this process has seen them renamed, or is about to rename them. */
+  #finishedFiles: string | undefined;
+
+  constructor(database: SharedDatabase, clock: Clock = systemClock) {
+    this.#database = database;
+    this.#busPath = database.busPath;
+    this.#clock = clock;
+  }
+
+  async decide(writes: readonly StagedWrite[], filesSynced: Promise<void>): Promise<(Decision | undefined)[]> {
+    const sync = writes.some(({ event }) => event.sync !== false);
+    let database: DirectoryDatabase | undefined;
+    let decisions: Decision[] = [];
+    try {
+      const { sql } = database = await this.#database.create();
+      const { finished } = this.#renameAll(sql);
+      // The rows of earlier batches may go once their renames are on the disk.
+      const syncsEvents = finished.some((row) => sync || row.sync);
+      const syncsTmp = sync && writes.some(({ file }) => file !== undefined);
+      await Promise.all([filesSynced, syncsEvents && this.#sync("events"), syncsTmp && this.#sync("tmp")]);
+      const { id, files } = await database.changeLedger(() => {
+        for (const { id } of finished) sql.run("DELETE FROM staged WHERE id = ?", id);
+        const staged: StagedFile[] = [];
+        decisions = this.#decideAll(sql, writes, staged);
+        // A batch of repeats writes a row, too. Its commit then syncs an original that had `sync: false`.
+        const files = JSON.stringify(staged);
+        return { id: sql.insert("INSERT INTO staged VALUES (NULL, ?, ?)", Number(sync), files), files };
+      }, sync);
+      // Events appear in the order of their commits, and the original of a repeat is there when that is answered.
+      tryOrUndefined(() => this.#renameAll(sql, id));
+      this.#finishedFiles = files;
+      return decisions;
+    } catch (error) {
+      // The next process may recover a commit whose sync has failed, so its files must stay.
+      const mayBeCommitted = decisions.length > 0 && database?.sql.hasFailed === true;
+      const failure = this.#database.toBusError(`publish to ${this.#busPath}`, error);
+      const result = mayBeCommitted ? toUnacknowledgedError(failure) : failure;
+      return writes.map(({ event }) => event.entry && { result, isStaged: mayBeCommitted });
+    }
+  }
+
+  /** Asks the ledger about each event. Plain events are staged, too, so that the whole batch keeps its order. */
+  #decideAll(sql: Sqlite, writes: readonly StagedWrite[], staged: StagedFile[]): Decision[] {
+    const producers = new Producers(sql);
+    const ledger = new Ledger(sql, this.#clock, parseNameTime, producers);
+    const decisions = writes.map(({ event: { entry }, name, file }) => {
+      const count = staged.length;
+      const append = (): Published => {
+        const info = file?.statSync();
+        // Prune takes the file of a process that has been stopped for an hour.
+        if (info?.nlink === 0) throw new Error(`tmp/${name} has been removed; publish the event again`);
+        if (info !== undefined) staged.push([name, formatVersion(info)]);
+        return { id: name, time: parseNameTime(name) };
+      };
+      const result: PublishResult = entry ? catchRefusal(() => ledger.publish(entry, append)) : append();
+      return { result, isStaged: staged.length > count };
+    });
+    producers.save(readEpochMs(this.#clock));
+    return decisions;
+  }
+
+  recordFailedRename(): void {
+    this.#finishedFiles = undefined;
+  }
+
+  /**
+   * Does the renames that killed processes have left.
+   *
+   * @returns the names of the staged files that this process cannot rename
+   */
+  async finish(): Promise<ReadonlySet<string>> {
+    const database = await this.#database.open();
+    if (database === undefined) return new Set();
+    const { hasRenamed, remaining } = this.#renameAll(database.sql);
+    if (hasRenamed) await this.#sync("events");
+    return remaining;
+  }
+
+  /** Renames the files of the batches before one. Returns the rows that have no file left, and the other files. */
+  #renameAll(sql: Sqlite, beforeId = Number.MAX_SAFE_INTEGER) {
+    const finished: StagedRow[] = [];
+    const remaining = new Set<string>();
+    let hasRenamed = false;
+    for (const row of sql.all<StagedRow>("SELECT id, sync, files FROM staged WHERE id < ? ORDER BY id", beforeId)) {
+      const countBefore = remaining.size;
+      for (const [name, version] of row.files === this.#finishedFiles ? [] : parseFiles(row.files)) {
+        try {
+          hasRenamed = this.#rename(name, version) || hasRenamed;
+        } catch {
+          // The disk is full, or only its owner may move the file.
+          remaining.add(name);
+        }
+      }
+      if (remaining.size > countBefore) continue;
+      finished.push(row);
+      this.#finishedFiles = row.files;
+    }
+    return { finished, remaining, hasRenamed };
+  }
+
+  /** Publishes a staged file. Returns `false` if it is gone. Another user may have written the row. */
+  #rename(name: string, version: string): boolean {
+    const temporary = `${this.#busPath}/tmp/${name}`;
+    const info = statLikelyMissing(temporary);
+    if (!info?.isFile || formatVersion(info) !== version || statEvent(this.#busPath, name)) return false;
+    for (const subdirectory of ["tmp", "events"] as const) checkSubdirectory(this.#busPath, subdirectory);
+    return ignoreNotFound(() => Deno.renameSync(temporary, `${this.#busPath}/events/${name}`) ?? true) ?? false;
+  }
+
+  #sync(subdirectory: "events" | "tmp"): Promise<void> {
+    return syncPath(`${this.#busPath}/${subdirectory}`);
+  }
+}
+
+/** Identifies the content of a file, also after a backup has been restored. */
+function formatVersion({ size, mtime }: Deno.FileInfo): string {
+  return `${size} ${Math.floor((mtime?.getTime() ?? 0) / 1000)}`;
+}
+
+/** Parses the column `files`. A name that is not an event's could lead out of the directory. */
+function parseFiles(text: string): StagedFile[] {
+  return tryOrUndefined(() => JSON.parse(text).filter(([name]: StagedFile) => isEventName(name))) ?? [];
+}

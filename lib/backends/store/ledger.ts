@@ -1,0 +1,209 @@
+/**
+ * The ledger: the keys, producers and schedules that a store keeps beside its events. It decides whether an event is
+ * stored now, later or not at all. A directory, a database and `mem:` have the same tables, and follow the same rules:
+ *
+ * - A retry of a producer gets the first result, and changes nothing.
+ * - A key belongs to its topic. On an event, the first one wins for its window.
+ * - On a schedule, the last one wins. The key is free once the schedule has ended or was cancelled.
+ *
+ * @module
+ */
+import type { BatchEvent, Published, PublishOptions } from "../../core/bus/bus.ts";
+import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
+import {
+  deductLateness,
+  DEDUPLICATION_WINDOW_SECONDS,
+  normalizePublishOptions,
+} from "../../core/bus/publish/options.ts";
+import { deriveScheduleId, type Recurrence, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { validatePayload } from "../../core/event/payload.ts";
+import { checkTopic } from "../../core/event/topic.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { type Clock, formatEpochMs, MAX_SKEW_MS, parseEpochMs, systemClock } from "../../platform/time/clock.ts";
+import { formatMetadata } from "./event_table.ts";
+import { PRODUCER_SCHEMA, Producers } from "./producers.ts";
+
+/**
+ * The tables. Times that are numbers are milliseconds since 1970.
+ *
+ * - `keys.id` is the first event with the key. A `long` key lasts for days, but not longer than that event.
+ * - A schedule that replaces another one has a new `version`.
+ */
+export const LEDGER_SCHEMA: readonly string[] = [
+  `CREATE TABLE keys (topic TEXT, name TEXT, id TEXT NOT NULL, long INTEGER NOT NULL, added INTEGER NOT NULL,
+    PRIMARY KEY (topic, name)) STRICT, WITHOUT ROWID`,
+  "CREATE INDEX keys_by_age ON keys (long, added)",
+  "CREATE INDEX keys_by_event ON keys (id) WHERE long",
+  PRODUCER_SCHEMA,
+  `CREATE TABLE schedules (version INTEGER PRIMARY KEY AUTOINCREMENT, id TEXT NOT NULL UNIQUE, due TEXT NOT NULL,
+    topic TEXT NOT NULL, cron TEXT, zone TEXT, last INTEGER, since INTEGER, metadata TEXT, payload BLOB NOT NULL) STRICT`,
+  "CREATE INDEX by_due ON schedules (due)",
+  "CREATE INDEX recurring ON schedules (since) WHERE since NOT NULL",
+];
+
+/** The window of a key in milliseconds, by the column `long`. */
+const WINDOWS_MS = [1000 * DEDUPLICATION_WINDOW_SECONDS.minutes, 1000 * DEDUPLICATION_WINDOW_SECONDS.days];
+
+/** The times of a schedule. A recurring one has last occurred at `last`, and is `due` at its first time after `since`. */
+export interface ScheduleTimes {
+  readonly due: string;
+  readonly last?: number | null;
+  readonly since?: number | null;
+}
+
+/** The change of a schedule that a scheduler has read. Without next times, the schedule ends. */
+export interface Advance {
+  readonly version: number;
+  readonly since: number | null;
+  readonly next?: ScheduleTimes;
+}
+
+/** An event whose parts have been checked. */
+export interface NewEvent extends Omit<PublishOptions, "due" | "cron" | "timeZone"> {
+  readonly topic: string;
+  readonly payload: Uint8Array;
+  /** Makes it a delayed or a recurring event. */
+  readonly schedule?: ScheduleTimes & Partial<Recurrence> & { readonly id: string };
+  /** The id of a schedule that it cancels, since it has the same key and is due already. */
+  readonly replaces?: string;
+  /** Makes it an occurrence of a schedule. */
+  readonly advance?: Advance;
+}
+
+/**
+ * Checks an event, and returns it as a store takes it. Only a recurring event needs a promise, to load `croner`. So all
+ * other events keep the order of their calls.
+ *
+ * @throws {TopicError} If the topic breaks a rule.
+ * @throws {RefusedEventError} If the payload is too long, or an option is invalid.
+ */
+export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEvent | Promise<NewEvent> {
+  const { topic, options: rawOptions = {} } = raw;
+  checkTopic(topic);
+  const bytes = validatePayload(topic, raw.payload);
+  // The caller may change its bytes before they are written, or before a subscriber of this process has read them.
+  const payload = bytes === raw.payload ? new Uint8Array(bytes) : bytes;
+  const recurrence = resolveRecurrence(topic, rawOptions);
+  const options = normalizePublishOptions(topic, rawOptions);
+  const { headers, via, time, sync, producer, deduplicationId, deduplicationWindow, due } = options;
+  const event = { topic, payload, headers, via, time, sync, producer, deduplicationId, deduplicationWindow };
+  if (recurrence !== undefined) {
+    const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
+    return loadCronSchedule(topic, recurrence).then((times) => {
+      const now = readEpochMs(clock);
+      return { ...event, schedule: { id, ...recurrence, due: formatEpochMs(times.next(now)), last: now, since: now } };
+    });
+  }
+  if (due === undefined) return event;
+  const id = deriveScheduleId(topic, payload, options);
+  const lateMs = readEpochMs(clock) - parseEpochMs(due);
+  if (lateMs < 0) return { ...event, schedule: { id, due } };
+  return { ...event, headers: deductLateness(headers, lateMs), replaces: id };
+}
+
+/** Whether only the ledger can decide about an event. */
+export function needsLedger({ producer, deduplicationId, schedule, advance }: NewEvent): boolean {
+  return (producer ?? deduplicationId ?? schedule ?? advance) !== undefined;
+}
+
+/** Returns the time of a clock in whole milliseconds since 1970. */
+export function readEpochMs(clock: Clock): number {
+  return Number(clock() / 1_000_000n);
+}
+
+/** The ledger of one database. Call it in a transaction. */
+export class Ledger {
+  readonly #sql: Sqlite;
+  readonly #clock: Clock;
+  readonly #parseTime: (id: string) => string;
+  readonly #producers: Producers;
+
+  /** @param parseTime returns the time in the id of an event */
+  constructor(sql: Sqlite, clock: Clock, parseTime: (id: string) => string, producers = new Producers(sql)) {
+    this.#sql = sql;
+    this.#clock = clock;
+    this.#parseTime = parseTime;
+    this.#producers = producers;
+  }
+
+  /**
+   * Takes an event. The caller saves the producers afterwards.
+   *
+   * @param append is called if the event is to be stored now, in the same transaction
+   * @throws {BusError} A `conflict`, which changes nothing: for a stale retry, or if another process has changed the
+   * schedule of an occurrence.
+   */
+  publish(event: NewEvent, append: () => Published): Published {
+    const { producer } = event;
+    const first = producer && this.#producers.find(producer);
+    if (first !== undefined) return typeof first === "string" ? { id: first, time: this.#parseTime(first) } : first;
+    const result = this.#publishNew(event, append);
+    if (producer !== undefined) this.#producers.add(producer, event.schedule || result.duplicate ? result : result.id);
+    return result;
+  }
+
+  #publishNew(event: NewEvent, append: () => Published): Published {
+    const { topic, deduplicationId: key, schedule, replaces, advance } = event;
+    if (schedule !== undefined) return this.#addSchedule(event, schedule);
+    if (advance !== undefined && !advanceSchedule(this.#sql, advance)) {
+      throw new BusError("conflict", `cannot publish ${JSON.stringify(topic)}: its schedule has changed`);
+    }
+    if (replaces !== undefined) cancelSchedule(this.#sql, replaces);
+    if (key === undefined || replaces !== undefined) return append();
+
+    const select = "SELECT id FROM keys WHERE topic = ? AND name = ? AND ? - added BETWEEN ? AND iif(long, ?, ?)";
+    const [shortMs, longMs] = WINDOWS_MS;
+    const now = readEpochMs(this.#clock);
+    const first = this.#sql.get<{ id: string }>(select, topic, key, now, -MAX_SKEW_MS, longMs, shortMs);
+    if (first !== undefined) return { id: first.id, time: this.#parseTime(first.id), duplicate: true };
+    const published = append();
+    const long = Number(event.deduplicationWindow === "days");
+    this.#sql.run("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?)", topic, key, published.id, long, now);
+    // So the table stays small without any other upkeep.
+    removeExpiredKeys(this.#sql, long, now, 2);
+    return published;
+  }
+
+  #addSchedule(event: NewEvent, schedule: NonNullable<NewEvent["schedule"]>): Published {
+    const { id, cron = null, timeZone: zone = null } = schedule;
+    // A deployment that runs during a downtime must not drop the occurrence that was missed.
+    const select = "SELECT due, last, since FROM schedules WHERE id = ? AND cron = ? AND zone = ? AND since <= ?";
+    const existing = this.#sql.get<ScheduleTimes>(select, id, cron, zone, readEpochMs(this.#clock) + MAX_SKEW_MS);
+    const { due, last = null, since = null } = existing ?? schedule;
+    const values = [id, due, event.topic, cron, zone, last, since, formatMetadata(event), event.payload];
+    this.#sql.run("INSERT OR REPLACE INTO schedules VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)", ...values);
+    return { id, time: due };
+  }
+}
+
+/** Moves a schedule to its next times, or ends it. Returns `false` if it has changed since it was read. */
+export function advanceSchedule(sql: Sqlite, { version, since, next }: Advance): boolean {
+  if (next === undefined) return sql.run("DELETE FROM schedules WHERE version = ?", version) > 0;
+  const update = "UPDATE schedules SET due = ?, last = ?, since = ? WHERE version = ? AND since = ?";
+  return sql.run(update, next.due, next.last ?? null, next.since ?? null, version, since) > 0;
+}
+
+/** Removes a schedule. Returns whether it was there. */
+export function cancelSchedule(sql: Sqlite, id: string): boolean {
+  return sql.run("DELETE FROM schedules WHERE id = ?", id) > 0;
+}
+
+/** Removes the long keys of events that have been removed. So the limits of a bus bound its keys, too. */
+export function releaseKeys(sql: Sqlite, ids: readonly string[]): void {
+  if (sql.get("SELECT 1 FROM keys WHERE long = 1") === undefined) return;
+  sql.run("DELETE FROM keys WHERE long AND id IN (SELECT value FROM json_each(?))", JSON.stringify(ids));
+}
+
+/** Removes some expired keys of each window, as after a burst. Returns whether there were any. */
+export function sweepKeys(sql: Sqlite, limit: number): boolean {
+  return removeExpiredKeys(sql, 0, Date.now(), limit) + removeExpiredKeys(sql, 1, Date.now(), limit) > 0;
+}
+
+/** Removes expired keys, and those that a wrong clock has dated in the future. Returns their number. */
+function removeExpiredKeys(sql: Sqlite, long: number, now: number, limit: number): number {
+  const expired = `SELECT topic, name FROM keys WHERE long = ?1 AND added < ?2
+    UNION ALL SELECT topic, name FROM keys WHERE long = ?1 AND added > ?3 LIMIT ?4 + 0`;
+  const keys = sql.allArrays<[string, string]>(expired, long, now - WINDOWS_MS[long], now + MAX_SKEW_MS, limit);
+  return keys.reduce((count, key) => count + sql.run("DELETE FROM keys WHERE topic = ? AND name = ?", ...key), 0);
+}

@@ -1,0 +1,93 @@
+/**
+ * The progress of producers, by which a store recognizes a retry. It has the result of each event that a producer may
+ * still await. The highest number would not do, since an earlier event may have failed.
+ *
+ * @module
+ */
+import type { ProducerSequence, Published } from "../../core/bus/bus.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+
+/** The table, whose rows are in the order in which they were `saved`. That is in milliseconds since 1970. */
+export const PRODUCER_SCHEMA =
+  "CREATE TABLE producers (id TEXT NOT NULL UNIQUE, saved INTEGER NOT NULL, progress TEXT NOT NULL) STRICT";
+
+/** Time for which a store remembers a producer after its last event, in milliseconds. */
+const PRODUCER_TTL_MS = 24 * 3_600_000;
+
+/** Number of producers beyond which a store forgets those that have been idle longest. */
+const MAX_PRODUCERS = 100_000;
+
+/** Number of saved rows between two counts of the table. A count of a full table takes a millisecond. */
+const COUNT_INTERVAL_ROWS = 256;
+
+/** The result of an event. The id alone stands for a new event, since it contains the time. */
+export type Receipt = string | Published;
+
+interface Progress {
+  oldest: number;
+  readonly receipts: Map<number, Receipt>;
+}
+
+/** The producers of one database. Call its methods in a transaction. */
+export class Producers {
+  protected readonly sql: Sqlite;
+  /** The producers that have been used since the last {@linkcode save}. */
+  protected readonly recent = new Map<string, Progress>();
+
+  constructor(sql: Sqlite) {
+    this.sql = sql;
+  }
+
+  /**
+   * Returns the result of an event, if the store has had it before.
+   *
+   * @throws {BusError} If the producer no longer awaits the result. The event was then delayed on an earlier connection.
+   */
+  find({ id, sequence }: ProducerSequence): Receipt | undefined {
+    const { oldest, receipts } = this.#load(id);
+    if (sequence >= oldest) return receipts.get(sequence);
+    throw new BusError(
+      "conflict",
+      `cannot publish event ${sequence} of a producer that has finished all before ${oldest}; ` +
+        "use a new id when the count begins again",
+    );
+  }
+
+  /** Records the result of an event, in memory. */
+  add({ id, sequence, oldest }: ProducerSequence, receipt: Receipt): void {
+    const progress = this.#load(id);
+    progress.oldest = Math.max(progress.oldest, oldest);
+    progress.receipts.set(sequence, receipt);
+  }
+
+  #load(id: string): Progress {
+    let progress = this.recent.get(id);
+    if (progress === undefined) {
+      const row = this.sql.get<{ progress: string }>("SELECT progress FROM producers WHERE id = ?", id);
+      const [oldest, ...receipts] = JSON.parse(row?.progress ?? "[0]");
+      this.recent.set(id, progress = { oldest, receipts: new Map(receipts) });
+    }
+    return progress;
+  }
+
+  /** Writes the progress into the table. Each row removes up to two expired ones, so the table needs no other upkeep. */
+  save(now: number): void {
+    if (this.recent.size === 0) return;
+    for (const [id, { oldest, receipts }] of this.recent) {
+      const progress = JSON.stringify([oldest, ...receipts.entries().filter(([sequence]) => sequence >= oldest)]);
+      const row = this.sql.insert("INSERT OR REPLACE INTO producers VALUES (?, ?, ?)", id, now, progress);
+      if (row % COUNT_INTERVAL_ROWS > 0) continue;
+      const count = this.sql.getNumber("SELECT count(*) AS number FROM producers") ?? 0;
+      if (count > MAX_PRODUCERS) this.#removeOldest(count - MAX_PRODUCERS, now, 0);
+    }
+    this.#removeOldest(2 * this.recent.size, now, PRODUCER_TTL_MS);
+    this.recent.clear();
+  }
+
+  /** Removes some of the first rows. A time far in the future is from a wrong clock, and counts as old. */
+  #removeOldest(limit: number, now: number, minAgeMs: number): void {
+    const oldest = "SELECT rowid FROM producers ORDER BY rowid LIMIT ? + 0";
+    this.sql.run(`DELETE FROM producers WHERE rowid IN (${oldest}) AND abs(? - saved) >= ?`, limit, now, minAgeMs);
+  }
+}

@@ -1,0 +1,241 @@
+/**
+ * The delayed and the recurring events in the ledger, and the scheduler that publishes them. One transaction advances
+ * a schedule and commits its event. So any process may do that, and a kill neither loses nor repeats the event.
+ *
+ * @module
+ */
+import type { Published } from "../../core/bus/bus.ts";
+import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
+import { createUnreadableScheduleError, loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
+import { deductLateness } from "../../core/bus/publish/options.ts";
+import type { EventParts } from "../../core/event/event.ts";
+import { checkTopic } from "../../core/event/topic.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { Wakeup } from "../../platform/async/timers.ts";
+import { type BusError, toErrorCode } from "../../platform/errors/bus_error.ts";
+import { errorMessage, warn } from "../../platform/runtime/errors.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { type Clock, formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs } from "../../platform/time/clock.ts";
+import type { CronSchedule } from "../../platform/time/cron.ts";
+import { parseMetadata } from "./event_table.ts";
+import { type Advance, advanceSchedule, cancelSchedule, type NewEvent, readEpochMs } from "./ledger.ts";
+
+/** Time between two polls, in milliseconds. Other processes add schedules, and a timer does not follow the clock. */
+const POLL_INTERVAL_MS = 1000;
+
+/** Number of due events that are in memory at once, and the bytes after which no further one is read. */
+const DUE_BATCH = { events: 256, bytes: 1024 * 1024 } as const;
+
+type ScheduleRow =
+  & { readonly version: number; readonly id: string; readonly due: string; readonly topic: string }
+  & (
+    | { readonly cron: null; readonly since: null }
+    | { readonly cron: string; readonly zone: string; readonly last: number; readonly since: number }
+  );
+
+const SELECT_SCHEDULES = "SELECT version, id, due, topic, cron, zone, last, since FROM schedules";
+
+/** A store that has a ledger. */
+export interface ScheduleHost {
+  /** Names the bus in messages. */
+  readonly name: string;
+  readonly clock: Clock;
+  /** Whether no other process can add a schedule. The scheduler then needs no timer while there is none. */
+  readonly isPrivate?: boolean;
+  /** Returns the database; `undefined` if there is none yet. */
+  open(): Promise<Sqlite | undefined>;
+  /** Returns the database, ready for publishing; `undefined` if another process has to do that. */
+  openForScheduler(): Promise<Sqlite | undefined>;
+  /** Runs a change that needs no further space, in a transaction. */
+  change<Result>(change: (sql: Sqlite) => Result): Promise<Result>;
+  publish(event: NewEvent): Promise<Published>;
+  /** Returns the error for a caller. `action` completes "cannot". */
+  toBusError(action: string, error: unknown): BusError;
+}
+
+/** The schedules of one bus. */
+export class Schedules implements DelayedEvents {
+  readonly #host: ScheduleHost;
+  #scheduler: { readonly stop: AbortController; readonly wakeup: Wakeup } | undefined;
+  /** Resolves when all schedulers so far have ended. */
+  #running: Promise<unknown> | undefined;
+
+  constructor(host: ScheduleHost) {
+    this.#host = host;
+  }
+
+  async list(): Promise<readonly DelayedEvent[]> {
+    const rows = await this.#use("list", (sql) => sql.all<ScheduleRow>(`${SELECT_SCHEDULES} ORDER BY due, id`));
+    return (rows ?? []).map((row) => {
+      const head = { id: row.id, time: row.due, topic: row.topic };
+      return row.cron === null ? head : { ...head, cron: row.cron, timeZone: row.zone };
+    });
+  }
+
+  read(id: string): Promise<EventParts | undefined> {
+    return this.#use("read", (sql) => readEvent(sql, id));
+  }
+
+  async cancel(id: string): Promise<boolean> {
+    return await this.#use("cancel one of", () => this.#host.change((sql) => cancelSchedule(sql, id))) ?? false;
+  }
+
+  async publishDue(): Promise<readonly string[]> {
+    const ids: string[] = [];
+    const unreadable = new Map<string, BusError>();
+    await this.#use("publish", async (sql) => {
+      await this.#host.openForScheduler();
+      while (await this.#publishBatch(sql, unreadable, (id) => ids.push(id)));
+    });
+    for (const error of unreadable.values()) throw error;
+    return ids;
+  }
+
+  async #use<Result>(verb: string, use: (sql: Sqlite) => Result | Promise<Result>): Promise<Result | undefined> {
+    try {
+      const sql = await this.#host.open();
+      return sql && await use(sql);
+    } catch (error) {
+      throw this.#host.toBusError(`${verb} the delayed events of ${this.#host.name}`, error);
+    }
+  }
+
+  /** Publishes the events when they are due, until {@linkcode stop}. */
+  start(): void {
+    if (this.#scheduler !== undefined) return;
+    const { stop, wakeup } = this.#scheduler = { stop: new AbortController(), wakeup: new Wakeup() };
+    this.#running = Promise.all([this.#running, this.#runScheduler(stop.signal, wakeup)]).then(() => {});
+  }
+
+  /** Wakes the scheduler, after this process has added a schedule. */
+  wake(): void {
+    this.#scheduler?.wakeup.notify();
+  }
+
+  /** Stops the scheduler, and resolves after its last event. Events that are due stay for other processes. */
+  async stop(): Promise<void> {
+    this.#scheduler?.stop.abort();
+    this.wake();
+    this.#scheduler = undefined;
+    await this.#running;
+  }
+
+  async #runScheduler(signal: AbortSignal, wakeup: Wakeup): Promise<void> {
+    const host = this.#host;
+    let lastWarning: string | undefined;
+    while (!signal.aborted) {
+      let waitMs = POLL_INTERVAL_MS;
+      try {
+        const sql = await host.openForScheduler();
+        const unreadable = new Map<string, BusError>();
+        while (sql !== undefined && !signal.aborted && await this.#publishBatch(sql, unreadable));
+        const next = sql && selectReadable(sql, unreadable, "ORDER BY due LIMIT 1").at(0);
+        if (next !== undefined) waitMs = Math.min(waitMs, parseEpochMs(next.due) + 1 - readEpochMs(host.clock));
+        else if (host.isPrivate) waitMs = Infinity;
+        for (const error of unreadable.values()) throw error;
+        lastWarning = undefined;
+      } catch (error) {
+        const message = errorMessage(host.toBusError(`publish the delayed events of ${host.name}`, error));
+        if (message !== lastWarning) warn({ message: `delayed events wait: ${message}` });
+        lastWarning = message;
+      }
+      // Another user may have written a due time that is not a time.
+      await wakeup.wait(Number.isNaN(waitMs) ? POLL_INTERVAL_MS : Math.max(1, waitMs));
+    }
+  }
+
+  /**
+   * Publishes some of the events that are due. Returns whether there were any.
+   *
+   * @param unreadable collects the schedules that this process cannot read, by id. They stay, and delay no other event
+   */
+  async #publishBatch(sql: Sqlite, unreadable: Map<string, BusError>, onPublished?: (id: string) => void) {
+    const host = this.#host;
+    if (isTimeSliceOver()) await yieldToEventLoop();
+    const now = host.clock();
+    const nowMs = readEpochMs(() => now);
+    const misdated = selectReadable(sql, unreadable, `AND since > ? LIMIT ${DUE_BATCH.events}`, nowMs + MAX_SKEW_MS);
+    const rows = misdated.length > 0
+      ? misdated
+      : selectReadable(sql, unreadable, `AND due <= ? ORDER BY due LIMIT ${DUE_BATCH.events}`, formatTime(now));
+    const plans = new Map<string, Plan>();
+    for (const row of rows) {
+      try {
+        plans.set(row.id, await planOccurrence(row, nowMs));
+      } catch (error) {
+        unreadable.set(row.id, createUnreadableScheduleError(row.id, host.name, error));
+      }
+    }
+    const changes: Promise<unknown>[] = [];
+    let bytes = 0;
+    for (const [id, { advance, dueAt }] of plans) {
+      if (dueAt === undefined) {
+        changes.push(host.change((sql) => advanceSchedule(sql, advance)));
+        continue;
+      }
+      const event = readEvent(sql, id);
+      if (event === undefined) continue;
+      const { topic, payload, via } = event;
+      const headers = deductLateness(event.headers, readEpochMs(host.clock) - dueAt);
+      changes.push(host.publish({ topic, payload, headers, via, advance }).then(({ id }) => onPublished?.(id)));
+      if ((bytes += payload.length) > DUE_BATCH.bytes) break;
+    }
+    for (const result of await Promise.allSettled(changes)) {
+      // In a conflict, another process has published, replaced or cancelled the schedule.
+      if (result.status === "rejected" && toErrorCode(result.reason) !== "conflict") throw result.reason;
+    }
+    return rows.length > 0;
+  }
+}
+
+function selectReadable(sql: Sqlite, unreadable: Map<string, unknown>, rest: string, ...values: (string | number)[]) {
+  const select = `${SELECT_SCHEDULES} WHERE id NOT IN (SELECT value FROM json_each(?)) ${rest}`;
+  return sql.all<ScheduleRow>(select, JSON.stringify([...unreadable.keys()]), ...values);
+}
+
+/** Reads the event of a schedule. Its time is when it is due. */
+function readEvent(sql: Sqlite, id: string): EventParts | undefined {
+  const select = "SELECT due, topic, metadata, payload FROM schedules WHERE id = ?";
+  const row = sql.get<{ due: string; topic: string; metadata: string | null; payload: Uint8Array }>(select, id);
+  return row && { id, time: row.due, topic: row.topic, payload: row.payload, ...parseMetadata(row.metadata) };
+}
+
+/** The next step of a schedule. */
+interface Plan {
+  readonly advance: Advance;
+  /** When its event was due, in milliseconds since 1970; `undefined` if its times are only corrected. */
+  readonly dueAt?: number;
+}
+
+/** Plans the next step of a schedule that is due or misdated. One event stands for all missed occurrences. */
+async function planOccurrence(row: ScheduleRow, now: number): Promise<Plan> {
+  const { version, topic, since } = row;
+  // Another program may have written the row.
+  checkTopic(topic);
+  const due = parseEpochMs(row.due);
+  if (row.cron === null) return { advance: { version, since }, dueAt: due };
+  const times = await loadCronSchedule(topic, { cron: row.cron, timeZone: row.zone });
+  const moveTo = (last: number, from: number) => ({
+    version,
+    since,
+    next: { last, since: from, due: formatEpochMs(times.next(from)) },
+  });
+  // The clock was set back, a while before this process noticed it. `last` stays, in case this clock is the wrong one.
+  if (row.since > now + MAX_SKEW_MS) return { advance: moveTo(row.last, now - MAX_SKEW_MS) };
+  // The earlier clock reading was wrong, and the clock has been corrected.
+  if (since !== row.last && row.last <= now + MAX_SKEW_MS) return { advance: moveTo(row.last, row.last) };
+  const occurredAt = Math.max(now, due);
+  return { advance: moveTo(occurredAt, occurredAt), dueAt: findLastOccurrence(times, due, now) };
+}
+
+/** Returns the last occurrence up to a time, by bisection from a known one. */
+function findLastOccurrence(times: CronSchedule, known: number, now: number): number {
+  let [last, end] = [known, now];
+  while (times.next(last) <= now) {
+    const middle = Math.floor((last + end) / 2);
+    const next = times.next(middle);
+    if (next <= now) last = next;
+    else end = middle;
+  }
+  return last;
+}
