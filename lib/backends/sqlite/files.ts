@@ -69,7 +69,7 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
   checkPath(path);
   const file = Deno.lstatSync(path);
   if (!file.isFile) throw new NotRegularFileError(file);
-  checkLocalFileSystem(path, file);
+  checkLocalFileSystem(path, path, file);
   const hasSideFiles = lstatIfExists(`${path}-shm`) !== undefined;
   if (!hasSideFiles) checkSingleName(file);
   checkMount(path);
@@ -123,7 +123,7 @@ function createDatabase(path: string): void {
   if (hasWal) throw new Error(`the file is missing, but its log is left; restore the file, or move ${path}-wal away`);
   const parent = ignoreNotFound(() => Deno.statSync(getParentDirectory(path)));
   if (parent === undefined) throw new Error(`its directory is missing; create ${getParentDirectory(path)}`);
-  checkLocalFileSystem(getParentDirectory(path), parent);
+  checkLocalFileSystem(path, getParentDirectory(path), parent);
   // Each user who can open a database can lock it. The users of a directory such as /tmp do not trust each other.
   const permissions = ((parent.mode ?? 0) & STICKY_BIT) === 0
     ? inheritPermissions(parent, "writers' file")
@@ -148,10 +148,10 @@ function createDatabase(path: string): void {
   syncParent(path);
 }
 
-function checkLocalFileSystem(path: string, info: Deno.FileInfo): void {
-  const directory = getParentDirectory(path);
-  if (path.startsWith("\\\\") || isOnNetworkFileSystem(directory, info)) {
-    throw new Error(describeNetworkFileSystem(directory));
+/** @param existingPath the database, or its directory if it is missing */
+function checkLocalFileSystem(path: string, existingPath: string, info: Deno.FileInfo): void {
+  if (path.startsWith("\\\\") || isOnNetworkFileSystem(existingPath, info, `${path}-run`)) {
+    throw new Error(describeNetworkFileSystem(`${path}-run`));
   }
 }
 

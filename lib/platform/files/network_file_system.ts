@@ -24,19 +24,23 @@ const NETWORK_FILE_SYSTEM_TYPES = [
   0x65735546,
 ];
 
-/** Whether other machines may change the files in a directory. SQLite cannot share memory with them. */
-export function isOnNetworkFileSystem(directory: string, { dev }: Deno.FileInfo): boolean {
+/**
+ * Whether other machines may change a file or a directory. SQLite cannot share memory with them.
+ *
+ * @param markerDirectory the place of the {@linkcode LOCAL_MARKER}
+ */
+export function isOnNetworkFileSystem(path: string, { dev }: Deno.FileInfo, markerDirectory = path): boolean {
   // Skip statfs for a local disk, which has a major device number: loading node:fs takes 28 ms.
   if (Deno.build.os !== "linux" || (dev & 0xfff00) !== 0) return false;
   if (Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state !== "granted") return false;
-  const { type } = globalThis.process.getBuiltinModule("node:fs").statfsSync(directory);
+  const { type } = globalThis.process.getBuiltinModule("node:fs").statfsSync(path);
   if (!NETWORK_FILE_SYSTEM_TYPES.includes(type >>> 0)) return false;
-  return tryOrUndefined(() => Deno.lstatSync(`${directory}/${LOCAL_MARKER}`)) === undefined;
+  return tryOrUndefined(() => Deno.lstatSync(`${markerDirectory}/${LOCAL_MARKER}`)) === undefined;
 }
 
-/** Returns why a directory on a network file system cannot hold a database, with the remedies. */
-export function describeNetworkFileSystem(directory: string): string {
+/** Returns why a network file system cannot hold a database, with the remedies. */
+export function describeNetworkFileSystem(markerDirectory: string): string {
   return "it is on a network file system, where the locks of SQLite do not hold; " +
     "run ollie hub on the machine that has the disk, and use its URL; " +
-    `if only this machine uses the files, as with mergerfs, create the file ${directory}/${LOCAL_MARKER}`;
+    `if only this machine uses the files, as with mergerfs, create the file ${markerDirectory}/${LOCAL_MARKER}`;
 }

@@ -1,5 +1,4 @@
 /** Adds recurring events to a directory, and publishes them at chosen times. */
-import { DuePublisher } from "../../../lib/backends/directory/delayed/due_publisher.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import type { Published, PublishOptions } from "../../../mod.ts";
 
@@ -15,13 +14,10 @@ export async function add(path: string, time: string, payload = "1", options: Pu
   return await bus.publish("n", payload, { ...DAILY, ...options });
 }
 
-/** Publishes the events that are due at a time. Returns the errors. */
-export async function tick(path: string, time: string): Promise<unknown[]> {
-  const errors: unknown[] = [];
-  const onFailure = (error: unknown) => void errors.push(error);
-  await using publisher = new DuePublisher(path, { onFailure }, clockAt(time));
-  await publisher.publishDue(await publisher.delayed.list(onFailure));
-  return errors;
+/** Publishes the events that are due at a time. */
+export async function tick(path: string, time: string): Promise<void> {
+  await using bus = new DirectoryBus(path, { clock: clockAt(time) });
+  await bus.later.publishDue?.();
 }
 
 export function listFiles(path: string): string[] {

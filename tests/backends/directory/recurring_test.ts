@@ -1,10 +1,9 @@
-/** The recurring events of a directory, with processes that race, stop and are killed. */
+/** The recurring events of a directory, at chosen times. */
 import assert from "node:assert/strict";
-import { DuePublisher } from "../../../lib/backends/directory/delayed/due_publisher.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { listNames, readEvents, readPayloads } from "./bus_files.ts";
-import { add, clockAt, DAILY, listFiles, tick } from "./recurring_events.ts";
+import { add, DAILY, listFiles, tick } from "./recurring_events.ts";
 
 Deno.test("a recurring event is published at each of its times, and keeps its id", async () => {
   using directory = temporaryDirectory();
@@ -12,14 +11,14 @@ Deno.test("a recurring event is published at each of its times, and keeps its id
   const { id, time } = await add(path, "01T12:00", "1", { timeZone: "Europe/Berlin", headers: { a: "b" } });
   assert.equal(time, "2020-01-02T02:00:00.000000000Z");
   for (const [now, count] of [["02T01:59", 0], ["02T02:00", 1], ["02T02:00", 1], ["03T02:00", 2]] as const) {
-    assert.deepEqual([await tick(path, now), listNames(path).length], [[], count]);
+    await tick(path, now);
+    assert.equal(listNames(path).length, count);
   }
   await using bus = new DirectoryBus(path);
   assert.deepEqual(await bus.later.list(), [
     { id, time: "2020-01-04T02:00:00.000000000Z", topic: "n", cron: "0 3 * * *", timeZone: "Europe/Berlin" },
   ]);
   assert.deepEqual([await bus.later.cancel(id), await bus.later.cancel(id)], [true, false]);
-  assert.deepEqual(listFiles(`${path}/later/recurring`), []);
   const events = await Array.fromAsync(bus.subscribe("n", { from: "start", until: "now" }));
   assert.deepEqual(events.map((event) => [event.text(), event.headers]), [["1", { a: "b" }], ["1", { a: "b" }]]);
 });
@@ -38,11 +37,8 @@ Deno.test("publishers that have read the same state publish one occurrence", asy
   using directory = temporaryDirectory();
   const { path } = directory;
   await add(path, "01T12:00");
-  const publishers = Array.from({ length: 5 }, () => new DuePublisher(path, {}, clockAt("02T03:00")));
-  const lists = await Promise.all(publishers.map(({ delayed }) => delayed.list()));
-  const results = await Promise.all(publishers.map((publisher, at) => publisher.publishDue(lists[at])));
-  assert.deepEqual([results.every(Boolean), readPayloads(path)], [true, ["1"]]);
-  assert.deepEqual(lists.map(([{ time }]) => time), lists.map(() => "2020-01-03T03:00:00.000000000Z"));
+  await Promise.all(Array.from({ length: 5 }, () => tick(path, "02T03:00")));
+  assert.deepEqual([readPayloads(path), listFiles(`${path}/tmp`)], [["1"], []]);
 });
 
 Deno.test("adding an event again neither doubles it nor drops an occurrence that was missed", async () => {
@@ -68,19 +64,4 @@ Deno.test("an event replaces the one with its topic and deduplication id, and co
   assert.deepEqual(readEvents(path), [{ topic: "n", payload: "new" }]);
   await using bus = new DirectoryBus(path);
   assert.notEqual((await bus.publish("other", "", { ...DAILY, deduplicationId: "k" })).id, id);
-});
-
-Deno.test("a damaged or linked recurring event is reported, and the others are published", async () => {
-  using directory = temporaryDirectory();
-  const [path, other] = [`${directory.path}/bus`, `${directory.path}/other`];
-  await add(path, "01T12:00");
-  const damaged = await add(path, "01T12:00", "damaged");
-  Deno.writeTextFileSync(`${path}/later/recurring/${damaged.id}/event.json`, "");
-  const linked = await add(other, "01T12:00", "secret");
-  Deno.symlinkSync(`${other}/later/recurring/${linked.id}`, `${path}/later/recurring/${linked.id}`);
-  assert.deepEqual([(await tick(path, "02T03:00")).length, readPayloads(path)], [2, ["1"]]);
-  await using bus = new DirectoryBus(path);
-  for (const { id } of [damaged, linked]) assert(await bus.later.cancel(id));
-  assert.deepEqual([await tick(path, "02T03:00"), await tick(other, "02T03:00")], [[], []]);
-  assert.deepEqual(readPayloads(other), ["secret"]);
 });

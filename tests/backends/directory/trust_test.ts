@@ -235,9 +235,7 @@ Deno.test("only users who may write to a bus can open the files that processes l
         modes.add(readMode(`${path}/work/workers/${name}`));
       }
     }
-    for (const { name } of Deno.readDirSync(`${path}/keys`)) {
-      if (name.length === 32) modes.add(readMode(`${path}/keys/${name}`));
-    }
+    modes.add(readMode(`${path}/work/groups.db`));
     assert.equal(readMode(`${path}/index`), directoryMode === 0o755 ? 0o700 : 0o2770);
     assert.deepEqual([...modes], [fileMode], directoryMode.toString(8));
     await useCursor(`${directory.path}/cursor`);
@@ -272,7 +270,7 @@ Deno.test("headers and delayed events are hidden from the users who may not ente
   Deno.chmodSync(`${path}/events`, 0o750);
   await using bus = new DirectoryBus(path);
   for (const due of [undefined, "2999-01-01"]) await bus.publish("n", "x", { headers: { a: "b" }, due });
-  assert.deepEqual(["tmp", "headers", "later"].map((part) => readMode(`${path}/${part}`)), [0o750, 0o750, 0o750]);
+  assert.deepEqual(["tmp", "headers", "work"].map((part) => readMode(`${path}/${part}`)), [0o750, 0o750, 0o700]);
 });
 
 Deno.test("a server does not read an `id` of 2 GB, and the message says how to continue", async () => {

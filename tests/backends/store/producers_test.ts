@@ -1,6 +1,6 @@
 /** Producers on a directory and a database: several publishers, stale retries, and failed writes. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { type Bus, openBus } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { readPayloads } from "../directory/bus_files.ts";
@@ -38,7 +38,7 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
 
 Deno.test("a directory stores each event of a producer once, whichever write or sync has failed", async () => {
   const { prototype } = Deno.FsFile;
-  for (const method of ["writeSync", "sync", "syncData"] as const) {
+  for (const method of ["writeSync", "sync"] as const) {
     for (let failingCall = 0, calls = 1; failingCall < calls; failingCall++) {
       using directory = temporaryDirectory();
       await using bus = new DirectoryBus(directory.path);
@@ -57,20 +57,6 @@ Deno.test("a directory stores each event of a producer once, whichever write or 
       assert.deepEqual(readPayloads(directory.path).sort(), ["a0", "a1", "a2"], `${method} ${failingCall}`);
     }
   }
-});
-
-Deno.test("a directory keeps only the results that a producer awaits, until minutes after its last retry", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  await using bus = new DirectoryBus(path);
-  await Promise.all(numbers(200).map((n) => publish(bus, "a", n)));
-  for (let n = 200; n < 220; n++) await publish(bus, "a", n, n);
-  const files = [...Deno.readDirSync(`${path}/keys`)].filter(({ name }) => name.length === 32);
-  assert.deepEqual(files.map(({ name }) => Deno.statSync(`${path}/keys/${name}`).size), [512]);
-  Deno.utimeSync(`${path}/keys/${files[0].name}`, 0, 0);
-  const last = await publish(bus, "a", 219, 219);
-  await prune(path, { keep: 0 });
-  assert.deepEqual(await publish(bus, "a", 219, 219), last);
 });
 
 Deno.test("a directory answers a retry while another bus publishes for the same producer without a break", async () => {
@@ -102,7 +88,7 @@ Deno.test("a directory does not hold up other events while a publisher repeats o
   }
 });
 
-Deno.test("a directory fails a repeat and the rest of its series when the original cannot be renamed", async () => {
+Deno.test("a directory keeps the order of a series when one of its events cannot be renamed", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await publish(bus, "a", 0);
@@ -111,9 +97,10 @@ Deno.test("a directory fails a repeat and the rest of its series when the origin
     Deno.renameSync = renameSync;
     throw new Error("the disk has failed");
   };
-  const enqueue = (sequence: number) => bus.enqueue("n", "", { producer: { id: "a", sequence, oldest: 0 } });
-  await Promise.all(
-    [publish(bus, "a", 1), enqueue(1), enqueue(2)].map((result) => assert.rejects(result, /has failed/)),
-  );
+  const enqueue = (n: number) => bus.enqueue("n", `a${n}`, { producer: { id: "a", sequence: n, oldest: 0 } });
+  const failure = { code: "unknown-outcome", message: /has failed/ };
+  await Promise.all([1, 1, 2].map((n) => assert.rejects(enqueue(n), failure)));
   assert.deepEqual(readPayloads(directory.path), ["a0"]);
+  await enqueue(3);
+  assert.deepEqual(readPayloads(directory.path), ["a0", "a1", "a2", "a3"]);
 });

@@ -208,11 +208,8 @@ Deno.test("a line break in the name of an event's file adds no line to tables an
   const { path } = directory;
   const end = "05-03T03:09:37,123456789+00:00_a\ndead\tforged";
   make(path, [`2026-${end}`]);
-  make(`${path}/later`, [`2100-${end}`]);
   await using running = await startWork(path, ["--retries", "0"], "exit 1");
   assert.match(await running.stderr.next() ?? "", /_a\\x0adead\\x09forged failed: exit status 1; the job is dead$/);
-  const { stdout } = await callOllie(["later", path]);
-  for (const table of [await jobs("-g", "g", path), stdout]) {
-    assert.deepEqual(table.match(/\n|_a\\x0adead\\x09forged/g), ["_a\\x0adead\\x09forged", "\n"], table);
-  }
+  const table = await jobs("-g", "g", path);
+  assert.deepEqual(table.match(/\n|_a\\x0adead\\x09forged/g), ["_a\\x0adead\\x09forged", "\n"], table);
 });

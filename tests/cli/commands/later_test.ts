@@ -13,7 +13,6 @@ Deno.test("a subscriber publishes an event when it is due", async () => {
   const { code, stdout } = await ollie(["pub", "-v", "--in", "1500ms", "-d", "tea", path, "reminder"]);
   assert.equal(code, 0);
   const due = stdout.slice(0, 19);
-  assert.deepEqual((await ollie(["later", path])).stdout.split("\t").slice(1), ["reminder", stdout]);
   const [time, payload] = (await subscriber.stdout.next())?.split(" ") ?? [];
   assert.equal(payload, "tea");
   assert(time >= due);
@@ -26,7 +25,7 @@ Deno.test("ollie tick publishes an event that is due, with its headers, when no 
   const delayed = await ollie(["pub", "--in", "300ms", "--header", "number=1", "-d", "1", path, "n"]);
   assert.deepEqual([delayed.code, delayed.stderr], [0, ""]);
   const due = Date.now() + 300;
-  await ollie(["pub", "--at", "2999-12-24T18:00Z", "-d", "2", path, "n"]);
+  const id = (await ollie(["pub", "-v", "--at", "2999-12-24T18:00Z", "-d", "2", path, "n"])).stdout.trimEnd();
   assert.deepEqual(listNames(path), []);
   await until("the time", () => Date.now() > due);
   const { code, stdout } = await ollie(["tick", "-v", path]);
@@ -34,7 +33,6 @@ Deno.test("ollie tick publishes an event that is due, with its headers, when no 
   assert.deepEqual(listNames(path), [stdout.trimEnd()]);
   assert.equal((await ollie(["events", "-f", "{payload} {headers.number}", path])).stdout, "1 1\n");
   assert.deepEqual((await ollie(["tick", "-v", path])).stdout, "");
-  const id = "2999-12-24T18:00:00,000000000+00:00_n";
   assert.deepEqual(
     JSON.parse((await ollie(["later", "--json", path])).stdout),
     { id, time: "2999-12-24T18:00:00.000000000Z", topic: "n" },
@@ -61,13 +59,12 @@ Deno.test("a cancelled event is not published", async () => {
   const id = (await callOllie(["pub", "-v", "--at", "2999-12-24T18:00", "--header", "a=b", "-d", "1", path])).stdout
     .trimEnd();
   assert.deepEqual((await callOllie(["later", "cancel", path, id])).code, 0);
-  assert.deepEqual([...Deno.readDirSync(`${path}/later/headers`)], []);
   assert.equal((await callOllie(["later", path])).stdout, "");
   const { code, stderr } = await callOllie(["later", "cancel", path, id, "../../events"]);
   assert.equal(code, 1);
   assert.match(
     stderr,
-    /cannot cancel .*_event: it is not a delayed event.*\n.*cannot cancel \.\.\/\.\.\/events: it is not/,
+    /cannot cancel 2999-.*: it is not a delayed event.*\n.*cannot cancel \.\.\/\.\.\/events: it is not/,
   );
 });
 

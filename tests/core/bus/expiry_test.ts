@@ -164,18 +164,6 @@ for (const { name, open } of [...STORES, { name: "memory", open: () => new Memor
   });
 }
 
-for (const { name, open } of STORES) {
-  Deno.test(`${name} counts the time to live of a scheduled event from its publication`, async () => {
-    using directory = temporaryDirectory();
-    await using bus = open(`${directory.path}/bus`);
-    await bus.publish("a", "", { ttlMs, due: new Date(Date.now() + 60_000).toISOString() });
-    await bus.publish("a", "", { ttlMs, cron: "*/10 * * * *", timeZone: "UTC" });
-    using _ = secondsLater(1000);
-    await using events = bus.subscribe("a", { from: "start" });
-    for (const { headers } of await take(events, 2)) assert.equal(headers?.["ttl-ms"], `${ttlMs}`);
-  });
-}
-
 Deno.test("expired retained events leave their space in memory to others", async () => {
   await using bus = new MemoryBus({ maxQueueBytes: 15_000 });
   const retain = (topic: string) => bus.publish(topic, "x".repeat(10_000), { headers: { retain: "true" }, ttlMs });

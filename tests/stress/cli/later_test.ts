@@ -1,8 +1,8 @@
 /** Delayed events, while the processes that publish them race or are killed. */
 import assert from "node:assert/strict";
-import { DirectoryDelayedEvents } from "../../../lib/backends/directory/delayed/delayed_events.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
-import { listNames } from "../../backends/directory/bus_files.ts";
+import { listNames, make } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -10,14 +10,16 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 const MANY = 1000;
 
 /** Adds delayed events that are due already. Returns their payloads. */
-function addDue(bus: string): Promise<string[]> {
-  const delayed = new DirectoryDelayedEvents(bus);
-  const due = formatEpochMs(Date.now() - 1000);
-  return Promise.all(Array.from({ length: MANY }, async (_, i) => {
-    const payload = String(i).padStart(4, "0");
-    await delayed.add("n", new TextEncoder().encode(payload), due, { headers: { number: payload } });
-    return payload;
-  }));
+async function addDue(path: string): Promise<string[]> {
+  await using bus = new DirectoryBus(path);
+  const payloads = Array.from({ length: MANY }, (_, i) => String(i).padStart(4, "0"));
+  const { now } = Date;
+  const due = formatEpochMs(now() - 1000);
+  Date.now = () => now() - 3_600_000;
+  const adding = Promise.all(payloads.map((number) => bus.publish("n", number, { due, headers: { number } })));
+  Date.now = now;
+  await adding;
+  return payloads;
 }
 
 /** Returns the payloads and the headers of the events in a directory, in order. */
@@ -33,10 +35,11 @@ function twice(text: string): string {
 Deno.test("each event is published once when processes that publish it are killed", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const payloads = await addDue(path);
+  make(path, []);
   await using subscriber = await Running.sub("-m", "-f", "{payload} {headers.number}", path);
   // The subscriber also publishes events that are due.
   subscriber.signal("SIGSTOP");
+  const payloads = await addDue(path);
   let kills = 0;
   for (let count = listNames(path).length; count < MANY; count = listNames(path).length) {
     await using ticker = new Running([...OLLIE, "tick", path]);

@@ -174,16 +174,24 @@ function recordJobs(payloads: readonly string[], { ran, done }: Ledger): void {
 async function checkEvents(path: string, { acknowledged, received, ran }: Ledger): Promise<void> {
   // These readers change nothing: the programs of the next round must recover by themselves.
   const copies = new Map<string, number>();
-  for (const directory of [path, `${path}/later`]) {
-    const payloads = readPayloads(directory);
-    for (const [at, name] of listNames(directory).entries()) {
-      const payload = payloads[at];
-      assert.match(payload, /^(?:tick|\w+\.\d+\.\d+)$/, name);
-      const header = CHECK_HEADERS[name.slice(name.indexOf("_") + 1)];
-      const headers = header && JSON.parse(await Deno.readTextFile(`${directory}/headers/${name}`));
-      if (header !== undefined) assert.equal(headers[header], payload, name);
-      if (payload !== "tick") copies.set(payload, (copies.get(payload) ?? 0) + 1);
-    }
+  const count = (payload: string, topic: string, readHeaders: () => string) => {
+    assert.match(payload, /^(?:tick|\w+\.\d+\.\d+)$/, topic);
+    const header = CHECK_HEADERS[topic];
+    if (header !== undefined) assert.equal(JSON.parse(readHeaders())[header], payload, topic);
+    if (payload !== "tick") copies.set(payload, (copies.get(payload) ?? 0) + 1);
+  };
+  // A copy of the bus finishes the staged events, and shows the schedules.
+  using copy = temporaryDirectory();
+  assert(new Deno.Command("cp", { args: ["-a", `${path}/.`, copy.path] }).outputSync().success);
+  await prune(copy.path, {});
+  const payloads = readPayloads(copy.path);
+  for (const [at, name] of listNames(copy.path).entries()) {
+    count(payloads[at], name.slice(name.indexOf("_") + 1), () => Deno.readTextFileSync(`${copy.path}/headers/${name}`));
+  }
+  await using bus = new DirectoryBus(copy.path);
+  for (const { id, topic } of await bus.later.list()) {
+    const { payload, headers } = await bus.later.read(id) ?? assert.fail(id);
+    count(new TextDecoder().decode(payload), topic, () => JSON.stringify(headers));
   }
   assert.deepEqual([...acknowledged].filter((payload) => !copies.has(payload)), []);
   const published = new Set(readPayloads(path));

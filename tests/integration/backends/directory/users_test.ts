@@ -132,7 +132,7 @@ Deno.test("a hub of root resumes its clients after a restart on the bus of a use
   assert.equal(await resume(), "2\n");
 });
 
-for (const wrong of ["events", "headers", "keys", "later/events", "work/workers", "index/lock", "id"]) {
+for (const wrong of ["events", "headers", "work/groups.db", "work/workers", "index/lock", "id"]) {
   Deno.test(`doctor names ${wrong} if only root may use it, and its remedy works`, async () => {
     using machine = new Machine(0o2770);
     const use =

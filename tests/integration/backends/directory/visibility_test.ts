@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { SHARED_INDEX_FILE } from "../../../../lib/backends/directory/index/database.ts";
 import { openBus } from "../../../../mod.ts";
-import { make, nameAt, readPayloads } from "../../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../../support/ollie.ts";
 import { CuttableDisk } from "../../../support/power_cut.ts";
 import { takeTexts } from "../../../support/reading.ts";
@@ -92,7 +91,8 @@ Deno.test("a subscriber receives no delayed event that it cannot sync", async ()
   const subscriber = bus.start(["sub", ...FOLLOW, bus.path]);
   assert.equal(await subscriber.stdout.next(), "first");
   bus.gate.fail();
-  make(`${bus.path}/later`, [nameAt(0)]);
+  await using other = await openBus(bus.path);
+  await other.publish("n", "delayed", { due: new Date(Date.now() + 100).toISOString() });
   assert.deepEqual(await subscriber.stdout.take(1), [undefined]);
 });
 

@@ -9,13 +9,8 @@ import { temporaryDirectory } from "../../../support/temporary.ts";
 async function addUnreadableSchedule(scheme: "dir" | "sqlite", path: string): Promise<string> {
   const bus = await openBus(`${scheme}:${path}`);
   const { id } = await bus.publish("report", "", { cron: "@yearly", timeZone: "UTC" }).finally(() => bus.close());
-  if (scheme === "sqlite") {
-    using database = new DatabaseSync(path);
-    database.exec("UPDATE delayed SET zone = 'Mars/Gale', due = '2020' || substr(due, 5)");
-  } else {
-    const file = `${path}/later/recurring/${id}/event.json`;
-    Deno.writeTextFileSync(file, Deno.readTextFileSync(file).replace("UTC", "Mars/Gale"));
-  }
+  using database = new DatabaseSync(scheme === "sqlite" ? path : `${path}/work/groups.db`);
+  database.exec("UPDATE schedules SET zone = 'Mars/Gale', due = '2020' || substr(due, 5)");
   return id;
 }
 

@@ -147,7 +147,7 @@ Deno.test("a wrong or missing signature gets 401, stores nothing, and leaves the
     ] as const
   ) assert.equal((await hub.post(target, headers, "forged")).status, 401);
   assert.deepEqual(await hub.stored(), []);
-  assert(!exists(`${hub.path}/deliveries`) && !exists(`${hub.path}/headers`));
+  assert(!exists(`${hub.path}/work`) && !exists(`${hub.path}/headers`));
   await hub.post(GITHUB, signedByGitHub("pushed", "a"), "pushed");
   await hub.post(SHOP, signedByShop("paid", "a"), "paid");
   assert.deepEqual(await hub.stored(), ["paid", "pushed"]);

@@ -95,8 +95,9 @@ Deno.test("workers, operators and prune refuse the groups of a network file syst
   Object.assign(fs, { statfsSync: () => ({ type: NFS }) });
   try {
     const refusal = /it is on a network file system, .*; run ollie hub/;
-    await assert.rejects(bus.work("g").next(), refusal);
-    await assert.rejects(bus.groups.list(), refusal);
+    await using remote = new DirectoryBus(disk.path);
+    await assert.rejects(async () => await remote.work("g").next(), refusal);
+    await assert.rejects(remote.groups.list(), refusal);
     await assert.rejects(prune(disk.path, { keep: 0 }), refusal);
   } finally {
     Object.assign(fs, { statfsSync });

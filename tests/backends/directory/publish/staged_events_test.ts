@@ -1,0 +1,81 @@
+/** Events that the ledger of a directory has accepted, but that are not in `events/` yet. */
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { takeTexts } from "../../../support/reading.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
+import { runSql } from "../../sqlite/database.ts";
+import { listNames, readPayloads } from "../bus_files.ts";
+
+/** Publishes a batch with a plain event between two keys, as a process that is killed before its renames. */
+async function stageEvents(path: string): Promise<void> {
+  await using bus = new DirectoryBus(path);
+  await bus.publish("n", "0", { deduplicationId: "0" });
+  const { renameSync } = Deno;
+  Deno.renameSync = () => assert.fail("killed");
+  const results = await bus.publishBatch([..."123"].map((payload) => {
+    return { topic: "n", payload, options: { deduplicationId: payload === "2" ? undefined : payload } };
+  }));
+  Deno.renameSync = renameSync;
+  assert.deepEqual(results.map((result) => Object(result).code), Array(3).fill("unknown-outcome"));
+  assert.deepEqual(readPayloads(path), ["0"]);
+}
+
+for (
+  const [finisher, finish] of Object.entries<(bus: DirectoryBus, path: string) => Promise<unknown>>({
+    "a retry": async (bus) => assert((await bus.publish("n", "again", { deduplicationId: "3" })).duplicate),
+    "a tick": async (bus) => await bus.later.publishDue?.(),
+    "a subscriber": async (bus) => await takeTexts(bus.subscribe("n", { from: "start" }), 4),
+    "prune": (_, path) => prune(path, {}),
+  })
+) {
+  Deno.test(`${finisher} publishes the staged events of a killed process, also in a restored backup`, async () => {
+    using directory = temporaryDirectory();
+    const [original, path] = [`${directory.path}/original`, `${directory.path}/restored`];
+    await stageEvents(original);
+    cpSync(original, path, { recursive: true, preserveTimestamps: true });
+    await using bus = new DirectoryBus(path);
+    await finish(bus, path);
+    assert.deepEqual(readPayloads(path), [..."0123"]);
+  });
+}
+
+Deno.test("a forged list of staged files replaces no event, and moves no file from elsewhere", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  const { id } = await bus.publish("n", "real", { deduplicationId: "k" });
+  for (const file of [`tmp/${id}`, "secret"]) {
+    Deno.writeTextFileSync(`${path}/${file}`, "forged");
+    Deno.utimeSync(`${path}/${file}`, 1, 1);
+  }
+  const rows = [JSON.stringify([[id, "6 1"], ["../secret", "6 1"]]), "{", "[null]"];
+  using _ = runSql(
+    `${path}/work/groups.db`,
+    rows.map((row) => `INSERT INTO staged VALUES (NULL, 1, '${row}');`).join(""),
+  );
+  await bus.publish("n", "next", { deduplicationId: "next" });
+  assert.deepEqual([readPayloads(path), exists(`${path}/secret`)], [["real", "next"], true]);
+});
+
+Deno.test("a plain event is published although the ledger fails for the other events of its batch", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  Deno.mkdirSync(`${path}/work`);
+  Deno.writeTextFileSync(`${path}/work/groups.db`, "x".repeat(4096));
+  await using bus = new DirectoryBus(path);
+  const [keyed, plain] = await bus.publishBatch([
+    { topic: "n", payload: "keyed", options: { deduplicationId: "k" } },
+    { topic: "n", payload: "plain" },
+  ]);
+  assert.match(String(keyed), /not a database.*restore .*work from a backup/);
+  assert.deepEqual([listNames(path), [...Deno.readDirSync(`${path}/tmp`)]], [[Object(plain).id], []]);
+});
+
+Deno.test("events without a key, a producer or a schedule create no database", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", "", { headers: { a: "b" }, ttlMs: 1000, time: "2020-05-08T12:34:56Z" });
+  assert.deepEqual([await bus.later.list(), await bus.later.cancel("k")], [[], false]);
+  assert(!exists(`${directory.path}/work`));
+});

@@ -1,0 +1,219 @@
+/** Keys, producers and schedules mean the same on each embedded store, also as time passes and clocks jump. */
+import assert from "node:assert/strict";
+import { prune as pruneDirectory } from "../../../lib/backends/directory/mod.ts";
+import { prune as pruneDatabase } from "../../../lib/backends/sqlite/mod.ts";
+import { type Bus, openBus, type PublishOptions } from "../../../mod.ts";
+import { take, takeTexts } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { readTexts } from "../sqlite/database.ts";
+
+const [MINUTE_MS, HOUR_MS, DAY_MS] = [60_000, 3_600_000, 86_400_000];
+const YEARLY = { cron: "@yearly", timeZone: "UTC" };
+
+const inMs = (milliseconds: number) => new Date(Date.now() + milliseconds).toISOString();
+
+/** Moves the clock of this process during an action. */
+async function withClock<Result>(aheadMs: number, action: () => Promise<Result>): Promise<Result> {
+  const { now } = Date;
+  Date.now = () => now() + aheadMs;
+  return await action().finally(() => Date.now = now);
+}
+
+async function publishDue(bus: Bus): Promise<number> {
+  return (await bus.later?.publishDue?.() ?? assert.fail("the bus has no scheduler")).length;
+}
+
+async function listSchedules(bus: Bus): Promise<{ id: string; time: string }[]> {
+  return (await bus.later?.list() ?? []).map(({ id, time }) => ({ id, time }));
+}
+
+interface Store {
+  readonly bus: Bus;
+  /** Opens the store again, as another process would. */
+  open(): Promise<Bus>;
+  prune(keep: number): Promise<unknown>;
+}
+
+/** Registers a test for a directory and a database, and for `mem:` if it needs no stored events. */
+function test(name: string, run: (store: Store) => Promise<void>, schemes = ["dir:", "sqlite:"]): void {
+  for (const scheme of schemes) {
+    Deno.test(`${scheme} ${name}`, async () => {
+      using directory = temporaryDirectory();
+      const path = `${directory.path}/bus`;
+      const open = () => openBus(scheme === "mem:" ? scheme : scheme + path);
+      await using bus = await open();
+      await run({ bus, open, prune: (keep) => (scheme === "dir:" ? pruneDirectory : pruneDatabase)(path, { keep }) });
+    });
+  }
+}
+
+const ALL = ["dir:", "sqlite:", "mem:"];
+
+// Keys.
+
+test("stores events with keys once and in order, when two processes publish them at once", async ({ bus, open }) => {
+  await using other = await open();
+  const publishAll = (bus: Bus) =>
+    Promise.all([..."1213"].map((n) => bus.publish("a", n, { deduplicationId: `k\0${n}` })));
+  const [one, two] = await Promise.all([publishAll(bus), publishAll(other)]);
+  assert.deepEqual(one.map(({ id }) => id), two.map(({ id }) => id));
+  assert.equal([...one, ...two].filter(({ duplicate }) => !duplicate).length, 3);
+  await withClock(121_000, () => publishAll(bus));
+  assert.deepEqual(await readTexts(bus), [..."123123"]);
+});
+
+test("keeps a key for minutes although its event is removed", async ({ bus, prune }) => {
+  const first = await bus.publish("a", "1", { deduplicationId: "k" });
+  await prune(0);
+  assert.deepEqual(await bus.publish("a", "2", { deduplicationId: "k" }), { ...first, duplicate: true });
+});
+
+test("keeps a key for four days, but not longer than its event", async ({ bus, prune }) => {
+  const publish = async (key: string) =>
+    (await bus.publish("a", key, { deduplicationId: key, deduplicationWindow: "days" })).duplicate;
+  for (const key of "abc") await publish(key);
+  await prune(2);
+  assert.deepEqual([await publish("a"), await withClock(3.9 * DAY_MS, () => publish("b"))], [undefined, true]);
+  assert.equal(await withClock(4.1 * DAY_MS, () => publish("c")), undefined);
+});
+
+test("forgets a key that a wrong clock has dated in the future", async ({ bus }) => {
+  await withClock(365 * DAY_MS, () => bus.publish("a", "1", { deduplicationId: "k" }));
+  assert.equal((await bus.publish("a", "2", { deduplicationId: "k" })).duplicate, undefined);
+});
+
+// Producers.
+
+test("answers a retry after 23 hours with the first result, whatever the event's options", async (store) => {
+  const { bus, open, prune } = store;
+  const kinds: PublishOptions[] = [
+    {},
+    { deduplicationId: "k" },
+    { deduplicationId: "k" },
+    { due: inMs(HOUR_MS) },
+    { due: inMs(2 * DAY_MS), deduplicationId: "moved" },
+    { ...YEARLY, deduplicationId: "cancelled" },
+    { time: "2020-05-08T12:34:56Z" },
+  ];
+  const publishAll = async (bus: Bus) => {
+    const results = [];
+    for (const [sequence, options] of kinds.entries()) {
+      results.push(await bus.publish("a", `${sequence}`, { ...options, producer: { id: "p", sequence, oldest: 0 } }));
+    }
+    return results;
+  };
+  const first = await publishAll(bus);
+  const moved = await bus.publish("a", "moved", { due: inMs(3 * DAY_MS), deduplicationId: "moved" });
+  await bus.later?.cancel(first[5].id);
+  await withClock(23 * HOUR_MS, async () => {
+    assert.equal(await publishDue(bus), 1);
+    // Another producer's progress makes the store look for expired ones.
+    await bus.publish("a", "", { producer: { id: "other", sequence: 0, oldest: 0 } });
+    await prune(0);
+    await using restarted = await open();
+    assert.deepEqual(await publishAll(restarted), first);
+    assert.deepEqual([await readTexts(restarted), await listSchedules(restarted)], [[], [moved]]);
+  });
+});
+
+test("knows the schedule that a producer has added through another process", async ({ bus, open }) => {
+  await using other = await open();
+  const schedule = (bus: Bus, sequence: number) =>
+    bus.publish("a", "", { due: inMs(HOUR_MS), producer: { id: "p", sequence, oldest: 0 } });
+  await schedule(bus, 0);
+  // This process now has the producer in memory, and has not saved it.
+  await bus.publish("a", "", { producer: { id: "p", sequence: 2, oldest: 0 } });
+  const first = await schedule(other, 1);
+  assert.deepEqual(await schedule(bus, 1), first);
+});
+
+test("forgets a producer after a day", async ({ bus, prune }) => {
+  const publish = (id: string) => bus.publish("a", id, { producer: { id, sequence: 0, oldest: 0 } });
+  const first = await publish("p");
+  await prune(0);
+  await withClock(25 * HOUR_MS, async () => {
+    await publish("other");
+    await prune(0);
+    assert.notEqual((await publish("p")).id, first.id);
+  });
+});
+
+// Schedules.
+
+test("lets the last of the calls with one key win, although none was awaited", async ({ bus }) => {
+  const dues = [inMs(HOUR_MS), inMs(-HOUR_MS), inMs(3 * HOUR_MS), inMs(2 * HOUR_MS)];
+  const results = await Promise.all(dues.map((due) => bus.publish("a", due, { due, deduplicationId: "k" })));
+  assert.deepEqual(await listSchedules(bus), results.slice(-1));
+}, ALL);
+
+test("publishes at once an overdue event that replaces a schedule, each time", async ({ bus }) => {
+  await using events = bus.subscribe("a");
+  await events.ready;
+  await bus.publish("a", "waits", { ...YEARLY, deduplicationId: "k" });
+  for (const text of "12") await bus.publish("a", text, { due: inMs(-1000), deduplicationId: "k" });
+  assert.deepEqual([await takeTexts(events, 2), await listSchedules(bus)], [["1", "2"], []]);
+}, ALL);
+
+test("publishes the events that are due at the same time in the order of their calls", async ({ bus }) => {
+  const due = inMs(HOUR_MS);
+  const texts = Array.from({ length: 300 }, (_, i) => `${i}`);
+  await Promise.all(texts.map((text, i) => bus.publish("a", text, { due, deduplicationId: i % 2 ? text : undefined })));
+  await withClock(2 * HOUR_MS, () => publishDue(bus));
+  assert.deepEqual(await readTexts(bus), texts);
+});
+
+test("publishes a delayed event and a missed occurrence once when two processes race", async ({ bus, open }) => {
+  await using other = await open();
+  await bus.publish("a", "", { due: inMs(DAY_MS) });
+  const add = () => bus.publish("a", "yearly", YEARLY);
+  const { id } = await add();
+  await withClock(1000 * DAY_MS, async () => {
+    await add();
+    await Promise.all([bus, other].map(publishDue));
+    assert.deepEqual((await readTexts(bus)).sort(), ["", "yearly"]);
+  });
+  assert.deepEqual((await listSchedules(bus)).map(({ id }) => id), [id]);
+});
+
+test("goes on with a recurring event after a clock that was ahead", async ({ bus }) => {
+  await bus.publish("a", "", { cron: "* * * * * *", timeZone: "UTC" });
+  await withClock(365 * DAY_MS, () => publishDue(bus));
+  assert.equal(await publishDue(bus), 1);
+});
+
+test("does not repeat a recurring event after a clock that was behind", async ({ bus }) => {
+  const first = await bus.publish("a", "", YEARLY);
+  await withClock(-1000 * DAY_MS, () => publishDue(bus));
+  assert.deepEqual([await publishDue(bus), await listSchedules(bus)], [0, [first]]);
+});
+
+// A time to live counts from when the event is due.
+
+test("gives an event that is published late only the time that it has left", async ({ bus }) => {
+  await using events = bus.subscribe("a");
+  await events.ready;
+  const due = inMs(HOUR_MS);
+  await bus.publish("a", "expired", { due, ttlMs: 10 * MINUTE_MS });
+  await bus.publish("a", "late", { due, ttlMs: 60 * MINUTE_MS });
+  await withClock(HOUR_MS + 20 * MINUTE_MS, async () => {
+    await publishDue(bus);
+    for (const deduplicationId of [undefined, "k"]) {
+      await bus.publish("a", "expired", { due, ttlMs: 10 * MINUTE_MS, deduplicationId });
+      await bus.publish("a", "overdue", { due, ttlMs: 60 * MINUTE_MS, deduplicationId });
+    }
+    const received = await take(events, 3);
+    assert.deepEqual(received.map((event) => event.text()), ["late", "overdue", "overdue"]);
+    for (const { headers } of received) assert(Number(headers?.["ttl-ms"]) <= 40 * MINUTE_MS + 5);
+  });
+}, ALL);
+
+test("counts the time to live of missed occurrences from the last one", async ({ bus }) => {
+  for (const minutes of [10, 50]) {
+    await bus.publish("a", `${minutes}`, { cron: "0 * * * *", timeZone: "UTC", ttlMs: minutes * MINUTE_MS });
+  }
+  const untilFullHour = HOUR_MS - Date.now() % HOUR_MS;
+  await withClock(untilFullHour + 100 * DAY_MS + 20 * MINUTE_MS, async () => {
+    await publishDue(bus);
+    assert.deepEqual(await readTexts(bus), ["50"]);
+  });
+});
