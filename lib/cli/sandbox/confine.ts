@@ -9,7 +9,7 @@
 import { readOrCreateIdentity } from "../../backends/directory/identity.ts";
 import { ensureSubdirectory } from "../../backends/directory/layout.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
-import { getParentDirectory } from "../../platform/files/paths.ts";
+import { findExistingPath, getParentDirectory } from "../../platform/files/paths.ts";
 import { caller, inspectPath } from "../../platform/files/trust.ts";
 import { createDirectories, createPrivateDirectory, probeUserId } from "../../platform/files/writer.ts";
 import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -39,7 +39,7 @@ export async function confine(namedFiles: readonly WrittenFile[]): Promise<void>
     }
   });
   const directories = files.map(({ kind, path }) =>
-    kind === "directory" ? findExisting(path) : getParentDirectory(path)
+    kind === "directory" ? findExistingPath(path) : getParentDirectory(path)
   );
   if (!restrictAccess(directories)) return;
   caller.isConfined = true;
@@ -53,7 +53,7 @@ export async function confine(namedFiles: readonly WrittenFile[]): Promise<void>
   // A subscriber may wait for its bus.
   const readable = buses.length === 0
     ? undefined
-    : [...buses.map(({ path }) => findExisting(path)), ...listRuntimeFiles()];
+    : [...buses.map(({ path }) => findExistingPath(path)), ...listRuntimeFiles()];
   if (!restrictAccess([...writable.values()].flat(), readable)) {
     throw new CommandError(
       "cannot confine this process: Landlock has refused its rules; run it in fewer nested sandboxes",
@@ -104,15 +104,9 @@ function prepareSource(busPath: string): string[] {
   });
 }
 
-/** Returns a path if it exists, or else its nearest parent that does. */
-function findExisting(path: string): string {
-  if (path === "" || tryOrUndefined(() => Deno.lstatSync(path)) !== undefined) return path;
-  return findExisting(path.slice(0, path.lastIndexOf("/")));
-}
-
 function mayShareIndex(busPath: string): boolean {
   return tryOrUndefined(() => {
-    probeUserId(findExisting(`${inspectPath(busPath).path}/index`));
+    probeUserId(findExistingPath(`${inspectPath(busPath).path}/index`));
     return !isOnNetworkFileSystem(busPath, Deno.statSync(busPath));
   }) ?? false;
 }

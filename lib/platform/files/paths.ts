@@ -70,3 +70,9 @@ export function toAbsolutePath(path: string): string {
   if (directory === undefined) throw new Deno.errors.NotFound(CWD_REMOVED_REASON);
   return `${directory}/${path}`;
 }
+
+/** Returns a path if it exists, or else its nearest parent that does; an empty text if it has none. */
+export function findExistingPath(path: string): string {
+  if (path === "" || tryOrUndefined(() => Deno.lstatSync(path)) !== undefined) return path;
+  return findExistingPath(path.slice(0, Math.max(0, path.lastIndexOf("/"))));
+}

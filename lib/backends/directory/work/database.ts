@@ -8,7 +8,7 @@ import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { describeNetworkFileSystem, isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
-import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
+import { findExistingPath, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode, openRegularFile } from "../../../platform/files/regular_file.ts";
 import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../platform/files/writer.ts";
 import { errorReason, tryOrUndefined } from "../../../platform/runtime/errors.ts";
@@ -68,12 +68,10 @@ export class SharedDatabase implements AsyncDisposable {
 
   /** Whether the directory is on a network file system, or will be once it is created. It then has no database. */
   get isOnNetwork(): boolean {
-    for (let path = this.busPath; this.#isOnNetwork === undefined; path = getParentDirectory(path)) {
-      const info = tryOrUndefined(() => Deno.statSync(path));
-      if (info !== undefined) this.#isOnNetwork = tryOrUndefined(() => isOnNetworkFileSystem(path, info)) ?? false;
-      else if (path === getParentDirectory(path)) this.#isOnNetwork = false;
-    }
-    return this.#isOnNetwork;
+    return this.#isOnNetwork ??= tryOrUndefined(() => {
+      const path = findExistingPath(this.busPath) || ".";
+      return isOnNetworkFileSystem(path, Deno.statSync(path));
+    }) ?? false;
   }
 
   /** Returns the database; `undefined` if there is none. */

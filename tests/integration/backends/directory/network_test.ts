@@ -48,7 +48,7 @@ Deno.test("a hub on a network file system stores the events of a Spoke without i
   const { running, address } = await startListening("hub", ["--listen", "127.0.0.1:0", mount.path]);
   await using _hub = running;
   await using spoke = new Spoke(address);
-  await spoke.publish("n", "", "red");
+  await spoke.publish("n", "red");
   assert.deepEqual([await succeed("events", mount.path), exists(`${mount.path}/work`)], ["red\n", false]);
 });
 
