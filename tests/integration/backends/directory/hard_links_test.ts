@@ -67,7 +67,7 @@ Deno.test("a key that is used again in a snapshot suppresses no event of the bus
   };
   await publish("bus", "expired", 3_600_000);
   await runScript(directory.path, "cp -al bus snapshot");
-  await publish("snapshot", "other");
+  await assert.rejects(publish("snapshot", "other"), /is a hard link to that of another bus/);
   await publish("bus", "new");
   await runScript(directory.path, "cp -al bus second");
   await publish("bus", "retry");

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { SHARED_INDEX_FILE } from "../../../../lib/backends/directory/index/database.ts";
 import { openBus } from "../../../../mod.ts";
+import { readPayloads } from "../../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../../support/ollie.ts";
 import { CuttableDisk } from "../../../support/power_cut.ts";
 import { takeTexts } from "../../../support/reading.ts";
@@ -85,7 +86,7 @@ Deno.test("a listing shows no event that it cannot sync, also while the index is
   await checkListings();
 });
 
-Deno.test("a subscriber receives no delayed event that it cannot sync", async () => {
+Deno.test("a delayed event waits while the subscriber cannot sync", async () => {
   using directory = temporaryDirectory();
   await using bus = await createGatedBus(directory.path);
   const subscriber = bus.start(["sub", ...FOLLOW, bus.path]);
@@ -93,7 +94,10 @@ Deno.test("a subscriber receives no delayed event that it cannot sync", async ()
   bus.gate.fail();
   await using other = await openBus(bus.path);
   await other.publish("n", "delayed", { due: new Date(Date.now() + 100).toISOString() });
-  assert.deepEqual(await subscriber.stdout.take(1), [undefined]);
+  assert.match(await subscriber.stderr.next() ?? "", /delayed events wait: .*input\/output error/);
+  assert.deepEqual(readPayloads(bus.path), ["first"]);
+  bus.gate.open();
+  assert.equal(await subscriber.stdout.next(), "delayed");
 });
 
 Deno.test("a retry is not acknowledged while the first attempt is not synced", async () => {
