@@ -106,6 +106,7 @@ export class SharedDatabase implements AsyncDisposable {
     const reason = errorReason(error, this.busPath);
     if (isLocked(error)) return "another process holds the lock of work/; if it is stopped, continue or kill it";
     if (error instanceof Deno.errors.PermissionDenied) return `${reason}; ollie doctor checks the permissions of a bus`;
+    if (isOutOfSpaceError(error)) return `${reason}; check the disk, and if it is full, make room with ollie prune`;
     if (!isCorrupt(error)) return reason;
     return `${reason}; restore ${this.busPath}/work from a backup, or remove it with all groups, keys and schedules`;
   }
