@@ -49,6 +49,23 @@ export function testEvents(backend: Backend): void {
     assert.deepEqual(await takeTexts(overlapping, 2), ["x", "hi"]);
   });
 
+  testOn(backend, "a last name:* takes an id with dots, and any other * takes one segment", async (bus) => {
+    const topics = ["m.to:ann@example.com", "m.to:.rc", "m.cc:ann.lee", "m.to:a:b.c:d", "m.to:bob"];
+    const cases = [
+      { filters: ["m.to:*", "m.to:bob"], wanted: topics.toSpliced(2, 1) },
+      { filters: ["m.*"], wanted: ["m.to:bob"] },
+      { filters: ["m.to:*.com", "m.*.lee"], wanted: ["m.to:ann@example.com", "m.cc:ann.lee"] },
+      { filters: ["m.to:ann@example.com"], wanted: ["m.to:ann@example.com"] },
+    ];
+    const subscriptions = cases.map(({ filters }) => bus.subscribe([...filters, "end"]));
+    await Promise.all(subscriptions.map(({ ready }) => ready));
+    for (const topic of [...topics, "end"]) await bus.publish(topic, "");
+    for (const [index, { wanted }] of cases.entries()) {
+      const received = await take(subscriptions[index], wanted.length + 1);
+      assert.deepEqual(received.map(({ topic }) => topic), [...wanted, "end"]);
+    }
+  });
+
   testOn(backend, "an event arrives to the byte, with the id and the time that its publisher received", async (bus) => {
     await using events = bus.subscribe(">");
     await events.ready;

@@ -331,15 +331,15 @@ export function testOrderedWork(backend: Backend): void {
   });
 
   test(backend, "a group in the order of ids lets no priority overtake a retry of the same id", async (bus) => {
-    await using jobs = bus.work("g", ">", { order: "id" });
+    await using jobs = bus.work("g", ["inv.created:*", "inv.paid:*"], { order: "id" });
     await jobs.ready;
-    const { id } = await bus.publish("inv.created:ann", "");
+    const { id } = await bus.publish("inv.created:ann.lee", "");
     await (await takeJob(jobs)).retry({ delayMs: HOUR_MS });
-    await bus.publish("inv.paid:ann", "", bus.capabilities.priority ? { priority: 9 } : {});
-    await bus.publish("inv.paid:bob", "");
-    assert.equal((await takeJob(jobs)).topic, "inv.paid:bob");
-    await bus.groups.cancel("g", [id]);
+    await bus.publish("inv.paid:ann.lee", "", bus.capabilities.priority ? { priority: 9 } : {});
+    await bus.publish("inv.paid:ann", "");
     assert.equal((await takeJob(jobs)).topic, "inv.paid:ann");
+    await bus.groups.cancel("g", [id]);
+    assert.equal((await takeJob(jobs)).topic, "inv.paid:ann.lee");
   });
 
   for (const bulk of [0, -1]) {

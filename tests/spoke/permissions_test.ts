@@ -29,6 +29,6 @@ Deno.test("formatPermissions refuses a name that would allow more than itself", 
 Deno.test("an id allows only its own topic", () => {
   const subscribe = ["*", "x sub=>", "hr.notes"].map((id) => ({ type: "chat", id }));
   const access = new Access(parsePermissions(formatPermissions({ subscribe })));
-  const own = ["chat:%2A", "chat:x%20sub=>", "chat:hr%2Enotes"];
-  assert.deepEqual([...own, "chat:hr", "chat:x", "chat:hr.notes"].filter((topic) => access.mayRead(topic)), own);
+  const own = ["chat:%2A", "chat:x%20sub=>", "chat:hr.notes"];
+  assert.deepEqual([...own, "chat:hr", "chat:x", "chat:hr.notes.x"].filter((topic) => access.mayRead(topic)), own);
 });

@@ -60,6 +60,18 @@ Deno.test("a listener's name is type:id, or a filter if it has a wildcard", asyn
   });
 });
 
+Deno.test("a Spoke and HTTP name an id with dots alike", async () => {
+  await using hub = await ServedDirectory.start();
+  await using spoke = new Spoke(toSocketUrl(hub));
+  const mail = spoke.subscribe("mail:ann@example.com");
+  await spoke.publish("mail:ann@example.com", "spoke");
+  await (await fetch(`${hub.url}/pub/mail:ann@example.com`, { method: "POST", body: "http" })).text();
+  for (const payload of ["spoke", "http"]) {
+    const { topic, name, detail } = await next(mail);
+    assert.deepEqual([topic, name.id, detail], ["mail:ann@example.com", "ann@example.com", payload]);
+  }
+});
+
 Deno.test("a Spoke stays subscribed while another name or subscription has the same filter", async () => {
   await using hub = await ServedDirectory.start();
   await using spoke = new Spoke(toSocketUrl(hub));

@@ -5,7 +5,7 @@
  * @module
  */
 import { removeTextMark } from "../../core/event/event.ts";
-import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../core/event/topic.ts";
+import { eventNameToTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -99,8 +99,8 @@ export function parseFoundingEvent(text: string): Incoming | undefined {
     if (envelope === undefined) return undefined;
     if (isControl(envelope)) return { type: "unknown" };
     // The server compares the joined text. So the type `chat:room` with the id `7` is for subscribers of `chat:room:7`.
-    const hasId = topicToTypeAndId(envelope.type).id !== "";
-    const topic = hasId ? eventNameToTopic(`${envelope.type}:${envelope.id}`) : typeAndIdToTopic(envelope);
+    const hasId = envelope.id !== "" || topicToTypeAndId(envelope.type).id !== "";
+    const topic = hasId ? eventNameToTopic(`${envelope.type}:${envelope.id}`) : envelope.type;
     return { type: "event", topic, envelope, text };
   } catch {
     return undefined;

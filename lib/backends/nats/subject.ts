@@ -5,6 +5,8 @@
  * @see https://docs.nats.io/nats-concepts/subjects
  * @module
  */
+import { percentEncode } from "../../core/event/topic.ts";
+import { isIdWildcard } from "../../core/filter/filter.ts";
 
 /** Characters that a subject cannot contain, or that have another meaning there. `%` begins an escape. */
 // deno-lint-ignore no-control-regex
@@ -86,9 +88,9 @@ export function filtersToSubjects(prefix: string, filters: readonly string[], ma
 export function filterToSubject(prefix: string, filter: string): string {
   if (filter === "*") return `${prefix}.>`;
   const tokens = filter.split(".").map((segment, at, { length }) => {
-    // A subject cannot select ids. The subscription drops the events that do not match.
-    if (segment === "*" || (segment.length > 2 && segment.endsWith(":*"))) return "*";
-    return segment === ">" && at === length - 1 ? ">" : escapeSubject(segment);
+    // A subject cannot select ids, and the last one may have dots. The subscription drops the events that do not match.
+    if (isIdWildcard(segment)) return at === length - 1 ? ">" : "*";
+    return segment === "*" || segment === ">" ? segment : escapeSubject(segment);
   });
   const subject = `${prefix}.${tokens.join(".")}`;
   return utf8.encode(subject).length > MAX_SUBJECT_BYTES ? `${prefix}.>` : subject;
@@ -136,11 +138,7 @@ function subjectsOverlap(one: string, other: string): boolean {
 function escapeSubject(text: string): string {
   if (PLAIN_TOPIC_PATTERN.test(text)) return text;
   // The server reads each lone surrogate as U+FFFD, and refuses a consumer whose subjects are then equal.
-  return text.toWellFormed().replace(
-    ESCAPED_CHARACTERS,
-    (character) =>
-      Array.from(utf8.encode(character), (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`).join(""),
-  );
+  return text.toWellFormed().replace(ESCAPED_CHARACTERS, percentEncode);
 }
 
 /** Returns a name of at most 13 letters and digits. */

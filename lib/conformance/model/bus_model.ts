@@ -344,7 +344,7 @@ export class GroupModel {
     const { order, hasPriorities } = this.rules;
     const lanes = Map.groupBy(
       this.list("waiting"),
-      ({ id, draft: { topic } }) => ({ none: id, topic, id: topic.replace(/.*:/, ":") })[order],
+      ({ id, draft: { topic } }) => ({ none: id, topic, id: topic.replace(/^[^:]+:/, ":") })[order],
     );
     const unblocked = Array.from(lanes.values(), ([first]) => first);
     assert(unblocked.includes(event), `${event.id} has overtaken a job of its ${order}`);

@@ -4,7 +4,7 @@ import type { Answer, Draft } from "./bus_model.ts";
 import * as fc from "./fast_check.ts";
 
 /** The topics of all events. Each filter matches one at least. */
-export const TOPICS = ["a.x", "a.y", "order:1", "a.paid:1", "sensor"];
+export const TOPICS = ["a.x", "a.y", "order:1", "a.paid:1", "order:1.x", "a.paid:1.x", "sensor"];
 
 /** The times of copies. */
 export const PAST_TIMES = [1, 2, 3].map((day) => `2020-01-0${day}T00:00:00.000000000Z`);
@@ -70,7 +70,16 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
   });
 }
 
-const filters = fc.constantFrom([">"], ["*"], ["a.*"], ["order:*"], ["a.x", "sensor"], ["a.>", "*.x"], ["a.x", "a.x"]);
+const filters = fc.constantFrom(
+  [">"],
+  ["*"],
+  ["a.*"],
+  ["order:*"],
+  ["a.paid:*", "order:*.x"],
+  ["a.x", "sensor"],
+  ["a.>", "*.x"],
+  ["a.x", "a.x"],
+);
 const name = fc.constantFrom("one", "two");
 const order = fc.constantFrom<WorkOrder>("none", "topic", "id");
 const answers = fc.array(fc.constantFrom<Answer>("ack", "retry", "fail", "release"), { maxLength: 5 });

@@ -79,13 +79,12 @@ function findViolation(topic: string): string | undefined {
   }
   if (SIMPLE_TOPIC_PATTERN.test(topic) && topic.length <= MAX_TOPIC_BYTES) return undefined;
   if (topic.split(".").includes("")) {
-    return "has an empty segment: it must not start or end with a dot, or have two in a row" +
-      (topic.includes(":") ? "; in an id, write a dot as %2E" : "");
+    return "has an empty segment: it must not start or end with a dot, or have two in a row";
   }
   if (WILDCARD_SEGMENT.test(topic)) {
     return "is a filter, not a topic: no segment may be * or >, or end with :*";
   }
-  if (/:[^.]*\s/.test(topic)) return "holds white space: in an id, write a space as %20";
+  if (/:.*\s/.test(topic)) return "holds white space: in an id, write a space as %20";
   if (/\s/.test(topic)) return "holds white space: its words can be joined by a dot, a dash or an underscore";
   if (CONTROL_CHARACTER.test(topic)) return "holds a control character: it must be made of printable characters";
   if (!topic.isWellFormed()) return "holds half of a surrogate pair: it must be well-formed Unicode";
@@ -142,24 +141,25 @@ export function percentEncode(character: string): string {
   return Array.from(utf8.encode(character), (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`).join("");
 }
 
-/** Matches a topic or a filter for one client alone, `direct:NAME`. Its group is the name. */
-export const DIRECT_TOPIC = /^direct:([^.]+)/;
+/** Matches a topic or a filter for one client alone, `direct:NAME`. Its group is the name, with any dots. */
+export const DIRECT_TOPIC = /^direct:(.+)/s;
 
 /** Begins the topics of answers. A publisher must not be able to make a worker publish under any other. */
 export const REPLY_PREFIX = "reply.";
 
 // Converts between a topic and the `type` and `id` by which applications name an event.
 //
-// The id is the end of the topic's last segment, and belongs to the application: it may be any text. If a topic cannot
-// hold it as it is, the topic has it in percent-encoding.
+// The id is all after the first colon, and belongs to the application: it may be any text. Only if it would break a rule
+// of topics, the topic has it in percent-encoding.
 //
 // | type | id | topic |
 // | --- | --- | --- |
 // | `color` | | `color` |
 // | `message.sent` | `conv-123` | `message.sent:conv-123` |
-// | `user` | `alice@example.com` | `user:alice@example%2Ecom` |
+// | `user` | `alice@example.com` | `user:alice@example.com` |
 // | `room` | `Living Room` | `room:Living%20Room` |
 // | `key` | `*` | `key:%2A` |
+// | `file` | `a..b` | `file:a%2E.b` |
 //
 // Each id has one topic, and each topic one id. So an event keeps both through any number of buses.
 
@@ -171,11 +171,12 @@ export interface TypeAndId {
   readonly id: string;
 }
 
-/** Matches an id that would begin another segment, break a rule of topics, or make a filter. */
+/** Matches an id with white space or a control character, or one that would make a wildcard or an empty segment. */
 // deno-lint-ignore no-control-regex
-const UNSAFE_ID_PATTERN = /[.\s\0-\x1f\x7f-\x9f]|(?:^|:)\*$/;
+const UNSAFE_ID_PATTERN = /[\s\0-\x1f\x7f-\x9f]|(?:(?:^|[.:])\*|\.>?)(?:\.|$)/;
+/** The characters that are encoded in such an id. A dot is among them only if it could begin a forbidden segment. */
 // deno-lint-ignore no-control-regex
-const ESCAPED_CHARACTERS = /[.\s\0-\x1f\x7f-\x9f*%]/g;
+const ESCAPED_CHARACTERS = /[\s\0-\x1f\x7f-\x9f*%]|\.(?=[.>]|$)/g;
 
 /** Length beyond which no topic can hold an id. Decoding layer after layer of a longer one could take seconds. */
 const MAX_DECODABLE_ID_LENGTH = 255;
@@ -187,8 +188,7 @@ const MAX_ENCODABLE_ID_LENGTH = 1000;
  * Returns the topic of a type and an id. It does not check the rules of topics.
  *
  * @param name the type, and the id
- * @throws {TopicError} If the type ends with an id of its own, so that {@linkcode topicToTypeAndId} would find another
- * one; or if the id has over 1,000 characters.
+ * @throws {TopicError} If there is an id, and the type has a colon or the id has over 1,000 characters.
  *
  * @example
  * ```ts
@@ -201,8 +201,8 @@ const MAX_ENCODABLE_ID_LENGTH = 1000;
  */
 export function typeAndIdToTopic({ type, id }: TypeAndId): string {
   if (id === "") return type;
-  if (topicToTypeAndId(type).id !== "") {
-    throw new TopicError(`the type ${JSON.stringify(type)} ends with an id already, so it cannot have another`);
+  if (type.includes(":")) {
+    throw new TopicError(`the type ${JSON.stringify(type)} has a colon, where the id would begin: move that to the id`);
   }
   if (id.length > MAX_ENCODABLE_ID_LENGTH) {
     throw new TopicError(`the id has ${id.length} characters: a topic must be at most ${MAX_TOPIC_BYTES} bytes long`);
@@ -212,15 +212,14 @@ export function typeAndIdToTopic({ type, id }: TypeAndId): string {
 
 /** Returns the type and the id of a topic: the inverse of {@linkcode typeAndIdToTopic}. */
 export function topicToTypeAndId(topic: string): TypeAndId {
-  const colon = topic.indexOf(":", topic.lastIndexOf(".") + 1);
+  const colon = topic.indexOf(":");
   if (colon <= 0 || colon === topic.length - 1) return { type: topic, id: "" };
   const encodedId = topic.slice(colon + 1);
   return { type: topic.slice(0, colon), id: decodeId(encodedId) ?? encodedId };
 }
 
 /**
- * Returns the topic of a type and an id that are joined by a colon, as applications write them. The id begins after the
- * first colon. A type that has a colon before a dot needs one more at its end: `session:7.state:`.
+ * Returns the topic of a type and an id that are joined by a colon, as applications write them.
  *
  * @param eventName `type:id`; `type:` or `type` if the id is empty
  *
@@ -229,15 +228,13 @@ export function topicToTypeAndId(topic: string): TypeAndId {
  * import { eventNameToTopic } from "./topic.ts";
  * import assert from "node:assert/strict";
  *
- * assert.equal(eventNameToTopic("user:alice@example.com"), "user:alice@example%2Ecom");
+ * assert.equal(eventNameToTopic("user:alice@example.com"), "user:alice@example.com");
  * assert.equal(eventNameToTopic("color:"), "color");
  * ```
  */
 export function eventNameToTopic(eventName: string): string {
   const colon = eventName.indexOf(":");
-  if (colon <= 0) return eventName;
-  const type = eventName.slice(0, -1);
-  if (eventName.endsWith(":") && topicToTypeAndId(type).id === "") return type;
+  if (colon < 0) return eventName;
   return typeAndIdToTopic({ type: eventName.slice(0, colon), id: eventName.slice(colon + 1) });
 }
 

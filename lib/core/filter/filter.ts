@@ -6,7 +6,8 @@
  * | --- | --- |
  * | `*` as a segment | exactly one segment |
  * | `>` as the last segment | one or more segments |
- * | `name:*` as a segment | `name:` followed by any non-empty id |
+ * | `name:*` as the last segment | `name:` followed by any non-empty id, also one with dots |
+ * | `name:*` elsewhere | one segment that begins with `name:`, and is longer |
  * | `*` or `>` alone | every topic |
  * | anything else | itself, exactly |
  *
@@ -84,7 +85,16 @@ export function toFilterList(filter: string | readonly string[]): readonly strin
   return filters;
 }
 
-/** Returns the segments of a filter. `*` alone becomes `>`, which means the same. */
+/**
+ * Stands for the rest of a topic in a parsed filter: `>` becomes `.`, and a last `name:*` becomes `name:.`. No segment
+ * has a dot, so these patterns differ from all others.
+ */
+const REST = ".";
+
+/** Matches the last segment of a filter if that takes the rest of a topic. */
+const OPEN_END = /(?:^|\.)>$|[^.]:\*$/;
+
+/** Returns a pattern for each segment of a filter. */
 function parseFilter(filter: string): string[] {
   if (filter.length > MAX_FILTER_CHARACTERS) {
     const start = filter.slice(0, 20);
@@ -92,13 +102,12 @@ function parseFilter(filter: string): string[] {
       `the filter "${start}..." has ${filter.length} characters, and ${MAX_FILTER_CHARACTERS} are allowed`,
     );
   }
-  if (filter === "*") return [">"];
+  if (filter === "*") return [REST];
   const segments = filter.split(".");
   if (filter === "") throw new FilterError(`the filter "" is empty: to match every event, use >`);
   if (segments.includes("")) {
     throw new FilterError(
-      `the filter ${JSON.stringify(filter)} has an empty segment: to match any one segment there, use *` +
-        (filter.includes(":") ? "; in an id, write a dot as %2E" : ""),
+      `the filter ${JSON.stringify(filter)} has an empty segment: to match any one segment there, use *`,
     );
   }
   if (segments.slice(0, -1).includes(">")) {
@@ -106,6 +115,7 @@ function parseFilter(filter: string): string[] {
       `the filter ${JSON.stringify(filter)} has > before its end: > stands last; to match any one segment, use *`,
     );
   }
+  if (OPEN_END.test(filter)) segments[segments.length - 1] = segments[segments.length - 1].slice(0, -1) + REST;
   return segments;
 }
 
@@ -118,9 +128,31 @@ export function isLiteral(filter: string): boolean {
   return !/(^|[.:])\*(\.|$)|(^|\.)>$/.test(filter);
 }
 
-/** Returns the `name:` of a segment `name:*`. A matching segment starts with it and is longer. */
-function parseWildcardPrefix(segment: string): string | undefined {
-  return segment.length > 2 && segment.endsWith(":*") ? segment.slice(0, -1) : undefined;
+/** Whether a segment of a filter is `name:*`. */
+export function isIdWildcard(segment: string): boolean {
+  return segment.length > 2 && segment.endsWith(":*");
+}
+
+/**
+ * Matches patterns against the segments of a topic, from an index on.
+ *
+ * @returns the index of the first segment that they leave; `undefined` if they do not match
+ */
+function matchPatterns(patterns: readonly string[], segments: readonly string[], start = 0): number | undefined {
+  let depth = start;
+  for (const pattern of patterns) {
+    if (depth === segments.length) return undefined;
+    const segment = segments[depth++];
+    if (pattern === segment || pattern === "*") continue;
+    if (pattern === REST) return segments.length;
+    const takesRest = pattern.endsWith(REST);
+    if (!(takesRest || isIdWildcard(pattern)) || !segment.startsWith(pattern.slice(0, -1))) return undefined;
+    const hasId = segment.length >= pattern.length;
+    // An id may begin with a dot, as in `file:.profile`.
+    if (takesRest) return hasId || depth < segments.length ? segments.length : undefined;
+    if (!hasId) return undefined;
+  }
+  return depth;
 }
 
 /**
@@ -141,14 +173,11 @@ function parseWildcardPrefix(segment: string): string | undefined {
  * ```
  */
 export function compileFilter(filter: string): (topic: string) => boolean {
-  const pattern = parseFilter(filter);
-  if (pattern[0] === ">") return () => true;
-  const hasTailWildcard = pattern.at(-1) === ">";
-  const tests = (hasTailWildcard ? pattern.slice(0, -1) : pattern).map(compileSegment);
+  const patterns = parseFilter(filter);
+  if (patterns[0] === REST) return () => true;
   return (topic) => {
     const segments = topic.split(".");
-    return (hasTailWildcard ? segments.length > tests.length : segments.length === tests.length) &&
-      tests.every((test, i) => test(segments[i]));
+    return matchPatterns(patterns, segments) === segments.length;
   };
 }
 
@@ -198,62 +227,32 @@ function buildTree(filters: readonly string[]): FilterTree<true> {
  *
  * assert(filterCovers("session.>", "session.*.state"));
  * assert(!filterCovers("session.*", "session.>"));
+ * assert(!filterCovers("mail.*", "mail.to:*")); // An id may have dots.
  * ```
  */
 export function filterCovers(wide: string, narrow: string): boolean {
   const patterns = parseFilter(wide);
   checkSyntax(narrow);
-  if (patterns[0] === ">") return true;
-  // `*` alone means `>`. Of a filter with hundreds of segments, only the first ones matter.
-  const segments = narrow === "*" ? [">"] : narrow.split(".", patterns.length + 1);
-  for (const [index, pattern] of patterns.entries()) {
-    if (index >= segments.length) return false;
-    if (pattern === ">") return true;
-    const segment = segments[index];
-    if (segment === ">") return false;
-    // Test `*` and `name:*` as if they were names. A pattern that matches them matches every segment that they match.
-    if (segment !== pattern && !compileSegment(pattern)(segment)) return false;
-  }
-  return patterns.length === segments.length;
-}
-
-function compileSegment(pattern: string): (segment: string) => boolean {
-  if (pattern === "*") return () => true;
-  const prefix = parseWildcardPrefix(pattern);
-  if (prefix === undefined) return (segment) => segment === pattern;
-  return (segment) => hasPrefix(segment, prefix);
-}
-
-/** Whether a segment starts with `name:` and has an id after it. */
-function hasPrefix(segment: string, prefix: string): boolean {
-  return segment.length > prefix.length && segment.startsWith(prefix);
+  if (patterns[0] === REST) return true;
+  // Test the wildcards of `narrow` as if they were names: a pattern that matches one matches each segment that it does.
+  // Of a filter with hundreds of segments, only the first ones matter.
+  const segments = narrow.split(".", patterns.length + 1);
+  if (narrow === "*" || matchPatterns(patterns, segments) !== segments.length) return false;
+  return OPEN_END.test(wide) || !OPEN_END.test(narrow);
 }
 
 /**
- * A node of the tree: the filters that share the segments up to here. Most nodes have one branch, so all members are
- * optional. Segments without a branch between them share a node. With a node for each segment, 10,000 filters of 44
- * segments took 250 ms and 110 MB.
+ * A node of the tree: the filters that share the patterns up to here. Patterns without a branch between them share a
+ * node. With a node for each pattern, 10,000 filters of 44 segments took 250 ms and 110 MB.
  */
-class TrieNode<Value> {
-  /** The compressed path: the segments of the node itself, before its branches. */
-  before: readonly string[];
-  /** Branches by the next segment. */
-  exact: Map<string, TrieNode<Value>> | undefined;
-  /** Branches by the `name:` with which the next segment must start. */
-  prefixed: Map<string, TrieNode<Value>> | undefined;
-  /** The branch for any next segment. */
-  any: TrieNode<Value> | undefined;
+interface TrieNode<Value> {
+  /** The patterns that lead here from the parent. Only the root has none. */
+  patterns: readonly string[];
+  /** The branches, by their first pattern. */
+  children: Map<string, TrieNode<Value>> | undefined;
   /** The values of the filter that ends here. */
-  here: Set<Value> | undefined;
-  /** The values of the filter that continues with `>` and ends. */
-  beyond: Set<Value> | undefined;
-
-  constructor(before: readonly string[]) {
-    this.before = before;
-  }
+  values: Set<Value> | undefined;
 }
-
-const NO_SEGMENTS: readonly string[] = [];
 
 /**
  * Values by their filters. {@linkcode FilterTree.match} returns the values whose filters match a topic. The tree is a
@@ -275,9 +274,7 @@ const NO_SEGMENTS: readonly string[] = [];
  * ```
  */
 export class FilterTree<Value> {
-  readonly #root = new TrieNode<Value>(NO_SEGMENTS);
-  /** The values of the filter `*`. It matches the same topics as `>`, but a value can have both, and then lose one. */
-  readonly #matchAllValues = new Set<Value>();
+  readonly #root: TrieNode<Value> = { patterns: [], children: undefined, values: undefined };
   #size = 0;
 
   /** Number of pairs of a filter and a value. */
@@ -291,16 +288,7 @@ export class FilterTree<Value> {
    * @throws {FilterError} If the filter is invalid.
    */
   add(filter: string, value: Value): void {
-    if (filter === "*") {
-      if (!this.#matchAllValues.has(value)) this.#size++;
-      this.#matchAllValues.add(value);
-      return;
-    }
-    const segments = parseFilter(filter);
-    const hasTailWildcard = segments.at(-1) === ">";
-    const path = hasTailWildcard ? segments.slice(0, -1) : segments;
-    const node = findOrCreateNode(this.#root, path);
-    const values = hasTailWildcard ? node.beyond ??= new Set() : node.here ??= new Set();
+    const values = findOrCreateNode(this.#root, toPath(filter)).values ??= new Set();
     if (!values.has(value)) this.#size++;
     values.add(value);
   }
@@ -312,9 +300,7 @@ export class FilterTree<Value> {
    * @throws {FilterError} If the filter is invalid.
    */
   delete(filter: string, value: Value): boolean {
-    const wasRemoved = filter === "*"
-      ? this.#matchAllValues.delete(value)
-      : removeValue(this.#root, parseFilter(filter), 0, value);
+    const wasRemoved = removeValue(this.#root, toPath(filter), 0, value);
     if (wasRemoved) this.#size--;
     return wasRemoved;
   }
@@ -325,145 +311,84 @@ export class FilterTree<Value> {
    * @returns each value once, however many of its filters match; the caller may change the set
    */
   match(topic: string): Set<Value> {
-    const matches = new Set(this.#matchAllValues);
-    collectMatches(this.#root, topic.split("."), 0, matches);
+    const matches = new Set(this.#root.values);
+    collectMatches(this.#root, 0, { segments: topic.split("."), candidates: [], matches });
     return matches;
   }
+}
+
+/** Returns the patterns that lead to a filter's node. `*` has the root: a value can have `*` and `>`, and lose one. */
+function toPath(filter: string): readonly string[] {
+  return filter === "*" ? [] : parseFilter(filter);
 }
 
 /** Returns the node at the end of a path. Creates it if it is missing. */
 function findOrCreateNode<Value>(root: TrieNode<Value>, path: readonly string[]): TrieNode<Value> {
   let node = root;
-  for (let depth = 0;;) {
-    const shared = countCommonPrefix(node.before, path, depth);
-    if (shared < node.before.length) splitNode(node, shared);
-    depth += shared;
-    if (depth === path.length) return node;
-    const segment = path[depth++];
-    const child = findChild(node, segment);
-    if (child === undefined) {
-      return addChild(node, segment, new TrieNode(path.length === depth ? NO_SEGMENTS : path.slice(depth)));
-    }
-    node = child;
+  for (let depth = 0; depth < path.length; depth += node.patterns.length) {
+    const children = node.children ??= new Map<string, TrieNode<Value>>();
+    node = children.get(path[depth]) ?? { patterns: path.slice(depth), children: undefined, values: undefined };
+    const shared = countCommonPrefix(node.patterns, path, depth);
+    if (shared < node.patterns.length) node = splitNode(node, shared);
+    children.set(path[depth], node);
   }
+  return node;
 }
 
-/** Counts the segments at the start of a list that are equal to those of a path from a depth on. */
+/** Counts the patterns at the start of a list that are equal to those of a path from a depth on. */
 function countCommonPrefix(list: readonly string[], path: readonly string[], depth: number): number {
   let shared = 0;
-  while (shared < list.length && depth + shared < path.length && list[shared] === path[depth + shared]) shared++;
+  while (shared < list.length && list[shared] === path[depth + shared]) shared++;
   return shared;
 }
 
-/** Splits a node into two, so that a branch can begin between them. */
-function splitNode<Value>(node: TrieNode<Value>, index: number): void {
-  const { before, exact, prefixed, any, here, beyond } = node;
-  const lower = Object.assign(new TrieNode<Value>(before.slice(index + 1)), { exact, prefixed, any, here, beyond });
-  Object.assign(node, {
-    before: before.slice(0, index),
-    exact: undefined,
-    prefixed: undefined,
-    any: undefined,
-    here: undefined,
-    beyond: undefined,
-  });
-  addChild(node, before[index], lower);
+/** Moves the first patterns of a node into a new parent, where a branch can begin. Returns that parent. */
+function splitNode<Value>(node: TrieNode<Value>, count: number): TrieNode<Value> {
+  const { patterns } = node;
+  node.patterns = patterns.slice(count);
+  return { patterns: patterns.slice(0, count), children: new Map([[patterns[count], node]]), values: undefined };
 }
 
-function findChild<Value>(node: TrieNode<Value>, segment: string): TrieNode<Value> | undefined {
-  if (segment === "*") return node.any;
-  const prefix = parseWildcardPrefix(segment);
-  return prefix === undefined ? node.exact?.get(segment) : node.prefixed?.get(prefix);
+/** The search of a tree for one topic. */
+interface Search<Value> {
+  readonly segments: readonly string[];
+  /** The result of {@linkcode listCandidates} for each segment that has needed one. */
+  readonly candidates: (readonly string[] | undefined)[];
+  readonly matches: Set<Value>;
 }
 
-function addChild<Value>(node: TrieNode<Value>, segment: string, child: TrieNode<Value>): TrieNode<Value> {
-  const prefix = parseWildcardPrefix(segment);
-  if (segment === "*") node.any = child;
-  else if (prefix === undefined) (node.exact ??= new Map()).set(segment, child);
-  else (node.prefixed ??= new Map()).set(prefix, child);
-  return child;
-}
-
-/** Whether a segment of a filter, other than `>`, accepts a segment of a topic. */
-function matchesSegment(pattern: string, segment: string): boolean {
-  if (pattern === segment || pattern === "*") return true;
-  const prefix = parseWildcardPrefix(pattern);
-  return prefix !== undefined && hasPrefix(segment, prefix);
-}
-
-function collectMatches<Value>(
-  node: TrieNode<Value>,
-  segments: string[],
-  startDepth: number,
-  matches: Set<Value>,
-): void {
-  let depth = startDepth;
-  for (const pattern of node.before) {
-    if (depth === segments.length || !matchesSegment(pattern, segments[depth])) return;
-    depth++;
-  }
-  if (depth === segments.length) {
-    node.here?.forEach((value) => matches.add(value));
-    return;
-  }
-  node.beyond?.forEach((value) => matches.add(value));
-  const segment = segments[depth];
-  const exact = node.exact?.get(segment);
-  if (exact !== undefined) collectMatches(exact, segments, depth + 1, matches);
-  if (node.any !== undefined) collectMatches(node.any, segments, depth + 1, matches);
-  if (node.prefixed === undefined) return;
-  // A segment can have many colons, and a node can have many names. Search the smaller number.
-  if (node.prefixed.size < countColons(segment)) {
-    for (const [prefix, prefixed] of node.prefixed) {
-      if (hasPrefix(segment, prefix)) collectMatches(prefixed, segments, depth + 1, matches);
-    }
-    return;
-  }
-  // A name may contain colons, so it can end at each colon with text after it.
-  for (
-    let colon = segment.indexOf(":");
-    colon >= 0 && colon + 1 < segment.length;
-    colon = segment.indexOf(":", colon + 1)
-  ) {
-    const prefixed = node.prefixed.get(segment.slice(0, colon + 1));
-    if (prefixed !== undefined) collectMatches(prefixed, segments, depth + 1, matches);
+function collectMatches<Value>(node: TrieNode<Value>, start: number, search: Search<Value>): void {
+  const { segments, matches } = search;
+  const depth = matchPatterns(node.patterns, segments, start);
+  if (depth === segments.length) return node.values?.forEach((value) => matches.add(value));
+  const { children } = node;
+  if (depth === undefined || children === undefined) return;
+  const candidates = search.candidates[depth] ??= listCandidates(segments[depth]);
+  // A segment can have many colons, and a node can have many branches. Search the smaller number.
+  for (const pattern of children.size < candidates.length ? children.keys() : candidates) {
+    const child = children.get(pattern);
+    if (child !== undefined) collectMatches(child, depth, search);
   }
 }
 
-function countColons(segment: string): number {
-  let colons = 0;
-  for (let index = segment.indexOf(":"); index >= 0; index = segment.indexOf(":", index + 1)) colons++;
-  return colons;
+/** Lists each pattern that can match a segment once. */
+function listCandidates(segment: string): string[] {
+  const patterns = segment === "*" || isIdWildcard(segment) ? ["*", REST] : ["*", REST, segment];
+  // A name may contain colons, so it can end at each of them.
+  for (let colon = segment.indexOf(":", 1); colon >= 0; colon = segment.indexOf(":", colon + 1)) {
+    const name = segment.slice(0, colon + 1);
+    patterns.push(`${name}*`, name + REST);
+  }
+  return patterns;
 }
 
 /** Removes a value below `node`, and the nodes that are then empty. So the tree never outgrows its filters. */
-function removeValue<Value>(node: TrieNode<Value>, segments: string[], startDepth: number, value: Value): boolean {
-  if (countCommonPrefix(node.before, segments, startDepth) < node.before.length) return false;
-  const depth = startDepth + node.before.length;
-  const isLast = depth === segments.length;
-  if (isLast || segments[depth] === ">") {
-    const key = isLast ? "here" : "beyond";
-    const wasRemoved = node[key]?.delete(value) ?? false;
-    if (node[key]?.size === 0) node[key] = undefined;
-    return wasRemoved;
-  }
-  const segment = segments[depth];
-  if (segment === "*") {
-    const wasRemoved = node.any !== undefined && removeValue(node.any, segments, depth + 1, value);
-    if (node.any !== undefined && isEmpty(node.any)) node.any = undefined;
-    return wasRemoved;
-  }
-  const prefix = parseWildcardPrefix(segment);
-  const key = prefix === undefined ? "exact" : "prefixed";
-  const name = prefix ?? segment;
-  const child = node[key]?.get(name);
-  if (child === undefined) return false;
-  const wasRemoved = removeValue(child, segments, depth + 1, value);
-  if (isEmpty(child)) node[key]?.delete(name);
-  if (node[key]?.size === 0) node[key] = undefined;
-  return wasRemoved;
-}
-
-function isEmpty({ exact, prefixed, any, here, beyond }: TrieNode<unknown>): boolean {
-  return (exact ?? prefixed ?? any ?? here ?? beyond) === undefined;
+function removeValue<Value>(node: TrieNode<Value>, path: readonly string[], start: number, value: Value): boolean {
+  if (countCommonPrefix(node.patterns, path, start) < node.patterns.length) return false;
+  const depth = start + node.patterns.length;
+  if (depth === path.length) return node.values?.delete(value) ?? false;
+  const child = node.children?.get(path[depth]);
+  if (child === undefined || !removeValue(child, path, depth, value)) return false;
+  if (!child.values?.size && !child.children?.size) node.children?.delete(path[depth]);
+  return true;
 }

@@ -6,7 +6,7 @@
 import type { SubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import { parsePeriod } from "../../core/bus/subscription/period.ts";
-import { eventNameToTopic, typeAndIdToTopic } from "../../core/event/topic.ts";
+import { eventNameToTopic } from "../../core/event/topic.ts";
 import { checkFilter, FilterError, isLiteral } from "../../core/filter/filter.ts";
 import type { SlicedTask } from "../../platform/async/event_loop.ts";
 import { type Envelope, EnvelopeError, MAX_SEARCH_TERM_LENGTH, MAX_SEARCH_TERMS } from "./envelope.ts";
@@ -124,7 +124,8 @@ export function hasFoundingForm({ isFounding, payload }: Envelope): boolean {
  */
 export function parseTopic(payload: unknown, isFounding: boolean): SlicedTask<readonly string[]> {
   const { topic } = readMembers<"__subscribe" | "__unsubscribe">(payload);
-  return parseFilters(typeof topic === "string" ? toFilter(topic, isFounding) : topic);
+  const isEventName = typeof topic === "string" && (isFounding || isLiteral(topic));
+  return parseFilters(isEventName ? eventNameToTopic(topic) : topic);
 }
 
 /**
@@ -145,12 +146,6 @@ export function* parseFilters(topic: unknown): SlicedTask<readonly string[]> {
   }
   if (parsed.size === 0) throw missingFiltersError();
   return [...parsed];
-}
-
-function toFilter(typeAndId: string, isFounding: boolean): string {
-  if (!isFounding) return isLiteral(typeAndId) ? eventNameToTopic(typeAndId) : typeAndId;
-  const colon = typeAndId.indexOf(":");
-  return typeAndIdToTopic({ type: typeAndId.slice(0, colon), id: typeAndId.slice(colon + 1) });
 }
 
 function missingFiltersError(): EnvelopeError {

@@ -4,9 +4,11 @@
  * A level can have characters that a segment cannot have, such as a dot or a space. They are percent-encoded, so each
  * topic name of MQTT has a topic of its own. A topic whose segment has a `/`, `+` or `#` has no name in MQTT.
  *
+ * A dot in an id is a `/` too, since `sensor.aa:bb.temp` must be `sensor/aa:bb/temp` and can have only one name.
+ *
  * @module
  */
-import { percentEncode } from "../../core/event/topic.ts";
+import { DIRECT_TOPIC, percentEncode } from "../../core/event/topic.ts";
 import { checkFilter } from "../../core/filter/filter.ts";
 import { MqttError, Reason } from "./reason.ts";
 
@@ -38,7 +40,7 @@ const MAX_CHARACTERS = 1000;
  *
  * @param name For example, `home/kitchen`.
  * @returns the topic, which may be too long for a bus
- * @throws {MqttError} If the name is empty, much too long, or has a wildcard.
+ * @throws {MqttError} If the name is empty, much too long, has a wildcard, or is `direct:NAME` with a dot.
  */
 export function toBusTopic(name: string): string {
   checkLength(name, Reason.topicNameInvalid);
@@ -46,6 +48,10 @@ export function toBusTopic(name: string): string {
   const reason = name === "" ? "is empty" : /[+#]/.test(name) ? "has a wildcard" : undefined;
   if (reason !== undefined) {
     throw new MqttError(Reason.topicNameInvalid, `the topic name ${JSON.stringify(name)} ${reason}; use another one`);
+  }
+  // With its dot encoded, `direct:ann.lee` would reach a client that has signed up as `ann%2Elee`.
+  if (DIRECT_TOPIC.test(name) && name.includes(".")) {
+    throw new MqttError(Reason.topicNameInvalid, `the private topic ${JSON.stringify(name)} has a dot; write it as /`);
   }
   return name.split("/").map(encodeLevel).join(".");
 }

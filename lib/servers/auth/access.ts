@@ -70,6 +70,9 @@ const MAX_LISTED_FILTERS = 5;
 /** Matches a filter for answers that names an inbox, unlike `reply.*`. */
 const INBOX_FILTER = /^reply\.(?![*>](?:\.|$))/;
 
+/** Matches a filter for private events that names a client or the start of a name, unlike `direct:*`. */
+const RECIPIENT_FILTER = /^direct:(?!\*(?:\.|$)|$)/;
+
 /**
  * Returns the only client that may read a topic, as {@linkcode Access.recipient} has it; `undefined` if the topic is
  * not for a single client.
@@ -95,7 +98,7 @@ function parseRecipient(topic: string): string | undefined {
 export class Access {
   /** The name of the client, if it is known. */
   readonly name: string | undefined;
-  /** The name as it is written in a topic, such as `alice@example%2Ecom`. No other name is written so. */
+  /** The name as it is written in a topic, such as `Ann%20Lee`. No other name is written so. */
   readonly recipient: string | undefined;
   /** Whether the client may report the buses that an event has been on. */
   readonly mayLink: boolean;
@@ -180,8 +183,8 @@ export class Access {
 
   /** Whether the client may subscribe to a filter: one of the allowed filters must cover all of it. */
   maySubscribe(filter: string): boolean {
-    const [, name = "*"] = DIRECT_TOPIC.exec(filter) ?? [];
-    if (name !== "*") return name === this.recipient;
+    // `direct:ann.>` is not for `ann`: it matches the events of `ann.lee`.
+    if (RECIPIENT_FILTER.test(filter)) return parseRecipient(filter) === this.recipient;
     if (this.#isInInbox(filter)) return true;
     if (INBOX_FILTER.test(filter) && !this.mayLink) return false;
     return this.#subscribeFilters.some((allowed) => filterCovers(allowed, filter));
@@ -222,8 +225,9 @@ export class Access {
 
   /** Filters that match every event that the client may read outside its inbox, and perhaps others. */
   get readable(): readonly string[] {
-    const direct = this.recipient === undefined ? [] : [`direct:${this.recipient}`, `direct:${this.recipient}.>`];
-    return [...this.#subscribeFilters, ...direct];
+    return this.recipient === undefined
+      ? this.#subscribeFilters
+      : [...this.#subscribeFilters, `direct:${this.recipient}`];
   }
 
   /** Whether the client may read an event: one of its filters matches it, and it may receive it. */

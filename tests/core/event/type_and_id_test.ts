@@ -16,11 +16,15 @@ Deno.test("a topic becomes a type, or a type and an id", () => {
       ["color", "color", ""],
       ["message.sent:conv-123", "message.sent", "conv-123"],
       ["a:b:c", "a", "b:c"],
-      ["a:b%2Ec", "a", "b.c"],
-      ["a:b%252Ec", "a", "b%2Ec"],
+      ["mail:ann@example.com", "mail", "ann@example.com"],
+      ["a:b.c:d", "a", "b.c:d"],
+      ["file:.profile", "file", ".profile"],
+      ["file:my%20cat.png", "file", "my cat.png"],
+      ["a:b%2E.c%2E", "a", "b..c."],
+      ["a:b.%2A", "a", "b.*"],
+      ["a:b%2Ec", "a", "b%2Ec"],
+      ["a:b%2520c", "a", "b%20c"],
       ["a:100%", "a", "100%"],
-      ["a:b.c", "a:b.c", ""],
-      ["a:b.c:d", "a:b.c", "d"],
       ["a:", "a:", ""],
       [":a", ":a", ""],
     ]
@@ -28,7 +32,7 @@ Deno.test("a topic becomes a type, or a type and an id", () => {
     assert.deepEqual(topicToTypeAndId(topic), { type, id });
     assert.equal(typeAndIdToTopic({ type, id }), topic);
   }
-  assert.throws(() => typeAndIdToTopic({ type: "a:b", id: "c" }), /the type "a:b" ends with an id already/);
+  assert.throws(() => typeAndIdToTopic({ type: "a:b", id: "c" }), /the type "a:b" has a colon/);
 });
 
 Deno.test("property: every id has a valid topic without a wildcard, and can be read back from it", () => {
@@ -38,14 +42,15 @@ Deno.test("property: every id has a valid topic without a wildcard, and can be r
       checkTopic(topic);
       assert(isLiteral(topic));
       assert.deepEqual(topicToTypeAndId(topic), { type, id });
-      // A colon at the end can also mark an empty id.
-      if (!id.endsWith(":")) assert.equal(eventNameToTopic(`${type}:${id}`), topic);
+      assert.equal(eventNameToTopic(`${type}:${id}`), topic);
     }),
     { numRuns: 5000 },
   );
 });
 
 Deno.test("property: every topic can be read back from its type and id", () => {
-  const topic = fc.string({ unit: fc.constantFrom(...PIECES), maxLength: 8 }).filter(isLiteral);
+  const topic = fc.string({ unit: fc.constantFrom(...PIECES), maxLength: 8 }).filter((topic) =>
+    isLiteral(topic) && !topic.split(".").some((segment) => ["", ">"].includes(segment))
+  );
   fc.assert(fc.property(topic, (topic) => typeAndIdToTopic(topicToTypeAndId(topic)) === topic), { numRuns: 5000 });
 });

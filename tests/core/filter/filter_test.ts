@@ -4,6 +4,7 @@ import {
   checkFilter,
   compileFilter,
   compileFilters,
+  filterCovers,
   FilterError,
   FilterTree,
 } from "../../../lib/core/filter/filter.ts";
@@ -18,7 +19,9 @@ const TABLE: [filter: string, matches: string[], others: string[]][] = [
   ["a.>", ["a.b", "a.b.c"], ["a", "b.c", "ab.c"]],
   ["*.b.>", ["a.b.c", "x.b.c.d"], ["a.b", "b.c", "a.c.d"]],
   ["session.*.agent.*.state", ["session.1.agent.7.state"], ["session.1.agent.state", "session.1.agent.7.state.x"]],
-  ["sent:*", ["sent:1", "sent:a:b", "sent:*"], ["sent:", "sent", "sentx:1", "sent:1.x"]],
+  ["sent:*", ["sent:1", "sent:a:b", "sent:*", "sent:1.x", "sent:.x"], ["sent:", "sent", "sentx:1", "a.sent:1"]],
+  ["a:*.x", ["a:1.x"], ["a:1.2.x", "a:.x"]],
+  ["s.*.temp", ["s.aa:bb.temp"], ["s.aa:b.b.temp"]],
   ["a:b:*", ["a:b:c", "a:b:c:d"], ["a:b:", "a:b", "a:c:b"]],
   ["message.sent:*.>", ["message.sent:1.x"], ["message.sent:1", "message.sent.x"]],
   [":*", [":*"], [":x"]],
@@ -64,7 +67,8 @@ function naiveMatch(filter: string, topic: string): boolean {
     if (segment === "*") return "[^.]*";
     if (segment === ">" && i === all.length - 1) return ".*";
     const literal = (text: string) => text.replace(/[^\w]/gu, "\\$&");
-    return /.:\*$/.test(segment) ? `${literal(segment.slice(0, -1))}[^.]+` : literal(segment);
+    const id = i === all.length - 1 ? ".+" : "[^.]+";
+    return /.:\*$/.test(segment) ? literal(segment.slice(0, -1)) + id : literal(segment);
   });
   return new RegExp(`^${pattern.join("\\.")}$`, "s").test(topic);
 }
@@ -121,6 +125,25 @@ Deno.test("property: a tree keeps the filters that are not deleted, and is empty
       },
     ),
   );
+});
+
+/** Returns all texts of 1 to `length` segments. */
+function joinSegments(segments: readonly string[], length: number): string[] {
+  if (length === 0) return [];
+  return [...segments, ...joinSegments(segments, length - 1).flatMap((rest) => segments.map((s) => `${s}.${rest}`))];
+}
+
+Deno.test("a filter covers another one exactly if it matches each topic that the other one matches", () => {
+  // The topics have names that no filter has, and one more segment than any filter.
+  const topics = joinSegments(["a", "z", "a:", "a:1", "a:z", "a:1:z"], 3);
+  const closed = joinSegments(["a", "*", "a:", "a:1", "a:*", "a:1:*"], 2);
+  const filters = [...closed, ">", ...closed.filter((filter) => !filter.includes(".")).map((filter) => `${filter}.>`)];
+  const matched = filters.map((filter) => new Set(topics.filter(compileFilter(filter))));
+  for (const [i, wide] of filters.entries()) {
+    for (const [j, narrow] of filters.entries()) {
+      assert.equal(filterCovers(wide, narrow), matched[j].isSubsetOf(matched[i]), `${wide} and ${narrow}`);
+    }
+  }
 });
 
 Deno.test("a value under several filters is found once", () => {

@@ -9,6 +9,8 @@ const NAMES: readonly (readonly [name: string, topic: string])[] = [
   ["home/kitchen/temperature", "home.kitchen.temperature"],
   ["zigbee2mqtt/Living Room", "zigbee2mqtt.Living%20Room"],
   ["fw/1.2.3", "fw.1%2E2%2E3"],
+  ["sensor/aa:bb/temp", "sensor.aa:bb.temp"],
+  ["direct:ann/lee", "direct:ann.lee"],
   ["/a//b/", "%.a.%.b.%"],
   ["humidity%", "humidity%"],
   ["100%25", "100%2525"],
@@ -24,6 +26,10 @@ Deno.test("a topic name of MQTT converts to a topic and back", () => {
     assert.equal(toBusTopic(name), topic);
     assert.equal(toMqttTopicName(topic), name);
   }
+});
+
+Deno.test("a private topic with a dot is refused, since it would reach another name", () => {
+  assert.throws(() => toBusTopic("direct:ann.lee"), /the private topic "direct:ann.lee" has a dot; write it as \//);
 });
 
 Deno.test("each topic name has a topic of its own", () => {

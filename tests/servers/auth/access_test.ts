@@ -1,7 +1,7 @@
 /** Access to a hub: tokens, pages of other sites, host names that resolve to this machine, TLS. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { type ServeHubOptions, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { Access, type ServeHubOptions, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { EventStream } from "../hub/event_stream.ts";
 import { LocalHub } from "../hub/local_hub.ts";
@@ -67,7 +67,7 @@ Deno.test("a client can ask which topics its token allows it to read", async () 
     const { name, subscribe, clients } = JSON.parse(body);
     return { name, subscribe, clients };
   };
-  const subscribe = [">", "direct:alice", "direct:alice.>"];
+  const subscribe = [">", "direct:alice"];
   assert.deepEqual(await authenticate("all-1"), { name: "alice", subscribe, clients: 0 });
   assert.equal(await authenticate("all-2"), 401);
   await using open = await LocalHub.start();
@@ -131,11 +131,20 @@ Deno.test("an event for direct:NAME reaches only NAME, not >, a replay or a stre
   await using hub = await serveWithTokens(bus);
   await using served = new DirectoryBus(bus);
   await served.publish("direct:bob", "old");
-  const messages = ["direct:alice", "direct:bob", "direct:bob.more", "direct", "direct:", "direct.bob", "color"];
+  const messages = [
+    "direct:alice",
+    "direct:bob",
+    "direct:bob.more",
+    "direct:alice.lee",
+    "direct",
+    "direct:",
+    "direct.bob",
+    "color",
+  ];
 
   // Alice's token allows everything but this.
   using alice = await RawWebSocket.connect(hub.port, { headers: bearer("all-1") });
-  for (const topic of ["direct:bob", "direct:bob.>", "direct:carol"]) {
+  for (const topic of ["direct:bob", "direct:bob.>", "direct:carol", "direct:alice.lee", "direct:alice.>"]) {
     for (const more of [{}, { replay: "all" }]) {
       await alice.say({ type: "__subscribe", payload: { topic, ...more } });
       assert.match((await alice.hear()).payload.reason, /^alice may not subscribe to "direct:/);
@@ -155,7 +164,6 @@ Deno.test("an event for direct:NAME reaches only NAME, not >, a replay or a stre
   assert.match((await bob.hear()).payload.reason, /^bob may not subscribe to "direct:\*"$/);
   await bob.say({ type: "__subscribe", payload: { topic: "direct:bob", replay: "all" } });
   assert.deepEqual([(await bob.hear()).payload, (await bob.hear()).type], ["old", "__subscribed"]);
-  await bob.subscribe("direct:bob.>");
 
   for (const topic of messages) {
     if (topic !== "direct:") await served.publish(topic, topic);
@@ -165,8 +173,23 @@ Deno.test("an event for direct:NAME reaches only NAME, not >, a replay or a stre
   assert.deepEqual((await past.take(4)).map(({ payload }) => payload), forAlice);
   for (const topic of forAlice) assert.equal(JSON.parse((await stream.event()).data).payload, topic);
   assert.equal(JSON.parse((await direct.event()).data).payload, "direct:alice");
-  assert.deepEqual((await bob.take(2)).map(({ payload }) => payload), ["direct:bob", "direct:bob.more"]);
+  assert.deepEqual((await bob.take(1)).map(({ payload }) => payload), ["direct:bob"]);
   for (const peer of [alice, past, bob]) assert.deepEqual(await peer.settled(), []);
+});
+
+Deno.test("a name with dots or colons shares its private topic with no other name", () => {
+  const names = ["ann", "ann.lee", "ann%2Elee", "ann:lee", "ann.>", "ann.*", "*", "*.lee", ".ann", "ann.", "ann@a.org"];
+  const clients = names.map((name) => new Access({ name }));
+  for (const owner of clients) {
+    const topic = `direct:${owner.recipient}`;
+    assert.deepEqual(clients.filter((client) => client.maySubscribe(topic)), [owner], topic);
+    assert.deepEqual(clients.filter((client) => client.mayRead(topic)), [owner], topic);
+  }
+});
+
+Deno.test("a right for one segment does not cover an id, which may have dots", () => {
+  const allows = (right: string) => new Access({ subscribe: [right] }).maySubscribe("a.b:*");
+  assert.deepEqual(["a.*", "a.*.>", "a.b:*.>", "a.>", "a.b:*", "*.b:*"].filter(allows), ["a.>", "a.b:*", "*.b:*"]);
 });
 
 Deno.test("a page of an allowed origin can read answers and errors, and needs a preflight to send a token", async () => {

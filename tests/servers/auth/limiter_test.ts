@@ -13,7 +13,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { TestClient } from "../mqtt/mqtt_client.ts";
 
-const RIGHTS = "pub=chat sub=chat schedule=chat";
+const RIGHTS = "pub=chat sub=chat sub=chat.* schedule=chat";
 const TOKENS = `eve eve ${RIGHTS}\neve2 eve ${RIGHTS}\nann ann ${RIGHTS}\nroot root\n`;
 const LATER = { due: "2999-01-01" };
 
@@ -256,7 +256,7 @@ Deno.test("a name cannot multiply its filters by its connections", async () => {
   await using served = await serve({});
   const sockets = [];
   for (const token of ["ann", ...Array(8).fill("eve")]) {
-    const topic = Array.from({ length: 10_000 }, (_, index) => `direct:${token}.${index}`);
+    const topic = Array.from({ length: 10_000 }, (_, index) => `chat.${index}`);
     sockets.push(await sendMessages(served.hub.url, token, [{ type: "__subscribe", payload: { topic } }]));
   }
   const names = served.hub.hub.connections.map(({ name }) => name);

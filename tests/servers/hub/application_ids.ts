@@ -6,6 +6,8 @@ export const IDS: readonly string[] = [
   "Living Room",
   "Living%20Room",
   "a..b",
+  "a.b",
+  ".a",
   "a.b:",
   "a:*",
   "a.>",

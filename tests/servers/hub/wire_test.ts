@@ -350,7 +350,7 @@ const BAD: readonly (readonly [sent: string, reason: RegExp, topic?: unknown, re
   ['{"type":"message.*","id":"","payload":1}', /is a filter, not a topic/, "message.*"],
   ['{"type":"a\\u0000","payload":1}', /control character/, "a\0"],
   [`{"type":"${"x".repeat(201)}","payload":1}`, /it must be at most 200/, "x".repeat(201)],
-  ['{"type":"a:b","id":"c","payload":1}', /the type "a:b" ends with an id already/, "a:b:c"],
+  ['{"type":"a:b","id":"c","payload":1}', /the type "a:b" has a colon/, "a:b:c"],
   ['{"type":"__subscribe","payload":null}', /needs a "topic"/],
   ['{"type":"__subscribe","payload":7}', /needs a "topic"/],
   ['{"type":"__subscribe","payload":{}}', /needs a "topic"/],

@@ -5,23 +5,17 @@
  * | topic | channel |
  * | --- | --- |
  * | `color` | `color` |
- * | `user:alice@example%2Ecom` | `user:alice@example.com` |
+ * | `user:alice@example.com` | `user:alice@example.com` |
  * | `key:%2A` | `key:*` |
- * | `session:7%2Estate` | `session:7.state` |
- * | `session:7.state` | `session 7.state` |
- *
- * A colon before the last segment of a topic begins no id. The channel has a space in its place, which no topic has.
  *
  * @module
  */
-import { topicToTypeAndId, typeAndIdToTopic } from "../../../core/event/topic.ts";
-import { isLiteral } from "../../../core/filter/filter.ts";
+import { eventNameToTopic, topicToTypeAndId } from "../../../core/event/topic.ts";
 
 /** Returns the channel of a topic. */
 export function topicToChannel(topic: string): string {
   const { type, id } = topicToTypeAndId(topic);
-  const name = replaceBeforeLastSegment(type, ":", " ");
-  return id === "" ? name : `${name}:${id}`;
+  return id === "" ? type : `${type}:${id}`;
 }
 
 /**
@@ -29,19 +23,12 @@ export function topicToChannel(topic: string): string {
  * topic that breaks a rule.
  */
 export function channelToTopic(channel: string): string {
-  const colon = channel.indexOf(":");
-  const hasId = colon > 0 && colon < channel.length - 1;
-  const type = replaceBeforeLastSegment(hasId ? channel.slice(0, colon) : channel, " ", ":");
-  return typeAndIdToTopic({ type, id: hasId ? channel.slice(colon + 1) : "" });
+  const hasId = /^[^:]+:./s.test(channel);
+  return hasId ? eventNameToTopic(channel) : channel;
 }
 
-function replaceBeforeLastSegment(name: string, from: string, to: string): string {
-  const lastSegmentStart = name.lastIndexOf(".") + 1;
-  return `${name.slice(0, lastSegmentStart).replaceAll(from, to)}${name.slice(lastSegmentStart)}`;
-}
-
-/** The wildcards of a filter before its last segment. */
-const INNER_WILDCARD_PATTERN = /(?<=^|[.:])\*(?=\.)/;
+/** The wildcards of a filter, and its escapes: whether a channel has those decoded depends on the rest of the id. */
+const VARIABLE_PARTS = /(?<=^|[.:])\*(?=\.|$)|(?<=^|\.)>$|(?:%[0-9A-F]{2})+/;
 
 /** Characters that mean something else in a pattern. */
 const GLOB_CHARACTERS = /[\\*?[]/g;
@@ -66,19 +53,10 @@ const MAX_WILDCARDS = 3;
  * import assert from "node:assert/strict";
  *
  * assert.equal(filterToPattern("is.it?.*.>"), "is.it\\?.*.*");
- * assert.equal(filterToPattern("*.key:%2A"), "*.key:\\*");
+ * assert.equal(filterToPattern("*.room:a%20b"), "*.room:a*b");
  * ```
  */
 export function filterToPattern(filter: string): string {
-  const lastSegmentStart = filter.lastIndexOf(".") + 1;
-  const literals = filter.slice(0, lastSegmentStart).split(INNER_WILDCARD_PATTERN).map((text) =>
-    text.replaceAll(":", " ")
-  );
-  const lastLiteral = literals.pop();
-  if (isLiteral(filter.slice(lastSegmentStart))) {
-    literals.push(`${lastLiteral}${topicToChannel(filter).slice(lastSegmentStart)}`);
-  } // Whether a % encodes a character depends on the rest of the id.
-  else literals.push(`${lastLiteral}${filter.slice(lastSegmentStart, -1).split("%", 1)[0]}`, "");
-  const parts = literals.map((text) => text.replace(GLOB_CHARACTERS, "\\$&"));
+  const parts = filter.split(VARIABLE_PARTS).map((text) => text.replace(GLOB_CHARACTERS, "\\$&"));
   return (parts.length > MAX_WILDCARDS + 1 ? [...parts.slice(0, MAX_WILDCARDS), ""] : parts).join("*");
 }

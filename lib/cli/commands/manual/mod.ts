@@ -187,7 +187,7 @@ const TOPICS =
 const FILTERS: Choices = {
   "*": "as a segment: exactly one segment",
   ">": "as the last segment: one segment or more",
-  "name:*": "as a segment: name:ID, with any ID",
+  "name:*": "as the last segment: name:ID, with any ID, also one with dots. Elsewhere: one such segment",
   "* or >": "alone: every event",
   "anything else": "itself, exactly",
   "\\color/#, \\color*":

@@ -101,6 +101,6 @@ Deno.test("a message whose channel has no topic is reported to the subscribers t
     assert.equal((await client.hear()).type, "__error");
   }
   for (const channel of ["user:a.b", "other"]) await publishClient.publish(channel, "1");
-  assert.equal((await take(users, 1))[0].topic, "user:a%2Eb");
+  assert.equal((await take(users, 1))[0].topic, "user:a.b");
   assert.equal((await take(others, 1))[0].topic, "other");
 });
