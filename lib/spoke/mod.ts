@@ -6,7 +6,7 @@
  * import { Spoke } from "@ollie/ollie/spoke";
  *
  * const spoke = new Spoke("ws://127.0.0.1:8080/"); // the default of `ollie hub`
- * spoke.addEventListener("message.*", ({ topic, detail }) => console.log(topic, detail));
+ * spoke.addEventListener("message.>", ({ topic, detail }) => console.log(topic, detail));
  * await spoke.publish("message.sent:conv-123", { text: "hello" });
  * ```
  *

@@ -111,7 +111,7 @@ export const spokeInternals: WeakMap<object, { readonly client: HubClient; reado
  *   dispatched locally: the hub sends it to every subscriber, this `Spoke` included if it has subscribed.
  *
  * A name is `type` or `type:id`. The id begins after the first colon, and may be any text. To a subscriber, a name with
- * a wildcard is a filter, such as `message.*` or `room:*`. The methods also take a name as `{ type, id }`, whose id
+ * a wildcard is a filter, such as `message.>` or `room:*`. The methods also take a name as `{ type, id }`, whose id
  * is never a wildcard; only those of `EventTarget` need a string.
  *
  * With a URL, the `Spoke` connects at once and reconnects whenever the connection closes. Then its subscriptions
@@ -272,7 +272,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   /**
    * Adds a listener for a name or a filter, and subscribes to it if it is the first.
    *
-   * @param type a name or a filter, such as `message.sent:conv-123`, `message.*` or `>`
+   * @param type a name or a filter, such as `message.sent:conv-123`, `message.>` or `>`
    * @throws {FilterError} If it is neither.
    */
   override addEventListener<Detail = unknown>(
@@ -440,7 +440,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   /**
    * Subscribes to a filter.
    *
-   * @param filter For example, `message.*` or `>`.
+   * @param filter For example, `message.>` or `>`.
    */
   subscribe<Detail = unknown>(
     filter: UndeclaredFilter<Events>,
@@ -478,7 +478,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   /**
    * Reads a page of the stored events that match a filter.
    *
-   * @param filter For example, `message.*` or `>`.
+   * @param filter For example, `message.>` or `>`.
    * @param options where the page ends, and its size
    */
   history<Detail = unknown>(
