@@ -187,8 +187,8 @@ const MAX_ENCODABLE_ID_LENGTH = 1000;
 /**
  * Returns the topic of a type and an id. It does not check the rules of topics.
  *
- * @param name the type, and the id
- * @throws {TopicError} If there is an id, and the type has a colon or the id has over 1,000 characters.
+ * @param name the type, and the id. If the type has a colon, as Yoga's `user:followers`, the topic's id begins there
+ * @throws {TopicError} If the id has over 1,000 characters.
  *
  * @example
  * ```ts
@@ -200,14 +200,7 @@ const MAX_ENCODABLE_ID_LENGTH = 1000;
  * ```
  */
 export function typeAndIdToTopic({ type, id }: TypeAndId): string {
-  if (id === "") return type;
-  if (type.includes(":")) {
-    throw new TopicError(`the type ${JSON.stringify(type)} has a colon, where the id would begin: move that to the id`);
-  }
-  if (id.length > MAX_ENCODABLE_ID_LENGTH) {
-    throw new TopicError(`the id has ${id.length} characters: a topic must be at most ${MAX_TOPIC_BYTES} bytes long`);
-  }
-  return `${type}:${needsEncoding(id) ? id.replace(ESCAPED_CHARACTERS, percentEncode) : id}`;
+  return id === "" ? type : eventNameToTopic(`${type}:${id}`);
 }
 
 /** Returns the type and the id of a topic: the inverse of {@linkcode typeAndIdToTopic}. */
@@ -222,6 +215,7 @@ export function topicToTypeAndId(topic: string): TypeAndId {
  * Returns the topic of a type and an id that are joined by a colon, as applications write them.
  *
  * @param eventName `type:id`; `type:` or `type` if the id is empty
+ * @throws {TopicError} If the id has over 1,000 characters.
  *
  * @example
  * ```ts
@@ -235,7 +229,12 @@ export function topicToTypeAndId(topic: string): TypeAndId {
 export function eventNameToTopic(eventName: string): string {
   const colon = eventName.indexOf(":");
   if (colon < 0) return eventName;
-  return typeAndIdToTopic({ type: eventName.slice(0, colon), id: eventName.slice(colon + 1) });
+  const type = eventName.slice(0, colon);
+  const id = eventName.slice(colon + 1);
+  if (id.length > MAX_ENCODABLE_ID_LENGTH) {
+    throw new TopicError(`the id has ${id.length} characters: a topic must be at most ${MAX_TOPIC_BYTES} bytes long`);
+  }
+  return id === "" ? type : `${type}:${needsEncoding(id) ? id.replace(ESCAPED_CHARACTERS, percentEncode) : id}`;
 }
 
 /** An id that looks like the encoding of another id is encoded, too. */

@@ -5,7 +5,7 @@
  * @module
  */
 import { checkFilter, isLiteral } from "../filter/filter.ts";
-import { checkTopic, eventNameToTopic, topicToTypeAndId, type TypeAndId } from "./topic.ts";
+import { checkTopic, eventNameToTopic, topicToTypeAndId, type TypeAndId, typeAndIdToTopic } from "./topic.ts";
 
 /** The arguments of `publish` after the type. */
 export type EventArguments = [] | [payload: unknown] | [id: string | number, payload: unknown];
@@ -120,6 +120,5 @@ function buildTopic(type: string, id: unknown): string {
   if (typeof id !== "string" && typeof id !== "number") {
     throw new TypeError(`cannot use ${String(id)} as an id of ${JSON.stringify(type)}: pass a string or a number`);
   }
-  // Users of Yoga write types such as `user:followers`. On the bus, the id begins after the first colon.
-  return id === "" ? type : eventNameToTopic(`${type}:${id}`);
+  return typeAndIdToTopic({ type, id: `${id}` });
 }

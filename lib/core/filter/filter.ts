@@ -91,9 +91,6 @@ export function toFilterList(filter: string | readonly string[]): readonly strin
  */
 const REST = ".";
 
-/** Matches the last segment of a filter if that takes the rest of a topic. */
-const OPEN_END = /(?:^|\.)>$|[^.]:\*$/;
-
 /** Returns a pattern for each segment of a filter. */
 function parseFilter(filter: string): string[] {
   if (filter.length > MAX_FILTER_CHARACTERS) {
@@ -115,7 +112,8 @@ function parseFilter(filter: string): string[] {
       `the filter ${JSON.stringify(filter)} has > before its end: > stands last; to match any one segment, use *`,
     );
   }
-  if (OPEN_END.test(filter)) segments[segments.length - 1] = segments[segments.length - 1].slice(0, -1) + REST;
+  const last = segments[segments.length - 1];
+  if (last === ">" || isIdWildcard(last)) segments[segments.length - 1] = last.slice(0, -1) + REST;
   return segments;
 }
 
@@ -238,7 +236,8 @@ export function filterCovers(wide: string, narrow: string): boolean {
   // Of a filter with hundreds of segments, only the first ones matter.
   const segments = narrow.split(".", patterns.length + 1);
   if (narrow === "*" || matchPatterns(patterns, segments) !== segments.length) return false;
-  return OPEN_END.test(wide) || !OPEN_END.test(narrow);
+  // Here both have as many segments, unless `wide` takes the rest of a topic.
+  return patterns[patterns.length - 1].endsWith(REST) || !parseFilter(narrow)[patterns.length - 1].endsWith(REST);
 }
 
 /**
@@ -249,9 +248,9 @@ interface TrieNode<Value> {
   /** The patterns that lead here from the parent. Only the root has none. */
   patterns: readonly string[];
   /** The branches, by their first pattern. */
-  children: Map<string, TrieNode<Value>> | undefined;
+  children?: Map<string, TrieNode<Value>>;
   /** The values of the filter that ends here. */
-  values: Set<Value> | undefined;
+  values?: Set<Value>;
 }
 
 /**
@@ -274,7 +273,7 @@ interface TrieNode<Value> {
  * ```
  */
 export class FilterTree<Value> {
-  readonly #root: TrieNode<Value> = { patterns: [], children: undefined, values: undefined };
+  readonly #root: TrieNode<Value> = { patterns: [] };
   #size = 0;
 
   /** Number of pairs of a filter and a value. */
@@ -311,9 +310,7 @@ export class FilterTree<Value> {
    * @returns each value once, however many of its filters match; the caller may change the set
    */
   match(topic: string): Set<Value> {
-    const matches = new Set(this.#root.values);
-    collectMatches(this.#root, 0, { segments: topic.split("."), candidates: [], matches });
-    return matches;
+    return findMatches(this.#root, topic.split("."));
   }
 }
 
@@ -327,7 +324,7 @@ function findOrCreateNode<Value>(root: TrieNode<Value>, path: readonly string[])
   let node = root;
   for (let depth = 0; depth < path.length; depth += node.patterns.length) {
     const children = node.children ??= new Map<string, TrieNode<Value>>();
-    node = children.get(path[depth]) ?? { patterns: path.slice(depth), children: undefined, values: undefined };
+    node = children.get(path[depth]) ?? { patterns: path.slice(depth) };
     const shared = countCommonPrefix(node.patterns, path, depth);
     if (shared < node.patterns.length) node = splitNode(node, shared);
     children.set(path[depth], node);
@@ -346,29 +343,26 @@ function countCommonPrefix(list: readonly string[], path: readonly string[], dep
 function splitNode<Value>(node: TrieNode<Value>, count: number): TrieNode<Value> {
   const { patterns } = node;
   node.patterns = patterns.slice(count);
-  return { patterns: patterns.slice(0, count), children: new Map([[patterns[count], node]]), values: undefined };
+  return { patterns: patterns.slice(0, count), children: new Map([[patterns[count], node]]) };
 }
 
-/** The search of a tree for one topic. */
-interface Search<Value> {
-  readonly segments: readonly string[];
-  /** The result of {@linkcode listCandidates} for each segment that has needed one. */
-  readonly candidates: (readonly string[] | undefined)[];
-  readonly matches: Set<Value>;
-}
-
-function collectMatches<Value>(node: TrieNode<Value>, start: number, search: Search<Value>): void {
-  const { segments, matches } = search;
-  const depth = matchPatterns(node.patterns, segments, start);
-  if (depth === segments.length) return node.values?.forEach((value) => matches.add(value));
-  const { children } = node;
-  if (depth === undefined || children === undefined) return;
-  const candidates = search.candidates[depth] ??= listCandidates(segments[depth]);
-  // A segment can have many colons, and a node can have many branches. Search the smaller number.
-  for (const pattern of children.size < candidates.length ? children.keys() : candidates) {
-    const child = children.get(pattern);
-    if (child !== undefined) collectMatches(child, depth, search);
+/** Returns the values of the filters in a tree that match the segments of a topic. */
+function findMatches<Value>(root: TrieNode<Value>, segments: readonly string[]): Set<Value> {
+  const matches = new Set(root.values);
+  const candidatesByDepth: string[][] = [];
+  function visit({ patterns, children, values }: TrieNode<Value>, start: number): void {
+    const depth = matchPatterns(patterns, segments, start);
+    if (depth === segments.length) return values?.forEach((value) => matches.add(value));
+    if (depth === undefined || children === undefined) return;
+    const candidates = candidatesByDepth[depth] ??= listCandidates(segments[depth]);
+    // A segment can have many colons, and a node can have many branches. Search the smaller number.
+    for (const pattern of children.size < candidates.length ? children.keys() : candidates) {
+      const child = children.get(pattern);
+      if (child !== undefined) visit(child, depth);
+    }
   }
+  visit(root, 0);
+  return matches;
 }
 
 /** Lists each pattern that can match a segment once. */

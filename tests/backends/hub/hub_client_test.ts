@@ -192,7 +192,7 @@ Deno.test("a client disconnects from a server that is not a hub, and reports it"
       ["[]", "ended: it sent a frame that is not an envelope, so it is not a hub"],
       ['{"type":"n","id":5}', "ended: it sent a frame that is not an envelope, so it is not a hub"],
       ['{"type":"n","at":5}', "ended: it sent a frame that is not an envelope, so it is not a hub"],
-      ['{"type":"a:b","id":"c"}', "ended: it sent a frame that is not an envelope, so it is not a hub"],
+      [`{"type":"a","id":"${"c".repeat(1001)}"}`, "ended: it sent a frame that is not an envelope, so it is not a hub"],
       [Uint8Array.of(123, 125), "ended: it sent a frame that is not text, so it is not a hub"],
     ] as const
   ) {

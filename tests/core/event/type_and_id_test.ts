@@ -32,7 +32,7 @@ Deno.test("a topic becomes a type, or a type and an id", () => {
     assert.deepEqual(topicToTypeAndId(topic), { type, id });
     assert.equal(typeAndIdToTopic({ type, id }), topic);
   }
-  assert.throws(() => typeAndIdToTopic({ type: "a:b", id: "c" }), /the type "a:b" has a colon/);
+  assert.equal(typeAndIdToTopic({ type: "a:b", id: "*" }), "a:b:%2A");
 });
 
 Deno.test("property: every id has a valid topic without a wildcard, and can be read back from it", () => {

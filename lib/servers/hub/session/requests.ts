@@ -439,6 +439,10 @@ export class ClientRequests implements FilterOwner {
   }
 
   #publish(envelope: Envelope, bytes: number): void {
+    // Subscribers would receive another type and id than the publisher has sent.
+    if (envelope.id !== "" && envelope.type.includes(":")) {
+      throw new EnvelopeError(`the type ${JSON.stringify(envelope.type)} has a colon; move the rest of it to the id`);
+    }
     const topic = typeAndIdToTopic(envelope);
     checkTopic(topic);
     const content = adaptTextMark(decodeEnvelopeContent(envelope), this.#context.bus.capabilities);
