@@ -16,7 +16,7 @@ const OPTIONS: readonly [keyof Capabilities, PublishOptions][] = [
   ["producers", { producer: { id: "counting", sequence: 0, oldest: 0 } }],
   ["scheduling", { due: "2100-01-01T00:00:00Z" }],
   ["scheduling", { cron: "0 3 1 1 *", timeZone: "UTC" }],
-  ["delayedDeduplication", { due: "2100-01-01T00:00:00Z", deduplicationId: "delayed" }],
+  ["scheduling", { due: "2100-01-01T00:00:00Z", deduplicationId: "delayed" }],
   ["sync", { sync: true }],
 ];
 
@@ -27,7 +27,6 @@ const INVALID_OPTIONS: typeof OPTIONS = [
   ["headers", { via: ["nowhere"] }],
   ["deduplication", { deduplicationId: "" }],
   ["producers", { producer: { id: "counting", sequence: 1024, oldest: 0 } }],
-  ["producers", { producer: { id: "counting", sequence: 0, oldest: 0 }, deduplicationId: "short" }],
   ["expiry", { ttlMs: -1 }],
   ["scheduling", { due: "soon" }],
   ["scheduling", { cron: "often", timeZone: "UTC" }],
@@ -55,8 +54,9 @@ export function testCapabilities(backend: Backend): void {
         continue;
       }
       const published = await publish();
-      if ((options.deduplicationId ?? options.producer) !== undefined) assert.deepEqual(await publish(), published);
       if ((options.due ?? options.cron) !== undefined) continue;
+      if (options.deduplicationId !== undefined) assert.deepEqual(await publish(), { ...published, duplicate: true });
+      if (options.producer !== undefined) assert.deepEqual(await publish(), published);
       const [event] = await take(events, 1);
       assert.deepEqual([event.text(), event.headers, event.via], [payload, options.headers, options.via]);
       if (options.time !== undefined) assert.equal(event.originalTime ?? event.time, options.time);
@@ -70,9 +70,11 @@ export function testCapabilities(backend: Backend): void {
     if (!bus.capabilities.producers) return;
     const publish = (sequence: number, oldest: number) =>
       bus.publish("n", "", { producer: { id: "p", sequence, oldest } });
-    const [, second, third] = await Promise.all([publish(0, 0), publish(1, 0), publish(2, 1)]);
-    await assert.rejects(publish(0, 0), { code: "conflict" });
+    const [first, second, third] = await Promise.all([publish(0, 0), publish(1, 0), publish(2, 1)]);
+    await publish(0, 0).then((result) => assert.deepEqual(result, first), ({ code }) => assert.equal(code, "conflict"));
     assert.deepEqual([await publish(1, 0), await publish(2, 2)], [second, third]);
+    const forgotten = { id: "q", sequence: 0, oldest: 0, firstSentAt: Date.parse("2020-01-01") };
+    await assert.rejects(() => bus.publish("n", "", { producer: forgotten }), { code: "unknown-outcome" });
   });
 
   testOn(backend, "an empty list of buses is the same as none", async (bus) => {

@@ -205,13 +205,16 @@ const CASES: Readonly<Record<string, Case>> = {
   "an event that is published twice with one deduplication id": async (bus, topic) => {
     const deduplicationId = `${topic}/1`;
     const first = await bus.publish(topic, "1", { deduplicationId });
-    assert.deepEqual(await bus.publish(topic, "2", { deduplicationId }), first);
+    assert.deepEqual(await bus.publish(topic, "2", { deduplicationId }), { ...first, duplicate: true });
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1");
   },
   "equal copies with three deduplication ids": async (bus, topic) => {
     const publish = (id: number) => bus.publish(topic, "1", { time: ORIGINAL_TIME, deduplicationId: `${topic}/${id}` });
     const published = await Promise.all([1, 2, 3].map(publish));
-    assert.deepEqual(await Promise.all([1, 2, 3].map(publish)), published);
+    assert.deepEqual(
+      await Promise.all([1, 2, 3].map(publish)),
+      published.map((first) => ({ ...first, duplicate: true })),
+    );
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1 1 1");
     // A link or an import would merge equal events of one time.
     assert.equal(new Set(published.map(({ time }) => time)).size, 3);
@@ -219,7 +222,7 @@ const CASES: Readonly<Record<string, Case>> = {
   "copies of three times with one deduplication id": async (bus, topic) => {
     const publish = (day: number) =>
       bus.publish(topic, "1", { time: `2020-01-0${day}T00:00Z`, deduplicationId: topic });
-    const first = await publish(1);
+    const first = { ...await publish(1), duplicate: true };
     assert.deepEqual([await publish(2), await publish(3)], [first, first]);
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1");
   },

@@ -98,7 +98,7 @@ export function testRetained(backend: Backend): void {
 export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEvents = true } = {}): void {
   testOn(backend, "an event that deduplication drops is not retained", async (bus) => {
     await bus.publish("door", "open", { ...RETAIN, deduplicationId: "1" });
-    await bus.publish("lamp", "on", { ...RETAIN, deduplicationId: "1" });
+    await bus.publish("door", "ajar", { ...RETAIN, deduplicationId: "1" });
     await bus.publish("door", "knock", { deduplicationId: "2" });
     await bus.publish("door", "closed", { ...RETAIN, deduplicationId: "2" });
     assert.deepEqual(await listRetained(bus), ["door open"]);

@@ -13,6 +13,7 @@ import { ClientPresence, type PresenceWatcher } from "../backends/hub/presence.t
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import { toTransport } from "../backends/hub/transport.ts";
 import type { Position, StartPosition } from "../core/bus/position/position.ts";
+import { decodeProducer } from "../core/bus/publish/options.ts";
 import { parsePeriod } from "../core/bus/subscription/period.ts";
 import { GapError, type UnreadableEventError } from "../core/event/errors.ts";
 import { typeAndIdToTopic } from "../core/event/topic.ts";
@@ -166,12 +167,10 @@ class Tab {
   }
 
   async #publish(event: Envelope, text: string): Promise<void> {
-    // The event has the tab's key or producer. Of its two members `ref`, JSON takes the last.
-    const { id, time } = await this.#client.events.publish(typeAndIdToTopic(event), text, {
-      deduplicationId: null,
-      ageMs: event.age_ms,
-    });
-    this.#send("__published", { ref: event.ref, at: id, time });
+    // The queue appends its own `ref` and `producer`. Of two members with one name, JSON takes the last.
+    const options = { producer: decodeProducer(event.producer, TypeError), ageMs: event.age_ms };
+    const { id, time, duplicate } = await this.#client.events.publish(typeAndIdToTopic(event), text, options);
+    this.#send("__published", { ref: event.ref, at: id, time, duplicate });
   }
 
   async #handleControl({ type, payload }: ClientMessage, ref: unknown): Promise<void> {

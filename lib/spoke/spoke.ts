@@ -66,14 +66,10 @@ export interface SpokeOptions {
 }
 
 /** Options of {@linkcode Spoke.publish}. */
-export interface SpokePublishOptions
-  extends Pick<PublishOptions, "headers" | "priority" | "due" | "cron" | "timeZone" | "ttlMs"> {
-  /**
-   * An idempotency key, with which the bus stores the event once. Without one, the bus recognizes only the retries of
-   * this `Spoke`. `null` turns that off, too, so a reconnect may store the event twice.
-   */
-  readonly deduplicationId?: string | null;
-}
+export type SpokePublishOptions = Pick<
+  PublishOptions,
+  "headers" | "priority" | "deduplicationId" | "due" | "cron" | "timeZone" | "ttlMs"
+>;
 
 /**
  * Types of a {@linkcode Spoke}'s status events. No topic can have these names, and listening to them subscribes to

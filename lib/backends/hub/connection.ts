@@ -301,8 +301,12 @@ export class ClientConnection {
     if (message.type === "unknown") return;
     this.hasAnswered ||= message.type !== "__error";
     if (message.type === "__published_batch") {
-      for (const [ref, at, time] of message.payload.receipts) {
-        this.#replyHandlers.get(ref)?.({ type: "__published", payload: { ref, at, time }, text: message.text });
+      for (const [ref, at, time, duplicate] of message.payload.receipts) {
+        this.#replyHandlers.get(ref)?.({
+          type: "__published",
+          payload: { ref, at, time, duplicate },
+          text: message.text,
+        });
       }
       return;
     }

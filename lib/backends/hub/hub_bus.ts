@@ -34,7 +34,7 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
   headers: true,
   backdating: true,
   deduplication: true,
-  delayedDeduplication: true,
+  producers: true,
   scheduling: true,
   expiry: true,
   work: true,
@@ -75,7 +75,7 @@ export interface HubBusOptions {
  *
  * Its events and subscriptions share one connection, as far as a hub's limits allow, and each worker has one more.
  * While the hub is unreachable, a new subscription fails. So does `publish` before the first connection; later, it
- * waits. An unacknowledged event is sent again, and is stored once if the bus still remembers it.
+ * waits. An unacknowledged event is sent again. It is stored once, or `publish` fails with `unknown-outcome`.
  *
  * A subscription resumes after a reconnect, and reports a gap if the hub's bus stores no events (`mem:`). On other
  * buses, a slow subscriber loses no event, has some MiB in memory at most, and delays no other.
@@ -175,8 +175,8 @@ export class HubBus extends AbstractBus {
     series?: object,
   ): Promise<Published> {
     checkTopic(topic);
-    // The server refuses the options that its own bus cannot honour.
-    checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
+    // The server refuses the options that its own bus cannot honour, but it ignores a producer.
+    checkCapabilities(topic, options, options.producer ? this.capabilities : PROTOCOL_CAPABILITIES);
     // A character takes three bytes at most, so a short text need not be encoded to check its length.
     const isValidText = typeof payload === "string" && 3 * payload.length <= MAX_PAYLOAD_BYTES &&
       payload.isWellFormed();

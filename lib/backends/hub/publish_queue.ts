@@ -1,14 +1,14 @@
 /**
  * The events that a client has published and the hub has not acknowledged. They are sent in order, and again after a
- * reconnect. They are numbered, so a bus that can deduplicate stores each once.
+ * reconnect. They are numbered, so the bus stores each once.
  *
  * A server without extensions acknowledges nothing. It gets each event once, which then has an empty id and time.
  *
  * @module
  */
-import type { Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { ProducerSequence, Published, PublishOptions } from "../../core/bus/bus.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
-import { normalizePublishOptions, PRODUCER_WINDOW } from "../../core/bus/publish/options.ts";
+import { encodeProducer, normalizePublishOptions, PRODUCER_WINDOW } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { TTL_HEADER } from "../../core/event/headers.ts";
 import { Queue } from "../../platform/async/queue.ts";
@@ -26,9 +26,7 @@ const DEFAULT_MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 
 /** Options of a queued event. Its envelope has the headers. */
-export interface QueuedEventOptions extends Omit<PublishOptions, "deduplicationId" | "producer"> {
-  /** `null` adds neither a key nor a producer to the envelope. */
-  readonly deduplicationId?: string | null;
+export interface QueuedEventOptions extends PublishOptions {
   /** The event fails if an earlier one of the same series does. */
   readonly series?: object;
   /** Milliseconds for which an expiring event has waited in another queue. */
@@ -41,13 +39,15 @@ interface PendingEvent extends Omit<PromiseWithResolvers<Published>, "promise"> 
   readonly bytes: number;
   readonly series: object | undefined;
   readonly sequence: number;
-  /** Whether the hub gets that number, to recognize a retry. */
-  readonly isNumbered: boolean;
+  /** The numbers that another publisher gave it, for which this client passes it on. */
+  readonly producer: ProducerSequence | undefined;
   /** When its time to live began, in milliseconds since 1970. Unlike `performance.now()`, that counts a suspend. */
   readonly queuedAt: number | undefined;
-  /** Whether it has been sent on any connection. */
-  wasSent?: true;
-  /** Its `ref` on the last of those; `undefined` at a server without extensions. */
+  /** When it was first sent, in milliseconds since 1970. */
+  firstSentAt: number | undefined;
+  /** Whether an attempt has lost its answer, so that the bus may have it. */
+  isRetry: boolean;
+  /** Its `ref` on the last connection that sent it; `undefined` at a server without extensions. */
   ref?: number;
 }
 
@@ -106,12 +106,26 @@ export class PublishQueue {
     }
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
     const sequence = this.#nextSequence++;
-    const isNumbered = options.deduplicationId === undefined;
     const hasTtl = (options.ageMs ?? options.ttlMs ?? options.headers?.[TTL_HEADER]) !== undefined;
     const queuedAt = hasTtl && !(options.due ?? options.cron ?? options.time)
       ? Date.now() - (options.ageMs ?? 0)
       : undefined;
-    const pending = { topic, envelope, bytes, series: options.series, sequence, isNumbered, queuedAt, resolve, reject };
+    const { series, producer } = options;
+    const firstSentAt = producer?.firstSentAt;
+    const isRetry = firstSentAt !== undefined;
+    const pending = {
+      topic,
+      envelope,
+      bytes,
+      series,
+      sequence,
+      producer,
+      queuedAt,
+      firstSentAt,
+      isRetry,
+      resolve,
+      reject,
+    };
     this.#bytes += bytes;
     this.#events.add(pending);
     this.#unsent.push(pending);
@@ -119,9 +133,8 @@ export class PublishQueue {
     return promise;
   }
 
-  #formatOptions(topic: string, { deduplicationId, ...others }: QueuedEventOptions): string {
-    const options = { ...others, headers: undefined, deduplicationId: deduplicationId ?? undefined };
-    const { via, time, due } = normalizePublishOptions(topic, options);
+  #formatOptions(topic: string, options: PublishOptions): string {
+    const { via, time, due } = normalizePublishOptions(topic, { ...options, headers: undefined });
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
     const { ttlMs: ttl_ms, deduplicationId: deduplication_id } = options;
     const members: Partial<Envelope> = { via, time, due, cron, tz, ttl_ms, deduplication_id };
@@ -139,7 +152,7 @@ export class PublishQueue {
     this.#closedError = error;
     for (const event of this.#events) {
       this.#remove(event);
-      event.reject(event.wasSent ? toUnacknowledgedError(error) : error);
+      event.reject(event.firstSentAt === undefined ? error : toUnacknowledgedError(error));
     }
   }
 
@@ -166,6 +179,7 @@ export class PublishQueue {
   /** Prepares the events in flight to be sent again. */
   handleDisconnect(): void {
     for (const event of this.#inFlight) {
+      event.isRetry = true;
       if (event.ref !== undefined) continue;
       const reason = "the connection closed while it was sent; it may have arrived";
       this.#reject(event, new BusError("unknown-outcome", this.#formatError(event.topic, reason)));
@@ -188,7 +202,7 @@ export class PublishQueue {
       if (event.sequence >= oldest + PRODUCER_WINDOW || !this.#maySend(event)) return;
       this.#inFlight.add(event);
       this.#inFlightBytes += event.bytes;
-      event.wasSent = true;
+      event.firstSentAt ??= Date.now();
       if (connection.lacksExtensions) this.#sendWithoutExtensions(connection, event);
       else this.#send(connection, event, oldest);
     }
@@ -203,9 +217,9 @@ export class PublishQueue {
 
   #send(connection: ClientConnection, event: PendingEvent, oldest: number): void {
     let members = event.queuedAt ? `,"age_ms":${Math.max(0, Date.now() - event.queuedAt)}` : "";
-    if (event.isNumbered) {
-      members += `,"producer":{"id":"${this.#producerId}","sequence":${event.sequence},"oldest":${oldest}}`;
-    }
+    const producer = event.producer ?? { id: this.#producerId, sequence: event.sequence, oldest };
+    const firstSentAt = event.isRetry ? event.firstSentAt : undefined;
+    members += `,"producer":${JSON.stringify(encodeProducer({ ...producer, firstSentAt }))}`;
     if (event.series !== undefined) {
       const last = this.#lastOfSeries;
       members += `,"follows":${last?.series === event.series && this.#inFlight.has(last) ? last.ref : null}`;
@@ -228,7 +242,8 @@ export class PublishQueue {
   #handleReply(event: PendingEvent, reply: Reply): void {
     if (reply.type === "__published") {
       this.#remove(event);
-      event.resolve({ id: reply.payload.at, time: reply.payload.time });
+      const { at: id, time, duplicate } = reply.payload;
+      event.resolve(duplicate ? { id, time, duplicate } : { id, time });
     } else if (reply.type === "__error") {
       const error = toBusError(this.#hubName, reply.payload);
       this.#reject(event, reply.payload.refused ? new RefusedEventError(error.message, { code: error.code }) : error);
@@ -240,9 +255,12 @@ export class PublishQueue {
   #reject(failed: PendingEvent, error: BusError): void {
     const series = failed.series ? [...this.#events].filter(({ series }) => series === failed.series) : [failed];
     for (const event of series.slice(series.indexOf(failed))) {
+      // The hub may have passed a later event to the bus together with the failed one.
+      const mayBeStored = event.isRetry || (this.#inFlight.has(event) && error.code === "unknown-outcome");
       this.#remove(event);
       const message = this.#formatError(event.topic, "an earlier event of its series has failed");
-      event.reject(event === failed ? error : new BusError("failed", message, { cause: error }));
+      const failure = event === failed ? error : new BusError("failed", message, { cause: error });
+      event.reject(mayBeStored ? toUnacknowledgedError(failure) : failure);
     }
   }
 

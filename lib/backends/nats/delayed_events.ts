@@ -15,13 +15,7 @@
  * @module
  */
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
-import {
-  compareByDueTime,
-  type DelayedEvent,
-  type DelayedEvents,
-  generateDelayedId,
-  parseDueTime,
-} from "../../core/bus/delayed.ts";
+import { compareByDueTime, type DelayedEvent, type DelayedEvents, parseDueTime } from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
   createRecurrenceError,
@@ -31,10 +25,10 @@ import {
 } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/headers.ts";
-import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
 import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, readHeaders } from "./headers.ts";
-import { RetentionPolicy, type StreamConfig } from "./library.ts";
+import { RetentionPolicy, type StoredMsg, type StreamConfig } from "./library.ts";
 import type { NatsRetainedEvents } from "./retained_events.ts";
 import { SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
@@ -49,6 +43,8 @@ const TARGET_HEADER = "Nats-Schedule-Target";
 const TIME_ZONE_HEADER = "Nats-Schedule-Time-Zone";
 /** The expression as its publisher wrote it. */
 const CRON_HEADER = "Ollie-Cron";
+/** The time when a delayed event is due, which the id of one with a key does not have. */
+const DUE_HEADER = "Ollie-Due";
 
 /** The server counts nanoseconds in 64 bits, so a much later time would overflow into the past. */
 const MAX_DUE_TIME = "2262-01-01T00:00:00.000000000Z";
@@ -78,6 +74,8 @@ export class NatsDelayedEvents implements DelayedEvents {
   readonly #sideStream: SideStream;
   readonly #retained: NatsRetainedEvents;
   readonly #pendingAdds = new Set<Promise<Published>>();
+  /** The last running change for each topic and key. The next one waits for it, so that the last one wins. */
+  readonly #lastChanges = new Map<string, Promise<unknown>>();
   /** The running checks of the sources. Events that are added at the same time share one, and stay in order. */
   readonly #pendingSourceChecks = new Map<ScheduleKind, Promise<StreamConfig>>();
 
@@ -96,7 +94,7 @@ export class NatsDelayedEvents implements DelayedEvents {
   }
 
   /**
-   * Adds an event. A recurring one replaces the one with the same id.
+   * Adds an event. It replaces the one with the same id.
    *
    * @param dueOrRecurrence a time in the form of `formatTime`, or a recurrence
    * @throws {RefusedEventError} If the server is too old, or cannot express the recurrence.
@@ -112,23 +110,52 @@ export class NatsDelayedEvents implements DelayedEvents {
         { code: "unsupported" },
       );
     }
-    const adding = this.#busStream.requestOnce(action, () => {
+    return await this.#change(action, event, () => {
       return typeof dueOrRecurrence === "string"
         ? this.#addDelayed(event, dueOrRecurrence)
         : this.#addRecurring(event, dueOrRecurrence);
     });
-    this.#pendingAdds.add(adding);
-    return await adding.finally(() => this.#pendingAdds.delete(adding));
+  }
+
+  /** Removes the schedule with the topic and the key of an event that was due at once, when that is published. */
+  supersede(event: NewEvent, publishing: Promise<Published>): Promise<Published> {
+    // The change awaits it only after the earlier ones.
+    publishing.catch(() => {});
+    return this.#change(`publish ${JSON.stringify(event.topic)}`, event, async () => {
+      const published = await publishing;
+      await this.cancel(deriveScheduleId(event.topic, event.payload, event.options)).catch((error) => {
+        throw toUnacknowledgedError(error);
+      });
+      return published;
+    });
+  }
+
+  /** Runs a change after the earlier ones of the same topic and key. */
+  async #change(action: string, { topic, options }: NewEvent, change: () => Promise<Published>): Promise<Published> {
+    const name = `${topic} ${options.deduplicationId ?? crypto.randomUUID()}`;
+    const changing = this.#busStream.requestOnce(
+      action,
+      () => this.#lastChanges.get(name)?.then(change, change) ?? change(),
+    );
+    this.#lastChanges.set(name, changing);
+    this.#pendingAdds.add(changing);
+    return await changing.finally(() => {
+      this.#pendingAdds.delete(changing);
+      if (this.#lastChanges.get(name) === changing) this.#lastChanges.delete(name);
+    });
   }
 
   async #addDelayed(event: NewEvent, due: string): Promise<Published> {
-    const id = generateDelayedId(due);
-    await this.#store(id, event, [[SCHEDULE_HEADER, `@at ${due < MAX_DUE_TIME ? due : MAX_DUE_TIME}`]]);
-    return { id, time: due };
+    const lines: HeaderLine[] = [[SCHEDULE_HEADER, `@at ${due < MAX_DUE_TIME ? due : MAX_DUE_TIME}`], [
+      DUE_HEADER,
+      due,
+    ]];
+    const id = await this.#store(event, lines);
+    return { id, time: parseDueTime(id) ?? due };
   }
 
   async #addRecurring(event: NewEvent, recurrence: Recurrence): Promise<Published> {
-    const { topic, payload, options } = event;
+    const { topic, options } = event;
     const { cron, timeZone } = recurrence;
     const schedule = await loadCronSchedule(topic, recurrence);
     const pattern = schedule.toPlainExpression();
@@ -139,29 +166,24 @@ export class NatsDelayedEvents implements DelayedEvents {
         "unsupported",
       );
     }
-    const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
-    const stream = await this.#store(id, event, [[SCHEDULE_HEADER, pattern], [TIME_ZONE_HEADER, timeZone], [
-      CRON_HEADER,
-      cron,
-    ]]);
-    // The event may have replaced a retained one.
-    if (!isRetained(options.headers)) await this.#remove(stream, "copy", id);
+    const lines: HeaderLine[] = [[SCHEDULE_HEADER, pattern], [TIME_ZONE_HEADER, timeZone], [CRON_HEADER, cron]];
+    const id = await this.#store({ ...event, options: { ...options, ...recurrence } }, lines);
     return { id, time: formatEpochMs(schedule.next(Date.now())) };
   }
 
-  /** Stores the schedules of an event, and returns their stream. */
-  async #store(
-    id: string,
-    { topic, payload, options }: NewEvent,
-    scheduleHeaders: readonly HeaderLine[],
-  ): Promise<Stream> {
-    const { via, headers } = options;
+  /** Stores the schedules of an event. Returns its id, which for a retry is that of the first attempt. */
+  async #store({ topic, payload, options }: NewEvent, scheduleHeaders: readonly HeaderLine[]): Promise<string> {
+    const { via, headers, producer } = options;
+    const id = deriveScheduleId(topic, payload, options);
+    let firstId: string | undefined;
+    const onRepeat = (subject: string) => firstId = this.#parseId(subject);
     const { prefix } = this.#sideStream;
     const subject = topicToSubject(this.#busStream.prefix, topic);
     const side = await this.#sideStream.open(true);
     const storeSchedule = (kind: ScheduleKind, target: string) => {
       const reserved: HeaderLine[] = [...scheduleHeaders, [TARGET_HEADER, `${prefix}.due.${kind}.${target}`]];
-      return side.publisher.publish(`${prefix}.schedule.${kind}.${id}.${subject}`, payload, { via, headers }, reserved);
+      const options = { via, headers, producer: producer && { ...producer, id: `${producer.id} ${kind}` }, onRepeat };
+      return side.publisher.publish(`${prefix}.schedule.${kind}.${id}.${subject}`, payload, options, reserved);
     };
 
     // When the event is due, no publisher is there to receive a refusal.
@@ -177,7 +199,15 @@ export class NatsDelayedEvents implements DelayedEvents {
     const copy = isRetained(headers) ? await this.#retained.locateCopy(topic) : undefined;
     if (copy !== undefined) await this.#ensureSource("copy", side.stream, copy.stream);
     await Promise.all([storeSchedule("event", subject), copy && storeSchedule("copy", copy.subject)]);
-    return side.stream;
+    // The event may have replaced a retained one.
+    if (copy === undefined && firstId === undefined && isKeyedScheduleId(id)) {
+      await this.#remove(side.stream, "copy", id);
+    }
+    return firstId ?? id;
+  }
+
+  #parseId(subject: string): string {
+    return subject.slice(this.#sideStream.prefix.length).split(".")[3];
   }
 
   /** Configures a stream to source the due messages of a kind, and returns its configuration. */
@@ -207,15 +237,14 @@ export class NatsDelayedEvents implements DelayedEvents {
 
   /** Returns the event of a schedule; `undefined` if it was cancelled meanwhile, or is not one of Ollie. */
   async #readSchedule(stream: Stream, subject: string): Promise<DelayedEvent | undefined> {
-    const prefix = `${stream.prefix}.schedule.event.`;
-    const [id] = subject.slice(prefix.length).split(".", 1);
-    const topic = subjectToTopic(`${prefix}${id}.${this.#busStream.prefix}`, subject);
+    const id = this.#parseId(subject);
+    const topic = subjectToTopic(`${stream.prefix}.schedule.event.${id}.${this.#busStream.prefix}`, subject);
     const due = parseDueTime(id);
     if (due !== undefined) return { id, time: due, topic };
-    const message = await stream.withReadSlot(() =>
-      stream.manager.streams.getMessage(stream.name, { last_by_subj: subject })
-    );
+    const message = await this.#fetchSchedule(stream, id);
     const lines = message === null ? [] : parseStoredHeaders(message);
+    const time = findHeaderValue(lines, DUE_HEADER);
+    if (time !== undefined) return { id, time, topic };
     const cron = findHeaderValue(lines, CRON_HEADER);
     const timeZone = findHeaderValue(lines, TIME_ZONE_HEADER);
     if (cron === undefined || timeZone === undefined) return undefined;
@@ -227,13 +256,17 @@ export class NatsDelayedEvents implements DelayedEvents {
     return this.#busStream.requestOnce(`read ${id}`, async () => {
       const stream = await this.#findStream(id);
       if (stream === undefined) return undefined;
-      const query = { last_by_subj: this.#formatSubjectFilter("event", id) };
-      const message = await stream.withReadSlot(() => stream.manager.streams.getMessage(stream.name, query));
+      const message = await this.#fetchSchedule(stream, id);
       if (message === null) return undefined;
       const event = await this.#readSchedule(stream, message.subject);
       const { headers, via } = readHeaders(parseStoredHeaders(message));
       return event && { id, time: event.time, topic: event.topic, payload: message.data, headers, via };
     });
+  }
+
+  #fetchSchedule(stream: Stream, id: string): Promise<StoredMsg | null> {
+    const query = { last_by_subj: this.#formatSubjectFilter("event", id) };
+    return stream.withReadSlot(() => stream.manager.streams.getMessage(stream.name, query));
   }
 
   /** Returns the stream of the schedules, if it may have one with this id. */
@@ -245,9 +278,10 @@ export class NatsDelayedEvents implements DelayedEvents {
 
   cancel(id: string): Promise<boolean> {
     return this.#busStream.requestOnce(`cancel ${id}`, async () => {
-      const due = parseDueTime(id);
       const stream = await this.#findStream(id);
       if (stream === undefined) return false;
+      const message = await this.#fetchSchedule(stream, id);
+      const due = message === null ? undefined : findHeaderValue(parseStoredHeaders(message), DUE_HEADER);
       if (due === undefined) return await this.#remove(stream, "*", id);
 
       const startedAt = performance.now();

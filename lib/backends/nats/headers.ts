@@ -3,8 +3,8 @@
  *
  * Each publisher of Ollie sends a message id, `Nats-Msg-Id: TIME-PUBLISHER`. By it, a stream recognizes an event that
  * is sent again. The message id also holds the time of publication. Without a stream, the message id is the event's id.
- * A link publishes into a stream with another message id, which its next run will use, too. An event from another
- * program is dated when NATS stores it.
+ * An event with a key or a producer has a message id that follows from that, so a later call is recognized, too. With
+ * both, the producer is in `Ollie-Producer`. An event from another program is dated when NATS stores it.
  *
  * `Ollie-Time` holds the time of publication where the message id does not, and that of the original if the event is a
  * copy. A copy is dated anew: NATS finds events by when it stored them, and a subscriber resumes by the times of
@@ -31,6 +31,8 @@ const MESSAGE_ID_HEADER = "Nats-Msg-Id";
 export const EXPECTED_SEQUENCE_HEADER = "Nats-Expected-Last-Subject-Sequence";
 /** In the copy of a retained event: the id and the time of that event. */
 export const ORIGINAL_HEADER = "Ollie-Original";
+/** In an event whose message id is its key: its producer and sequence, by which a retry is not a duplicate. */
+export const PRODUCER_HEADER = "Ollie-Producer";
 const TIME_HEADER = "Ollie-Time";
 const VIA_HEADER = "Ollie-Via";
 /** The names that are not those of an event's headers. */
@@ -100,13 +102,9 @@ export function appendHeaders(encoded: Uint8Array, lines: readonly HeaderLine[])
   return bytes;
 }
 
-/**
- * Returns a message id by which a stream recognizes an event from an earlier run of its publisher.
- *
- * @param deduplicationId the id that the publisher uses in each run
- */
-export function encodeDeduplicationId(deduplicationId: string): string {
-  return encodeURIComponent(deduplicationId.toWellFormed());
+/** Returns a header value that is the same in each call with these parts. It is not taken for a dated message id. */
+export function encodeName(kind: "key" | "producer", ...parts: readonly (string | number)[]): string {
+  return `${kind}:${encodeURIComponent(parts.join(" ").toWellFormed())}`;
 }
 
 /**

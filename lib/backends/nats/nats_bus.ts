@@ -19,7 +19,7 @@ import type {
 import type { Capabilities } from "../../core/bus/capabilities.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { deriveIdentity } from "../../core/bus/identity.ts";
-import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { checkCapabilities, checkRetryAge, normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LiveSubscriptions } from "../../core/bus/subscription/live_source.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
@@ -31,6 +31,7 @@ import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { awaitResponse } from "../../platform/network/response_timeout.ts";
 import type { Pruned, PruneOptions } from "../store/retention/pruning.ts";
 import type { RetentionOptions } from "../store/retention/retention.ts";
@@ -206,8 +207,7 @@ export class NatsBus extends AbstractBus {
       publishedBy: true,
       deduplication: hasStream,
       longDeduplication: false,
-      delayedDeduplication: false,
-      producers: false,
+      producers: hasStream,
       scheduling: this.#session?.stream === undefined ? hasStream : this.#session.delayed.isSupported,
       expiry: false,
       sync: false,
@@ -266,20 +266,27 @@ export class NatsBus extends AbstractBus {
     if (checkedOptions !== undefined) {
       checkCapabilities(topic, checkedOptions, { ...this.capabilities, scheduling: true });
     }
-    const dueOrRecurrence = recurrence ?? checkedOptions?.due;
+    const { due, producer } = checkedOptions ?? {};
+    const hasPassed = options?.due !== undefined && !(due !== undefined && due > formatTime(systemClock()));
+    // The first attempt may have stored a schedule, which the stream of the bus does not know.
+    if (hasPassed) checkRetryAge(topic, producer, 0);
+    const publish = (session: Session, options = checkedOptions) =>
+      (session.stream === undefined ? session.publisher : session.retained)
+        .publish(topicToSubject(this.#address.prefix, topic), bytes, { ...options, isChained });
+    const dueOrRecurrence = recurrence ?? due;
     if (dueOrRecurrence !== undefined) {
-      return this.#connectToStream(
-        `publish ${JSON.stringify(topic)} later`,
-        (message) => new RefusedEventError(message, { code: "unsupported" }),
-      )
-        .then(({ delayed }) => delayed.add({ topic, payload: bytes, options: { ...checkedOptions } }, dueOrRecurrence));
+      const event = { topic, payload: bytes, options: { ...checkedOptions } };
+      const schedule = (session: JetStreamSession) =>
+        hasPassed
+          ? session.delayed.supersede(
+            event,
+            publish(session, normalizePublishOptions(topic, { ...options, deduplicationId: undefined })),
+          )
+          : session.delayed.add(event, dueOrRecurrence);
+      if (this.#session?.stream !== undefined) return schedule(this.#session);
+      const createError = (message: string) => new RefusedEventError(message, { code: "unsupported" });
+      return this.#connectToStream(`publish ${JSON.stringify(topic)} later`, createError).then(schedule);
     }
-    const subject = topicToSubject(this.#address.prefix, topic);
-    const publish = (session: Session) =>
-      (session.stream === undefined ? session.publisher : session.retained).publish(subject, bytes, {
-        ...checkedOptions,
-        isChained,
-      });
     return this.#session === undefined ? this.#connect().then(publish) : publish(this.#session);
   }
 

@@ -13,16 +13,25 @@
  */
 import type { Published } from "../../core/bus/bus.ts";
 import type { QueueOptions } from "../../core/bus/publish/batch.ts";
-import { BusError, type ErrorCode, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { BusError, type ErrorCode, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import { CLUSTER_UNAVAILABLE, STREAM_OFFLINE } from "./cluster.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
 import { formatEventId } from "./event_id.ts";
-import { appendHeaders, encodeDeduplicationId, encodeHeaders, type HeaderLine, toMsgHdrs } from "./headers.ts";
+import {
+  appendHeaders,
+  encodeHeaders,
+  encodeName,
+  findHeaderValue,
+  type HeaderLine,
+  parseStoredHeaders,
+  PRODUCER_HEADER,
+  readHeaders,
+  toMsgHdrs,
+} from "./headers.ts";
 import { errors, type Msg } from "./library.ts";
-import { fetchStoredEvent } from "./message.ts";
 import type { ServerConnection } from "./server_connection.ts";
 import type { Stream } from "./stream/stream.ts";
 import { createRandomName } from "./subject.ts";
@@ -66,13 +75,14 @@ interface PendingEvent {
   readonly payload: Uint8Array;
   readonly id: string;
   readonly time: string;
-  /** Whether an event of an earlier call may have the same message id. */
-  readonly hasDeduplicationId: boolean;
-  /** Is called before the result if the stream had its deduplication id already. */
-  readonly onDuplicate?: () => void;
+  readonly hasKey: boolean;
+  /** The encoded producer and sequence. */
+  readonly producer: string | undefined;
+  /** Receives the subject of the first message, if the stream had the message id from an earlier call. */
+  readonly onRepeat?: (subject: string) => void;
   /** When it was queued, as `performance.now()`. */
   readonly queuedAt: number;
-  /** When it was first sent; `Infinity` until then. */
+  /** When it was first sent, also by an earlier call of its producer; `Infinity` until then. */
   sentAt: number;
   /** Number of times that it was sent and not refused. */
   attempts: number;
@@ -164,27 +174,31 @@ export class NatsPublisher {
   /**
    * Publishes one event.
    *
-   * @param reserved further headers of NATS or Ollie
+   * @param reserved further headers of NATS or Ollie, for a message of a side stream
    * @throws {RefusedEventError} If the event is longer than the server accepts.
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
   publish(
     subject: string,
     payload: Uint8Array,
-    options: QueueOptions & Pick<PendingEvent, "onDuplicate"> = {},
-    reserved?: readonly HeaderLine[],
+    options: QueueOptions & Pick<PendingEvent, "onRepeat"> = {},
+    reserved: readonly HeaderLine[] = [],
   ): Promise<Published> {
     const { via, headers: eventHeaders, time: originalTime, deduplicationId, isChained = false } = options;
     const { maxPayload, address } = this.#connection;
     const time = formatTime(this.#clock());
     const id = `${time}-${this.#name}`;
-    const hasDeduplicationId = this.#stream !== undefined && deduplicationId !== undefined;
-    const headers = encodeHeaders(hasDeduplicationId ? encodeDeduplicationId(deduplicationId) : id, {
-      time: hasDeduplicationId || originalTime !== undefined ? time : undefined,
+    const { id: producerId, sequence = 0, firstSentAt } = options.producer ?? {};
+    const producer = producerId && encodeName("producer", producerId, sequence);
+    const hasKey = deduplicationId !== undefined;
+    const messageId = hasKey ? encodeName("key", subject, deduplicationId) : producer ?? id;
+    const headers = encodeHeaders(messageId, {
+      // The server would copy the time of a schedule to the event that is due.
+      time: (messageId !== id && reserved.length === 0) || originalTime !== undefined ? time : undefined,
       originalTime,
       via,
       headers: eventHeaders,
-    }, reserved);
+    }, hasKey && producer ? [[PRODUCER_HEADER, producer]] : reserved);
     if (payload.length + headers.length > maxPayload) {
       throw new RefusedEventError(
         `the event has ${payload.length} bytes: ${address} takes at most ${maxPayload}, of which ${headers.length} are for its headers`,
@@ -212,13 +226,14 @@ export class NatsPublisher {
         payload,
         id,
         time,
-        hasDeduplicationId,
-        onDuplicate: options.onDuplicate,
+        hasKey,
+        producer,
+        onRepeat: options.onRepeat,
         token: ++this.#lastToken,
         isChained,
         queuedAt,
-        sentAt: Infinity,
-        attempts: 0,
+        sentAt: firstSentAt === undefined ? Infinity : queuedAt - (Date.now() - firstSentAt),
+        attempts: firstSentAt === undefined ? 0 : 1,
         isInLog: false,
         resolve,
         reject,
@@ -261,7 +276,6 @@ export class NatsPublisher {
   }
 
   #sendBatch(stream: Stream): void {
-    this.#rejectExpired(stream);
     const events = this.#takeBatch(stream);
     this.#batchLimit = Math.min(MAX_BATCH_SIZE, 2 * this.#batchLimit);
     this.#checksWithoutAck = 0;
@@ -281,20 +295,17 @@ export class NatsPublisher {
     }
   }
 
-  #takeBatch({ publishPolicy }: Stream): PendingEvent[] {
+  #takeBatch(stream: Stream): PendingEvent[] {
+    const { publishPolicy } = stream;
     const { address, maxPayload } = this.#connection;
     const maxSize = Math.min(maxPayload, publishPolicy.maxMessageBytes) - BATCH_HEADER_BYTES;
     const events: PendingEvent[] = [];
     let bytes = 0;
     for (const pending of this.#pending.values()) {
+      if (this.#rejectIfExpired(stream, pending)) continue;
       if (pending.token < this.#lastAppended.token && !pending.isInLog) {
-        this.#reject(
-          pending,
-          addStorageStatus(
-            pending,
-            new BusError("unknown-outcome", `${address} has acknowledged a later event, but not this one`),
-          ),
-        );
+        const error = new BusError("unknown-outcome", `${address} has acknowledged a later event, but not this one`);
+        this.#reject(pending, addStorageStatus(pending, error));
         continue;
       }
       const size = pending.headers.length + pending.payload.length;
@@ -315,16 +326,9 @@ export class NatsPublisher {
       if (pending.attempts++ === 0) pending.sentAt = performance.now();
       pending.isInLog = false;
     } catch (cause) {
-      this.#reject(
-        pending,
-        new BusError(
-          classifyNatsError(cause),
-          `cannot publish to ${this.#connection.address}: ${describeNatsError(cause)}`,
-          {
-            cause,
-          },
-        ),
-      );
+      const message = `cannot publish to ${this.#connection.address}: ${describeNatsError(cause)}`;
+      const error = new BusError(classifyNatsError(cause), message, { cause });
+      this.#reject(pending, pending.attempts > 0 ? toUnacknowledgedError(error) : error);
     }
   }
 
@@ -429,37 +433,42 @@ export class NatsPublisher {
       this.#lastAcknowledged = undefined;
       await stream.fetchState().catch(() => {});
     }
-    for (const [at, pending] of events.entries()) this.#acknowledge(stream, pending, first + at);
+    for (const [at, pending] of events.entries()) {
+      this.#acknowledge(stream, pending, first + at, { time: pending.time });
+    }
   }
 
   /** Settles an event that the stream had already. If that is from an earlier call, it has a time of its own. */
   async #acknowledgeDuplicate(stream: Stream, pending: PendingEvent, sequence: number): Promise<void> {
     pending.isInLog = true;
-    if (pending.hasDeduplicationId) pending.onDuplicate?.();
     // More duplicates are likely, and each would fail a whole batch.
     if (stream.publishPolicy.isAtomic) this.#batchLimit = 1;
     const isOutOfOrder = pending.token > this.#lastAppended.token && sequence < this.#lastAppended.sequence;
     // The event is stored even if this request fails.
-    const first = pending.hasDeduplicationId
-      ? await fetchStoredEvent(stream, { seq: sequence }).catch(() => undefined)
-      : pending;
-    if (isOutOfOrder && first?.time === pending.time) {
+    const { hasKey, producer } = pending;
+    const isNamed = hasKey || producer !== undefined;
+    const first = isNamed
+      ? await stream.manager.streams.getMessage(stream.name, { seq: sequence }).catch(() => null)
+      : null;
+    const lines = first === null ? [] : parseStoredHeaders(first);
+    const time = isNamed ? readHeaders(lines).time : pending.time;
+    if (isOutOfOrder && time === pending.time) {
       const id = formatEventId({ sequence, streamId: stream.id });
-      this.#reject(
-        pending,
-        new BusError(
-          "unknown-outcome",
-          `published ${id}, but ${this.#connection.address} has stored it before an earlier event`,
-        ),
-      );
-    } else {
-      this.#acknowledge(stream, pending, sequence, first?.time);
+      const message = `published ${id}, but ${this.#connection.address} has stored it before an earlier event`;
+      return this.#reject(pending, new BusError("unknown-outcome", message));
     }
+    if (first !== null) pending.onRepeat?.(first.subject);
+    const isOwn = time === pending.time ||
+      (producer !== undefined && findHeaderValue(lines, PRODUCER_HEADER) === producer);
+    this.#acknowledge(stream, pending, sequence, {
+      time: time ?? pending.time,
+      ...hasKey && !isOwn && { duplicate: true },
+    });
   }
 
-  #acknowledge({ id: streamId }: Stream, pending: PendingEvent, sequence: number, time = pending.time): void {
+  #acknowledge({ id: streamId }: Stream, pending: PendingEvent, sequence: number, result: Omit<Published, "id">): void {
     if (sequence > (this.#lastAcknowledged?.sequence ?? 0)) this.#lastAcknowledged = { sequence, streamId };
-    this.#settle(pending, { id: formatEventId({ sequence, streamId }), time });
+    this.#settle(pending, { id: formatEventId({ sequence, streamId }), ...result });
   }
 
   /** Rejects the events that have waited too long, and probes a stream that has stopped acknowledging. */
@@ -473,17 +482,16 @@ export class NatsPublisher {
     } else if (
       stream !== undefined && (this.#isPaused || ++this.#checksWithoutAck * TIMEOUT_CHECK_INTERVAL_MS >= ACK_TIMEOUT_MS)
     ) {
-      this.#rejectExpired(stream);
+      for (const pending of this.#pending.values()) this.#rejectIfExpired(stream, pending);
       if (isConnected) this.#pause(stream);
     }
   }
 
-  /** Rejects the events that were sent so long ago that the stream would store a retry as a new event. */
-  #rejectExpired({ duplicateWindowMs }: Stream): void {
-    for (const pending of this.#pending.values()) {
-      if (performance.now() - pending.sentAt < duplicateWindowMs) return;
-      this.#reject(pending, addStorageStatus(pending, this.#createTimeoutError(duplicateWindowMs)));
-    }
+  /** Rejects an event that was sent so long ago that the stream would store a retry as a new event. */
+  #rejectIfExpired({ duplicateWindowMs }: Stream, pending: PendingEvent): boolean {
+    const isExpired = performance.now() - pending.sentAt >= duplicateWindowMs;
+    if (isExpired) this.#reject(pending, addStorageStatus(pending, this.#createTimeoutError(duplicateWindowMs)));
+    return isExpired;
   }
 
   #createTimeoutError(ms: number): BusError {
@@ -495,28 +503,18 @@ export class NatsPublisher {
 
   /** Rejects an event whose last attempt the server has refused. */
   #refuse(pending: PendingEvent, reason: string, code: ErrorCode): void {
-    const caveat = --pending.attempts > 0 ? "; it may or may not have stored an earlier attempt" : "";
-    const message = `${this.#connection.address} did not take the event: ${reason}${caveat}`;
-    if (code === "refused") {
-      this.#reject(pending, new RefusedEventError(message));
-    } else {
-      // After a conflict, the caller reads the subject again, and finds an earlier attempt there.
-      const reportedCode = pending.attempts > 0 && code !== "conflict" ? "unknown-outcome" : code;
-      this.#reject(pending, new BusError(reportedCode, message));
-    }
+    const message = `${this.#connection.address} did not take the event: ${reason}`;
+    const error = code === "refused" ? new RefusedEventError(message) : new BusError(code, message);
+    // After a conflict, the caller reads the subject again, and finds an earlier attempt there.
+    this.#reject(pending, --pending.attempts > 0 && code !== "conflict" ? toUnacknowledgedError(error) : error);
   }
 
   /** Rejects an event, and those in the queue that are chained to it. */
   #reject(pending: PendingEvent, error: BusError): void {
     this.#settle(pending, error);
     if (!pending.isChained) return;
-    const chainError = new BusError(
-      "unavailable",
-      `cannot publish to ${this.#connection.address} after an event has failed`,
-      {
-        cause: error,
-      },
-    );
+    const message = `cannot publish to ${this.#connection.address} after an event has failed`;
+    const chainError = new BusError("unavailable", message, { cause: error });
     for (const later of this.#pending.values()) {
       if (later.isChained && later.token > pending.token && !this.#inFlight.has(later)) {
         this.#settle(later, addStorageStatus(later, chainError));
@@ -538,13 +536,8 @@ export class NatsPublisher {
   }
 
   #createInboxError(error: Error): BusError {
-    return new BusError(
-      classifyNatsError(error),
-      `${this.#connection.address} does not acknowledge events: ${describeNatsError(error)}`,
-      {
-        cause: error,
-      },
-    );
+    const message = `${this.#connection.address} does not acknowledge events: ${describeNatsError(error)}`;
+    return new BusError(classifyNatsError(error), message, { cause: error });
   }
 
   #rejectAll(error: BusError): void {

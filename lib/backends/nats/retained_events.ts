@@ -59,26 +59,20 @@ export class NatsRetainedEvents {
   /** Does what {@linkcode NatsPublisher.publish} does. If the event is retained, it then stores the copy. */
   publish(subject: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
     if (!isRetained(options.headers)) return this.#publisher.publish(subject, payload, options);
-    let isDuplicate = false;
-    const publishing = this.#publisher.publish(subject, payload, { ...options, onDuplicate: () => isDuplicate = true });
     const topic = subjectToTopic(this.#busStream.prefix, subject);
-    const copying = this.#copy(
-      publishing,
-      async (published) =>
-        isDuplicate ? await this.#fetchOriginal(published) : { ...published, topic, payload, options },
-    );
+    const copying = this.#copy(this.#publisher.publish(subject, payload, options), { topic, payload, options });
     this.#pendingCopies.add(copying);
     const remove = () => this.#pendingCopies.delete(copying);
     copying.then(remove, remove);
     return copying;
   }
 
-  async #copy(publishing: Promise<Published>, findOriginal: (published: Published) => Promise<Original | undefined>) {
+  async #copy(publishing: Promise<Published>, event: Omit<Original, keyof Published>): Promise<Published> {
     const opening = this.#sideStream.open(true);
     await Promise.allSettled([publishing, opening]);
     const published = await publishing;
     try {
-      const original = await findOriginal(published);
+      const original = published.duplicate ? await this.#fetchOriginal(published) : { ...published, ...event };
       if (original !== undefined) {
         await this.#storeCoalesced(await opening, this.#toCopySubject(original.topic), original);
       }
@@ -144,7 +138,7 @@ export class NatsRetainedEvents {
         await publisher.publish(
           subject,
           payload,
-          { ...options, deduplicationId: undefined, isChained: false },
+          { ...options, deduplicationId: undefined, producer: undefined, isChained: false },
           reserved,
         );
         return;

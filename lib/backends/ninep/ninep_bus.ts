@@ -5,14 +5,20 @@
  * @module
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
-import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type {
+  ProducerSequence,
+  Published,
+  PublishOptions,
+  SubscribeOptions,
+  Subscription,
+} from "../../core/bus/bus.ts";
 import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
-import { isIdentity } from "../../core/bus/identity.ts";
-import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { generateIdentity, isIdentity } from "../../core/bus/identity.ts";
+import { checkCapabilities, encodeProducer, normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
-import { BusError, RefusedEventError, toUnacknowledgedError, wrapError } from "../../platform/errors/bus_error.ts";
+import { BusError, toUnacknowledgedError, wrapError } from "../../platform/errors/bus_error.ts";
 import { parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { toBusError } from "../../protocols/ninep/bus_error.ts";
 import { NinepError, ServerEndingError } from "../../protocols/ninep/error.ts";
@@ -30,7 +36,7 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
   headers: true,
   backdating: true,
   deduplication: true,
-  delayedDeduplication: true,
+  producers: true,
   scheduling: true,
   expiry: true,
   publishedBy: true,
@@ -58,7 +64,7 @@ const utf8 = new TextEncoder();
  * {@linkcode BusError}.
  *
  * While the bus reconnects, published events are queued. If the connection closes before the server has answered, the
- * event is published again. So it may be on the bus twice, but it is never lost.
+ * event is published again. A bus that stores events stores it once, or `publish` fails with `unknown-outcome`.
  *
  * @example
  * ```ts
@@ -87,6 +93,8 @@ export class NinepBus extends AbstractBus {
   #publishing: Promise<unknown> = Promise.resolve();
   /** Bytes of the queued and in-flight events. */
   #queuedBytes = 0;
+  readonly #producerId = generateIdentity();
+  #nextSequence = 0;
   #capabilities = PROTOCOL_CAPABILITIES;
 
   /**
@@ -119,15 +127,15 @@ export class NinepBus extends AbstractBus {
    */
   async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<Published> {
     checkTopic(topic);
-    // The server refuses the options that its own bus cannot honour.
-    checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
+    // The server refuses the options that its own bus cannot honour, but it ignores a producer.
+    checkCapabilities(topic, options, options.producer ? this.#capabilities : PROTOCOL_CAPABILITIES);
     const payload_base64 = validatePayload(topic, payload).toBase64();
     const { headers, time, due, via, deduplicationId: deduplication_id } = normalizePublishOptions(topic, options);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
     const ttl = options.ttlMs === undefined ? undefined : `${Math.ceil(options.ttlMs)}ms`;
-    const line = utf8.encode(
-      `${JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz, ttl })}\n`,
-    );
+    const line = JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz, ttl });
+    const sequence = this.#nextSequence++;
+    const { producer = { id: this.#producerId, sequence, oldest: sequence } } = options;
     if (
       this.#connections.isDisconnected && this.#queuedBytes > 0 && this.#queuedBytes + line.length > MAX_QUEUE_BYTES
     ) {
@@ -138,7 +146,7 @@ export class NinepBus extends AbstractBus {
     }
     this.#queuedBytes += line.length;
     // A line may take several writes, and other lines must not come between them.
-    const publishing = this.#publishing.then(() => this.#publishLine(line)).finally(() => {
+    const publishing = this.#publishing.then(() => this.#publishLine(line, producer)).finally(() => {
       this.#queuedBytes -= line.length;
     });
     this.#publishing = publishing.catch(() => {});
@@ -242,9 +250,10 @@ export class NinepBus extends AbstractBus {
     throw new BusError("failed", noIdentityMessage);
   }
 
-  #publishLine(line: Uint8Array): Promise<Published> {
-    let unansweredWrites = 0;
-    return this.#runWithReconnect(async (connection) => {
+  #publishLine(line: string, producer: ProducerSequence): Promise<Published> {
+    // It is set while the bus may have the event.
+    let { firstSentAt } = producer;
+    return this.#runWithReconnect<Published>(async (connection) => {
       const readController = new AbortController();
       try {
         connection.pub ??= connection.client.open("pub.json", "readwrite").catch((error) => {
@@ -255,20 +264,21 @@ export class NinepBus extends AbstractBus {
         // Send both requests at once, so that they take one round trip. A refused line has no answer to read.
         const published = pub.read({ signal: readController.signal });
         published.catch(() => {});
-        unansweredWrites++;
-        await pub.write(line).catch((error) => {
-          if (error instanceof NinepError) unansweredWrites--;
+        const attempt = { ...producer, firstSentAt };
+        const bytes = utf8.encode(`${line.slice(0, -1)},"producer":${JSON.stringify(encodeProducer(attempt))}}\n`);
+        firstSentAt ??= Date.now();
+        await pub.write(bytes).catch((error) => {
+          if (error instanceof NinepError) firstSentAt = attempt.firstSentAt;
           throw error;
         });
-        const { id, time } = parseRecord(await published, ["id", "time"], this.#address);
-        return { id, time };
+        const { id, time, duplicate } = parseRecord(await published, ["id", "time"], this.#address);
+        return duplicate === true ? { id, time, duplicate } : { id, time };
       } catch (error) {
         readController.abort();
         throw error;
       }
     }).catch((error) => {
-      const isOutcomeUnknown = unansweredWrites > 0 && !(error instanceof RefusedEventError);
-      throw isOutcomeUnknown ? toUnacknowledgedError(error) : error;
+      throw firstSentAt === undefined ? error : toUnacknowledgedError(error);
     });
   }
 }

@@ -45,6 +45,7 @@ const STREAM_CAPABILITIES: Capabilities = {
   publishedBy: true,
   deduplication: true,
   longDeduplication: true,
+  producers: true,
 };
 
 /** A closing bus gives up after a period of this length without an acknowledgement, in milliseconds. */

@@ -6,11 +6,11 @@
  */
 import type { Published } from "../../core/bus/bus.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { ConnectionLostError } from "./errors.ts";
-import type { RedisServer } from "./redis_server.ts";
+import type { RedisConnection, RedisServer } from "./redis_server.ts";
 
 /** A published event that awaits its acknowledgement. */
 export interface UnacknowledgedEvent {
@@ -76,6 +76,32 @@ export class UnacknowledgedEvents {
     return this.#events.has(event);
   }
 
+  /**
+   * Sends a command, and retries while the server is unreachable and the caller waits for an event.
+   *
+   * @throws {BusError} With the code `unknown-outcome`, whatever the last failure is, if an attempt has lost its reply.
+   */
+  async send<Reply>(
+    event: UnacknowledgedEvent,
+    attempt: (connection: RedisConnection) => Promise<Reply>,
+  ): Promise<Reply> {
+    let hasLostReply = false;
+    const recordLoss = (error: unknown) => {
+      hasLostReply ||= error instanceof ConnectionLostError;
+      throw error;
+    };
+    try {
+      return await this.#server.runWithRetry(
+        (connection) => attempt(connection).catch(recordLoss),
+        () => this.has(event),
+      );
+    } catch (error) {
+      if (!(error instanceof BusError)) throw error;
+      if (error.cause instanceof ConnectionLostError) throw this.#createUnacknowledgedError(error.cause);
+      throw hasLostReply ? toUnacknowledgedError(error) : error;
+    }
+  }
+
   /** The server has acknowledged an event. */
   resolve(event: UnacknowledgedEvent, published: Published): void {
     if (this.#delete(event)) event.result.resolve(published);
@@ -83,10 +109,8 @@ export class UnacknowledgedEvents {
 
   /** An event could not be published. */
   reject(event: UnacknowledgedEvent, error: unknown): void {
-    const cause = error instanceof BusError ? error.cause : undefined;
-    const failure = cause instanceof ConnectionLostError ? this.#createUnacknowledgedError(cause) : error;
     for (const failed of this.#chained.has(event) ? this.#chained : [event]) {
-      if (this.#delete(failed)) failed.result.reject(failure);
+      if (this.#delete(failed)) failed.result.reject(error);
     }
   }
 

@@ -4,10 +4,11 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { type AuthoredEvent, type DelayedEvents, formatDelayedJson, listWithAuthors } from "../../core/bus/delayed.ts";
+import { type AuthoredEvent, formatDelayedJson, listWithAuthors } from "../../core/bus/delayed.ts";
 import { hashScheduleKey } from "../../core/bus/publish/recurrence.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
+import { scopeDeduplicationId } from "../../servers/auth/access.ts";
 import { UsageError } from "../errors.ts";
 import { splitAction } from "../options/action.ts";
 import { createFormatOptions, HELP_OPTION } from "../options/args.ts";
@@ -20,7 +21,8 @@ import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {
-  author: { value: "NAME", help: "list or cancel all events that the token NAME has scheduled" },
+  topic: { short: "t", value: "TOPIC", help: "take only the events of TOPIC, since several topics may have one KEY" },
+  author: { value: "NAME", help: "take only the events that the token NAME has scheduled; without an ID, cancel all" },
   ...createFormatOptions(
     "an object for each event, on a line, with id, time, topic and author, and cron and tz if it recurs",
   ),
@@ -29,7 +31,7 @@ const options = {
 
 const ACTIONS = {
   list: "list the events (default)",
-  cancel: "cancel each event that an ID names; an ID may be the KEY of ollie pub --cron --id",
+  cancel: "cancel each event that an ID names; an ID may be the KEY of ollie pub --id",
 } as const;
 
 const COLUMNS: Columns = { DUE: "text", TOPIC: "text", ID: "text" };
@@ -53,6 +55,7 @@ output is not a terminal, tabs separate them.`,
     ["ollie later /tmp/a", "list the events that wait"],
     ["id=$(ollie pub -v --in 10m -d up /tmp/a alarm)", "publish an event later, and remember its id"],
     ['ollie later cancel /tmp/a "$id"', "cancel it"],
+    ["ollie later cancel -t backup /tmp/a nightly", "cancel the event of a topic by its key"],
     ["ollie later cancel --author ann /tmp/a", "cancel all events of one user"],
   ],
 };
@@ -67,11 +70,10 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   const [action, [operand, ...ids]] = splitAction(ACTIONS, operands);
   const isCancelling = action === "cancel";
-  const takesIds = isCancelling && values.author === undefined;
-  if (takesIds && ids.length === 0) {
+  if (isCancelling && values.author === undefined && ids.length === 0) {
     throw new UsageError("name the events to cancel: cancel BUS ID..., or --author NAME");
   }
-  if (!takesIds && ids.length > 0) throw new UsageError(`unexpected argument ${JSON.stringify(ids[0])}`);
+  if (!isCancelling && ids.length > 0) throw new UsageError(`unexpected argument ${JSON.stringify(ids[0])}`);
   const address = parseBusOperand(operand);
   const resolved = await resolveBus(address, backendFlags);
   await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
@@ -85,10 +87,12 @@ export async function run(args: readonly string[]): Promise<number> {
   dropPermissionsExcept("read", ...resolved.permissions);
   requireBus(resolved);
 
-  if (!takesIds) {
-    const events = (await listWithAuthors(bus))
-      .filter(({ author }) => values.author === undefined || author === values.author)
-      .map((event) => ({ ...event, topic: sanitizeTopic(event.topic) }));
+  const list = async () =>
+    (await listWithAuthors(bus)).filter(({ topic, author }) =>
+      topic === (values.topic ?? topic) && author === (values.author ?? author)
+    );
+  if (ids.length === 0) {
+    const events = (await list()).map((event) => ({ ...event, topic: sanitizeTopic(event.topic) }));
     if (isCancelling) {
       let count = 0;
       for (const { id } of events) if (await bus.later.cancel(id)) count++;
@@ -101,22 +105,22 @@ export async function run(args: readonly string[]): Promise<number> {
   let status = 0;
   for (const id of ids) {
     if (await bus.later.cancel(id)) continue;
-    const keyedIds = await findIdsByKey(bus.later, id);
+    const keyedIds = findIdsByKey(await list(), id);
     if (keyedIds.length === 1 && await bus.later.cancel(keyedIds[0])) continue;
-    const reason = keyedIds.length > 1 ? "several topics have this key" : "it is not a delayed event, or not any more";
-    logLine("ollie later", `cannot cancel ${id}: ${reason}; ollie later ${address} lists the ids`);
+    const reason = keyedIds.length > 1
+      ? "several events have this key; add --topic or --author"
+      : `it is not a delayed event, or not any more; ollie later ${address} lists the ids`;
+    logLine("ollie later", `cannot cancel ${id}: ${reason}`);
     status = 1;
   }
   return status;
 }
 
-/** Finds the recurring events that were published with a key. A bus keeps only the hash of topic and key. */
-async function findIdsByKey(later: DelayedEvents, key: string): Promise<string[]> {
-  const ids = [];
-  for (const { id, topic, cron } of await later.list()) {
-    if (cron !== undefined && id === hashScheduleKey(topic, key)) ids.push(id);
-  }
-  return ids;
+/** Finds the events with a key. A bus keeps only a hash of it, and a hub with tokens adds the author to the key. */
+function findIdsByKey(events: readonly AuthoredEvent[], key: string): string[] {
+  return events.filter(({ id, topic, author }) =>
+    id === hashScheduleKey(topic, key) || id === hashScheduleKey(topic, scopeDeduplicationId({ name: author }, key))
+  ).map(({ id }) => id);
 }
 
 function formatJsonLines(events: readonly AuthoredEvent[]): string {

@@ -33,11 +33,13 @@ export interface Query extends Pick<SubscribeOptions, "from" | "until" | "resuma
 export class BusModel {
   /** All events in the order of their arrival, also the removed ones. */
   readonly log: ModelEvent[] = [];
-  /** The ids of the delayed and the recurring events, by what identifies each. */
-  readonly scheduled = new Map<string, string>();
+  /** The ids and due times of the delayed and the recurring events, by what identifies each. */
+  readonly scheduled = new Map<string, Published>();
   readonly groups = new Map<string, GroupModel>();
   readonly capabilities: Capabilities;
-  readonly #byDeduplicationId = new Map<string, ModelEvent>();
+  readonly #byKey = new Map<string, ModelEvent>();
+  /** The first attempt and its answer, for each producer and sequence. */
+  readonly #attempts = new Map<string, { readonly draft: Draft; readonly answer: Published }>();
 
   constructor(capabilities: Capabilities) {
     this.capabilities = capabilities;
@@ -57,16 +59,14 @@ export class BusModel {
         !Number.isInteger(draft.priority ?? 0),
         draft.via?.some((identity) => !/^[0-9a-f]{32}$/.test(identity)),
         has("due") && has("time"),
-        has("producer") && has("time", "deduplicationId", "due", "cron"),
         has("cron") ? has("time", "due") : has("timeZone"),
       ],
       unsupported: [
         !can.headers && has("headers", "via", "time", "priority"),
         !can.priority && Boolean(draft.priority) && !has("time") && !draft.via?.length,
-        !can.deduplication && has("deduplicationId") && !has("cron"),
-        !can.delayedDeduplication && has("deduplicationId") && isDelayed(draft),
+        !can.deduplication && has("deduplicationId") && !has("cron", "due"),
         !can.longDeduplication && draft.deduplicationWindow === "days",
-        !can.scheduling && (isDelayed(draft) || has("cron", "timeZone")),
+        !can.scheduling && (isSchedule(draft) || has("timeZone")),
         !can.expiry && has("ttlMs"),
         !can.producers && has("producer"),
         !can.sync && draft.sync,
@@ -75,8 +75,13 @@ export class BusModel {
   }
 
   /** Whether the bus may have forgotten a deduplication id: one for days lasts until its event is removed, at least. */
-  mayHaveForgotten({ deduplicationId = "", deduplicationWindow }: Draft): boolean {
-    return deduplicationWindow === "days" && this.#byDeduplicationId.get(deduplicationId)?.isRemoved === true;
+  mayHaveForgotten(draft: Draft): boolean {
+    return draft.deduplicationWindow === "days" && this.#byKey.get(formatKey(draft))?.isRemoved === true;
+  }
+
+  /** Returns the first attempt with the numbers of a draft's producer, if there is one. A retry must equal that. */
+  findAttempt({ producer }: Draft): { readonly draft: Draft; readonly answer: Published } | undefined {
+    return this.#attempts.get(JSON.stringify(producer));
   }
 
   /** Whether a copy has the time and the topic of a removed one. */
@@ -86,14 +91,29 @@ export class BusModel {
   }
 
   /** Takes an event with the bus's answer. Returns it if subscribers receive it. */
-  publish(draft: Draft, { id, time }: Published): ModelEvent | undefined {
-    if (draft.cron !== undefined) return void this.#schedule(draft, id);
-    const first = this.#findFirst(draft, id);
+  publish(draft: Draft, answer: Published): ModelEvent | undefined {
+    const { id, time, duplicate = false } = answer;
+    const attempt = this.findAttempt(draft);
+    if (attempt !== undefined) {
+      const isKept = [...this.stored, ...this.scheduled.values()].some((kept) => kept.id === attempt.answer.id);
+      // Without tombstones, a bus may need the first event to tell its result.
+      if (isKept || this.capabilities.tombstones) {
+        assert.deepEqual(answer, attempt.answer, "a retry has the first result");
+      }
+      return undefined;
+    }
+    if (draft.producer !== undefined) this.#attempts.set(JSON.stringify(draft.producer), { draft, answer });
+
+    const hasEventKey = draft.deduplicationId !== undefined && !isSchedule(draft);
+    const first = hasEventKey ? this.#byKey.get(formatKey(draft)) : this.#findOriginal(draft, id);
+    assert.equal(duplicate, hasEventKey && first !== undefined, "only a repeated key is a duplicate");
     if (first !== undefined) {
       assert.equal(id, first.id, "a repeat returns the first id");
       if (!first.isRemoved || this.capabilities.tombstones) assert.equal(time, first.time);
       return undefined;
     }
+    if (draft.cron !== undefined || isDelayed(draft)) return void this.#schedule(draft, answer);
+    if (isSchedule(draft)) this.scheduled.delete(formatKey(draft));
 
     assert(!this.stored.some((event) => event.id === id), "a new event has a new id");
     if (draft.time !== undefined && this.capabilities.backdating) {
@@ -101,20 +121,14 @@ export class BusModel {
       assert(isTaken ? Date.parse(time) === Date.parse(draft.time) : time === draft.time, "a copy keeps its time");
     }
     const event = { id, time, draft, isRemoved: false };
-    if (draft.deduplicationId !== undefined) this.#byDeduplicationId.set(draft.deduplicationId, event);
-    if (isDelayed(draft)) return void this.#schedule(draft, id);
+    if (hasEventKey) this.#byKey.set(formatKey(draft), event);
     this.log.push(event);
     for (const group of this.groups.values()) group.add(event);
     return isExpired(event) ? undefined : event;
   }
 
-  /** Returns the event that a draft repeats. */
-  #findFirst(draft: Draft, answeredId: string): ModelEvent | undefined {
-    if (draft.producer !== undefined) {
-      const { id, sequence } = draft.producer;
-      return this.log.find(({ draft: { producer } }) => producer?.id === id && producer.sequence === sequence);
-    }
-    if (draft.deduplicationId !== undefined) return this.#byDeduplicationId.get(draft.deduplicationId);
+  /** Returns the stored event that a copy without a key repeats. */
+  #findOriginal(draft: Draft, answeredId: string): ModelEvent | undefined {
     if (draft.time === undefined || !this.capabilities.backdating) return undefined;
     const equal = this.stored.filter(({ draft: { time, topic, payload } }) =>
       time === draft.time && topic === draft.topic && payload === draft.payload
@@ -123,15 +137,15 @@ export class BusModel {
     return equal.find(({ time }) => time === draft.time) ?? equal.find(({ id }) => id === answeredId);
   }
 
-  #schedule(
-    { topic, payload, headers = {}, priority, ttlMs, cron, timeZone, deduplicationId }: Draft,
-    id: string,
-  ): void {
-    const key = cron === undefined
-      ? id
-      : JSON.stringify([topic, deduplicationId ?? [cron, timeZone, headers, priority, ttlMs, payload]]);
-    assert.equal(id, this.scheduled.get(key) ?? id, "a recurring event replaces itself");
-    this.scheduled.set(key, id);
+  #schedule(draft: Draft, answer: Published): void {
+    const { topic, payload, headers = {}, priority, ttlMs, due, cron, timeZone, deduplicationId } = draft;
+    const parts = cron === undefined
+      ? answer.id
+      : JSON.stringify([topic, cron, timeZone, headers, priority, ttlMs, payload]);
+    const name = deduplicationId === undefined ? parts : formatKey(draft);
+    assert.equal(answer.id, (this.scheduled.get(name) ?? answer).id, "a schedule keeps its id when it is replaced");
+    if (due !== undefined) assert.equal(Date.parse(answer.time), Date.parse(due));
+    this.scheduled.set(name, answer);
   }
 
   /** Returns the codes with one of which the bus refuses a subscription. */
@@ -375,6 +389,17 @@ function isBefore({ time }: ModelEvent, until: Query["until"]): boolean {
 
 function isDelayed({ due }: Draft): boolean {
   return due !== undefined && Date.parse(due) > Date.now();
+}
+
+/** With a key, a time that has passed concerns the waiting schedule, too. */
+function isSchedule(draft: Draft): boolean {
+  return draft.cron !== undefined || isDelayed(draft) ||
+    (draft.due !== undefined && draft.deduplicationId !== undefined);
+}
+
+/** A key belongs to its topic. */
+function formatKey({ topic, deduplicationId }: Draft): string {
+  return JSON.stringify([topic, deduplicationId]);
 }
 
 function isRetained({ draft }: ModelEvent): boolean {

@@ -1,6 +1,6 @@
 /** Performs the steps of one run on a bus and on the model, and compares their answers. */
 import assert from "node:assert/strict";
-import type { Bus, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { Bus, Published, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
 import type { CursorStore } from "../../core/bus/position/cursor_store.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import type { GapError } from "../../core/event/errors.ts";
@@ -101,6 +101,8 @@ class Driver implements AsyncDisposable {
         return this.#work(values);
       case "prune":
         return this.#prune(values);
+      case "cancel":
+        return this.#cancel(values);
       case "restart":
         return this.#restart();
     }
@@ -116,16 +118,27 @@ class Driver implements AsyncDisposable {
       await this.#compareRun(model, { ...query, until: "now", cursor: store });
     }
     await this.#compareGroups();
-    const later = this.#session.client.later ?? this.#session.bus.later;
-    if (later === undefined || !this.#model.capabilities.scheduling) return;
-    assert.deepEqual((await later.list()).map(({ id }) => id).sort(), [...this.#model.scheduled.values()].sort());
+    const format = ({ id, time }: Published) => `${id} ${time}`;
+    const listed = this.#model.capabilities.scheduling && await this.#later?.list();
+    if (listed) assert.deepEqual(listed.map(format).sort(), [...this.#model.scheduled.values()].map(format).sort());
+  }
+
+  get #later(): Bus["later"] {
+    return this.#session.client.later ?? this.#session.bus.later;
+  }
+
+  async #cancel(number: number): Promise<void> {
+    const [name, schedule] = [...this.#model.scheduled][number] ?? [];
+    if (schedule !== undefined && await this.#later?.cancel(schedule.id)) this.#model.scheduled.delete(name);
+    else assert(schedule === undefined || this.#later === undefined, "a waiting schedule can be cancelled");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#session.resources.disposeAsync();
   }
 
-  async #publish(draft: Draft): Promise<void> {
+  async #publish(generated: Draft): Promise<void> {
+    const draft = this.#model.findAttempt(generated)?.draft ?? generated;
     const { topic, payload, ...options } = draft;
     const publish = () => this.#session.client.publish(topic, payload, options);
     const errors = this.#model.listPublishErrors(draft);
@@ -146,9 +159,9 @@ class Driver implements AsyncDisposable {
 
   async #publishAtOnce(drafts: readonly Draft[]): Promise<void> {
     const model = this.#model;
-    const valid = drafts.filter((draft) =>
-      model.listPublishErrors(draft).length === 0 && !model.mayHaveForgotten(draft)
-    );
+    // The numbers of a producer would have to name equal events.
+    const valid = drafts.map((draft) => ({ ...draft, producer: undefined }))
+      .filter((draft) => model.listPublishErrors(draft).length === 0 && !model.mayHaveForgotten(draft));
     const answers = await Promise.all(
       valid.map(({ topic, payload, ...options }) => this.#session.client.publish(topic, payload, options)),
     );

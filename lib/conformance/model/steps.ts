@@ -32,6 +32,8 @@ export interface Steps {
   resume: { name: string; plan: QueryPlan; acks: boolean[]; toEnd: boolean };
   work: { name: string; filters: readonly string[]; from: "start" | "now"; order: WorkOrder; answers: Answer[] };
   prune: { keep: number; keepLatest: boolean };
+  /** Cancels a schedule, which it picks by number. */
+  cancel: number;
   restart: null;
 }
 
@@ -52,9 +54,12 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     priority: pickRarely(3, -2, -1, 0, 1, 2, 100, 0.5),
     time: pickRarely(2, ...PAST_TIMES),
     via: pickRarely(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
-    deduplicationId: pickRarely(3, "i", "j", "k", "é /", ""),
+    deduplicationId: pickRarely(3, "i", "i", "é /", ""),
     deduplicationWindow: pickRarely(rarity, "minutes", "days"),
-    producer: pickRarely(5, ...["i", "é /"].flatMap((id) => [0, 1].map((sequence) => ({ id, sequence, oldest: 0 })))),
+    producer: pickRarely(
+      5,
+      ...["i", "é /"].flatMap((id) => [0, 1, 2].map((sequence) => ({ id, sequence, oldest: 0 }))),
+    ),
     // An hour has passed only for a copy.
     ttlMs: pickRarely(4, 0, 3_600_000, 1e13),
     sync: pickRarely(rarity, false, true),
@@ -62,13 +67,28 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     cron: pickRarely(rarity, "0 3 29 2 *"),
     timeZone: pickRarely(2 * rarity, "Antarctica/Troll"),
   }).map((draft) => {
-    // Otherwise most events of producers would be invalid.
-    if (draft.producer !== undefined) return { ...draft, time: undefined, deduplicationId: undefined };
     // A publisher must use an id with one window only.
     const suffix = draft.deduplicationWindow === "days" ? " for days" : "";
     return { ...draft, deduplicationId: draft.deduplicationId && draft.deduplicationId + suffix };
   });
 }
+
+/** Schedules with few topics and keys, so that they often replace each other. */
+const keyedSchedule = fc.tuple(
+  generateDraft(40),
+  fc.constantFrom(TOPICS[0], TOPICS[1]),
+  fc.constantFrom<Partial<Draft>>(
+    ...[PAST_TIMES[0], "2100-01-01T00:00:00Z", "2101-01-01T00:00:00Z"].map((due) => ({ due })),
+    { cron: "0 3 29 2 *" },
+  ),
+).map(([draft, topic, when]) => ({
+  ...draft,
+  topic,
+  time: undefined,
+  deduplicationId: "i",
+  deduplicationWindow: undefined,
+  ...when,
+}));
 
 const filters = fc.constantFrom(
   [">"],
@@ -99,6 +119,8 @@ function weighStep<Kind extends keyof Steps>(weight: number, kind: Kind, values:
 const step: fc.Arbitrary<Step> = fc.oneof(
   weighStep(12, "publish", generateDraft(40)),
   weighStep(3, "publish", generateDraft(3)),
+  weighStep(3, "publish", keyedSchedule),
+  weighStep(1, "cancel", fc.nat(3)),
   weighStep(1, "burst", fc.array(generateDraft(40).map((draft) => ({ ...draft, time: undefined })), { maxLength: 5 })),
   weighStep(6, "read", plan),
   weighStep(1, "follow", plan),

@@ -177,10 +177,13 @@ export interface PublishOptions {
    */
   readonly time?: string;
   /**
-   * A name for the event that stays the same when it is published again. Within the `deduplicationWindow`, only the
-   * first event of a name is published, and later calls return its id and time. The name alone decides, whatever the
-   * topic, the payload and the `time` are. It must not be empty, and servers take 1000 characters at most. It needs the
-   * capability `deduplication`. A delayed event needs `delayedDeduplication`, and keeps its name while it waits.
+   * A key, which belongs to the event's topic. It must not be empty, and servers take 1000 characters at most.
+   *
+   * Of the events with one topic and key, the first wins within the `deduplicationWindow`. Later calls return its id
+   * and time, with `duplicate`. This needs the capability `deduplication`.
+   *
+   * With `due` or `cron`, the key names a schedule instead, and the last wins: it replaces the waiting one, also with a
+   * `due` that has passed. This needs the capability `scheduling`.
    */
   readonly deduplicationId?: string;
   /**
@@ -192,9 +195,9 @@ export interface PublishOptions {
    */
   readonly deduplicationWindow?: "minutes" | "days";
   /**
-   * A faster form of `deduplicationId`, for a publisher that counts its events. The bus remembers a producer for at
-   * least two minutes after its last event. It refuses a `sequence` below the `oldest` of a stored event as a
-   * `conflict`. It needs the capability `producers`, and goes with none of `deduplicationId`, `time`, `due` and `cron`.
+   * The event's number among those of its publisher. A retry returns the first result and changes nothing, whatever the
+   * other options are. The bus may refuse a `sequence` below the `oldest` of a stored event as a `conflict`. It needs
+   * the capability `producers`.
    */
   readonly producer?: ProducerSequence;
   /**
@@ -205,8 +208,8 @@ export interface PublishOptions {
   readonly due?: string;
   /**
    * A cron expression, such as `0 3 * * *`. The event is then published at each of its times, as a delayed event is,
-   * until {@linkcode Bus.later} cancels it. `publish` returns its id there, and its next time. The same event, or one
-   * with the same topic and `deduplicationId`, replaces it at any later time. It needs the capability `scheduling`.
+   * until {@linkcode Bus.later} cancels it. `publish` returns its id there, and its next time. Without a
+   * `deduplicationId`, the same event replaces it. It needs the capability `scheduling`.
    */
   readonly cron?: string;
   /**
@@ -230,6 +233,11 @@ export interface ProducerSequence {
   readonly sequence: number;
   /** The lowest number whose result the publisher still awaits. It is less than 1024 below `sequence`. */
   readonly oldest: number;
+  /**
+   * For a retry: when the first attempt was sent, as `Date.now()`. If the bus may have forgotten that attempt, it
+   * stores nothing and fails with `unknown-outcome`.
+   */
+  readonly firstSentAt?: number;
 }
 
 /** The id and the time that a bus gave to a published event. */

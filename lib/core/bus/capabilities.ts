@@ -26,12 +26,10 @@ export interface Capabilities {
   readonly backdating: boolean;
   /** Whether events keep the header `published-by`, in which a server names the token of their publisher. */
   readonly publishedBy: boolean;
-  /** Whether `publish` takes a `deduplicationId`. That of a recurring event needs only `scheduling`. */
+  /** Whether `publish` takes a `deduplicationId`. That of a schedule needs only `scheduling`. */
   readonly deduplication: boolean;
   /** Whether `publish` takes `deduplicationWindow: "days"`. */
   readonly longDeduplication: boolean;
-  /** Whether `publish` takes a `deduplicationId` beside a `due` in the future. */
-  readonly delayedDeduplication: boolean;
   /** Whether `publish` takes a `producer`. */
   readonly producers: boolean;
   /** Whether `publish` takes `cron`, and a `due` in the future. */
@@ -64,7 +62,6 @@ export const NO_CAPABILITIES: Capabilities = {
   publishedBy: false,
   deduplication: false,
   longDeduplication: false,
-  delayedDeduplication: false,
   producers: false,
   scheduling: false,
   expiry: false,
@@ -83,7 +80,6 @@ export const FILE_CAPABILITIES: Capabilities = {
   publishedBy: true,
   deduplication: true,
   longDeduplication: true,
-  delayedDeduplication: true,
   producers: true,
   scheduling: true,
   expiry: true,

@@ -265,9 +265,9 @@ async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, chec
  * @param event the event, which may be a copy itself
  * @param source the identity of the bus that it was read from
  */
-function deriveDeduplicationId({ topic, time, originalTime = time, payload, via }: BusEvent, source: string): string {
+function deriveDeduplicationId({ time, originalTime = time, payload, via }: BusEvent, source: string): string {
   const [origin = source] = via ?? [];
-  return `${origin}/${originalTime}/${topic}/${hashPayload(payload)}`;
+  return `${origin}/${originalTime}/${hashPayload(payload)}`;
 }
 
 /**

@@ -41,11 +41,12 @@ export class RefusedEventError extends BusError {
 }
 
 /**
- * Returns the error for an event that was sent, but neither acknowledged nor refused.
+ * Returns the error for an event of which an attempt was sent, but neither acknowledged nor refused.
  *
  * @param cause why the publisher has stopped waiting
  */
 export function toUnacknowledgedError(cause: Error): BusError {
+  if (cause instanceof BusError && cause.code === "unknown-outcome") return cause;
   return new BusError("unknown-outcome", `${cause.message}; the event may or may not be stored`, { cause });
 }
 

@@ -14,12 +14,7 @@
  */
 import type { ProducerSequence } from "../../core/bus/bus.ts";
 import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
-import {
-  isDeduplicationId,
-  isProducerSequence,
-  MAX_DEDUPLICATION_CHARACTERS,
-  PRODUCER_RULE,
-} from "../../core/bus/publish/options.ts";
+import { decodeProducer, isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../core/bus/publish/options.ts";
 import { type EventContent, type EventHeaders, jsonToPayload, markText } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../core/event/json.ts";
@@ -58,9 +53,9 @@ export interface Envelope {
   readonly headers?: EventHeaders;
   /** When the event was published first, if this is a copy. */
   readonly time?: string;
-  /** Idempotency key: the bus drops further events with the same one. */
+  /** The key of the event or the schedule, within its topic. */
   readonly deduplication_id?: string;
-  /** Lets the bus recognize a retry. It is ignored where the bus cannot deduplicate the event. */
+  /** Lets the bus recognize a retry. */
   readonly producer?: ProducerSequence;
   /** When the bus is to publish the event. */
   readonly due?: string;
@@ -156,9 +151,11 @@ export function parseEnvelope(text: string): Envelope {
   if (headers !== undefined) envelope.headers = headers;
   // An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event.
   if (typeof time === "string" && at === undefined) envelope.time = time;
-  if (deduplication_id !== undefined) envelope.deduplication_id = requireKey("deduplication_id", deduplication_id);
-  // A founding client may have a member of that name for its own use.
-  if (toRecord(members.producer).sequence !== undefined) envelope.producer = requireProducer(members.producer);
+  if (isDeduplicationId(deduplication_id)) envelope.deduplication_id = deduplication_id;
+  else if (deduplication_id !== undefined) {
+    throw new EnvelopeError(`"deduplication_id" takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
+  }
+  if (members.producer !== undefined) envelope.producer = decodeProducer(members.producer, EnvelopeError);
   if (dueTime !== undefined) envelope.due = dueTime;
   if (members.cron !== undefined) envelope.cron = requireString("cron", members.cron);
   if (members.tz !== undefined) envelope.tz = requireString("tz", members.tz);
@@ -179,16 +176,6 @@ function parseFrameJson(text: string): unknown {
   } catch (error) {
     throw new EnvelopeError(`this is not JSON that can be read: ${errorMessage(error)}`);
   }
-}
-
-function requireKey(name: string, value: unknown): string {
-  if (isDeduplicationId(value)) return value;
-  throw new EnvelopeError(`"${name}" takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
-}
-
-function requireProducer(value: unknown): ProducerSequence {
-  if (!isProducerSequence(value)) throw new EnvelopeError(PRODUCER_RULE);
-  return { id: requireKey("producer.id", value.id), sequence: value.sequence, oldest: value.oldest };
 }
 
 function requireString(member: string, value: unknown): string {

@@ -72,7 +72,7 @@ const HUB_MESSAGES = {
   __closed: { code: "number", reason: "text" },
 
   // Events.
-  __published: { ref: "any", at: "text", time: "text" },
+  __published: { ref: "any", at: "text", time: "text", duplicate: "boolean?" },
   __published_batch: { receipts: "receipts" },
 
   // Subscriptions.
@@ -124,7 +124,7 @@ export const ANSWERS = {
 } as const;
 
 /** The members of a `__published`, as a list. */
-export type Receipt = readonly [ref: unknown, at: string, time: string];
+export type Receipt = readonly [ref: unknown, at: string, time: string, duplicate?: true];
 
 /** The values of each kind of member. */
 interface Kinds {

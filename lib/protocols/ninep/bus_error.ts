@@ -7,7 +7,7 @@ import type { Position } from "../../core/bus/position/position.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter.ts";
-import { BusError, ERROR_CODES, RefusedEventError, wrapError } from "../../platform/errors/bus_error.ts";
+import { BusError, ERROR_CODES, RefusedEventError, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { formatCauseChain, isOutOfDescriptors } from "../../platform/runtime/errors.ts";
 import { Errno, NinepError } from "./error.ts";
@@ -17,6 +17,9 @@ export const UNREADABLE_PREFIX = "unreadable event: ";
 
 /** Prefix of the error for an event that the bus refuses. Writing it again would not help. */
 export const REFUSED_PREFIX = "refused event: ";
+
+/** Prefix of the error for an event that may be stored. No error number says that. */
+const UNKNOWN_OUTCOME_PREFIX = "unknown outcome: ";
 
 /** Prefix of the error for a gap. JSON follows it. */
 export const GAP_PREFIX = "events are gone: ";
@@ -58,8 +61,9 @@ export function toNinepError(error: unknown): unknown {
     });
   }
   if (error instanceof GapError) return gapToNinepError(error);
-  if (error instanceof BusError) return new NinepError(formatPublicError(error), toErrno(error), { cause: error });
-  return error;
+  if (!(error instanceof BusError)) return error;
+  const prefix = error.code === "unknown-outcome" ? UNKNOWN_OUTCOME_PREFIX : "";
+  return new NinepError(`${prefix}${formatPublicError(error)}`, toErrno(error), { cause: error });
 }
 
 /** Returns the number for a failure of a bus. A program can act on those of a directory's file system. */
@@ -125,5 +129,6 @@ export function toBusError(error: unknown, address: string): unknown {
   if (error.message.startsWith(UNREADABLE_PREFIX)) {
     return new UnreadableEventError(`${address}: ${error.message.slice(UNREADABLE_PREFIX.length)}`, { cause: error });
   }
-  return wrapError(error, `${address}: ${error.message}`);
+  const code = error.message.startsWith(UNKNOWN_OUTCOME_PREFIX) ? "unknown-outcome" : toErrorCode(error);
+  return new BusError(code, `${address}: ${error.message}`, { cause: error });
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { Bus, ProducerSequence } from "../../core/bus/bus.ts";
 import { REPLY_TO } from "../../core/bus/request.ts";
 import type { EventHeaders } from "../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
@@ -242,11 +242,18 @@ export class Access {
  * one. It could then suppress an event, or discover the id that this event has on the bus.
  *
  * @param access the permissions of the client; `undefined` if the hub does not authenticate clients
- * @param id This is the id that the client has sent, if any.
  */
-export function scopeDeduplicationId<Id extends string | undefined>(access: Access | undefined, id: Id): Id | string {
-  // The space is an unambiguous separator, since an encoded recipient has none.
-  return id === undefined || access === undefined ? id : `${access.recipient ?? ""} ${id}`;
+export function scopeDeduplicationId<Id extends string | undefined>(
+  access: Pick<Access, "name"> | undefined,
+  id: Id,
+): Id | string {
+  // The quotes end the name unambiguously.
+  return id === undefined || access === undefined ? id : `${JSON.stringify(access.name ?? "")}${id}`;
+}
+
+/** Returns a producer that no other client has, as {@linkcode scopeDeduplicationId} returns a key. */
+export function scopeProducer(access: Access | undefined, producer: ProducerSequence): ProducerSequence {
+  return { ...producer, id: scopeDeduplicationId(access, producer.id) };
 }
 
 /**

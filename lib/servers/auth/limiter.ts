@@ -146,7 +146,7 @@ class Usage implements LimitedUser {
   }
 
   /** Returns the limit that a further schedule would exceed, if any. */
-  findScheduleLimit(bytes: number, replacedId: string | undefined): "schedules" | "scheduledBytes" | undefined {
+  findScheduleLimit(bytes: number, replacedId: string): "schedules" | "scheduledBytes" | undefined {
     const others = [...this.schedules ?? []].filter(([id]) => id !== replacedId);
     if (others.length >= this.limits.schedules) return "schedules";
     const totalBytes = others.reduce((sum, [, size]) => sum + size, bytes);
@@ -326,8 +326,7 @@ export class ClientLimiter {
     if (payload.length > usage.limits.scheduledBytes) {
       throw new RefusedEventError(`${failure}: ${this.#recordHit(usage, "scheduledBytes", "shorten the payload")}`);
     }
-    const recurrence = resolveRecurrence(topic, options);
-    const replacedId = recurrence && deriveScheduleId(topic, payload, { ...options, ...recurrence });
+    const replacedId = deriveScheduleId(topic, payload, { ...options, ...resolveRecurrence(topic, options) });
     if (usage.schedules === undefined) usage.loadSchedules(this.#lastListing ??= await listWithAuthors(bus));
     // One listing serves all requests that have waited for it.
     if (usage.findScheduleLimit(payload.length, replacedId) !== undefined && usage.listedAt <= requestedAt) {

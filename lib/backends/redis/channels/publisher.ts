@@ -64,10 +64,7 @@ export class ChannelPublisher {
   /** Sends an event, and retries while the server is unreachable. */
   async #send(event: UnacknowledgedEvent, channel: string, message: string): Promise<void> {
     try {
-      await this.#server.runWithRetry(
-        (connection) => connection.send(["PUBLISH", channel, message]),
-        () => this.#unacknowledged.has(event),
-      );
+      await this.#unacknowledged.send(event, (connection) => connection.send(["PUBLISH", channel, message]));
       const time = formatTime(clock());
       this.#unacknowledged.resolve(event, { id: createFallbackId(time), time });
     } catch (error) {

@@ -6,9 +6,10 @@
  */
 import type { Published } from "../../../core/bus/bus.ts";
 import type { QueueOptions } from "../../../core/bus/publish/batch.ts";
-import { DEDUPLICATION_WINDOW_SECONDS } from "../../../core/bus/publish/options.ts";
+import { checkRetryAge, DEDUPLICATION_WINDOW_SECONDS, PRODUCER_WINDOW } from "../../../core/bus/publish/options.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../../platform/network/response_timeout.ts";
 import { encodeChannelMessage } from "../channels/message.ts";
 import { topicToChannel } from "../channels/name.ts";
 import type { Argument, RedisServer } from "../redis_server.ts";
@@ -35,6 +36,12 @@ import { RETAIN_FUNCTION } from "./snapshots.ts";
 /** Time for which the server remembers a publisher's last batch, in seconds. */
 const BATCH_TTL_SECONDS = 300;
 
+/** Time for which the server remembers an event of a producer, in seconds. It has no limit on their number. */
+const PRODUCER_TTL_SECONDS = 3600;
+
+/** Begins the id of the event whose topic and deduplication id a new one repeats. */
+const DUPLICATE_MARK = "=";
+
 /** Begins the id of a stored event that the user may not publish on its channel. */
 const CHANNEL_DENIED_MARK = "!";
 
@@ -43,8 +50,10 @@ const CHANNEL_DENIED_MARK = "!";
  * In the third key, the field without a name counts the events.
  *
  * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if events go to channels, too. Then
- * for each event: topic, payload, deduplication id, number of further arguments for `XADD`, these arguments, and the
- * channel and its message. After an event with a deduplication id comes its window, in seconds.
+ * for each event: topic, payload, the name of its key and its window in seconds, the name of its producer's slot and its
+ * sequence, number of further arguments for `XADD`, these arguments, and the channel and its message.
+ *
+ * A slot holds the sequence and the result of the last event that used it. So a producer has at most a window of them.
  */
 const PUBLISH_SCRIPT = `${RETAIN_FUNCTION}
 local last = redis.call('GET', KEYS[2])
@@ -56,26 +65,32 @@ if redis.call('EXISTS', KEYS[1]) == 0 then redis.call('DEL', KEYS[3]) end
 local ids, latest, added = {}, {}, 0
 local at = 4
 while at <= #ARGV do
-  local topic, name, more = ARGV[at], ARGV[at + 2], tonumber(ARGV[at + 3])
-  local after = at + 4 + more + 2 * ARGV[3]
-  local id = name ~= '' and redis.call('GET', ARGV[2] .. name)
+  local topic, name, window, slot, sequence, more = ARGV[at], unpack(ARGV, at + 2, at + 6)
+  local after = at + 7 + more
+  local known, result = string.match(slot ~= '' and redis.call('GET', ARGV[2] .. slot) or '', '^(%d+) (.*)$')
+  local isRetry = known and tonumber(known) >= tonumber(sequence)
+  local first = not isRetry and name ~= '' and redis.call('GET', ARGV[2] .. name)
+  local id = isRetry and result or first and '${DUPLICATE_MARK}' .. first
   if not id then
-    if more == 0 then
+    if more == '0' then
       id = redis.call('XADD', KEYS[1], '*', 'topic', topic, 'payload', ARGV[at + 1])
     else
-      local fields = {'topic', topic, 'payload', ARGV[at + 1], unpack(ARGV, at + 4, at + 3 + more)}
+      local fields = {'topic', topic, 'payload', ARGV[at + 1], unpack(ARGV, at + 7, after - 1)}
       id = redis.call('XADD', KEYS[1], '*', unpack(fields))
       retain(KEYS[4], id, fields)
     end
     latest[topic] = id
     added = added + 1
-    if name ~= '' then redis.call('SET', ARGV[2] .. name, id, 'EX', ARGV[after]) end
-    if ARGV[3] == '1' and type(redis.pcall('PUBLISH', ARGV[at + 4 + more], ARGV[at + 5 + more])) == 'table' then
+    if name ~= '' then redis.call('SET', ARGV[2] .. name, id, 'EX', window) end
+    if ARGV[3] == '1' and type(redis.pcall('PUBLISH', ARGV[after], ARGV[after + 1])) == 'table' then
       id = '${CHANNEL_DENIED_MARK}' .. id
     end
   end
+  if slot ~= '' and not isRetry then
+    redis.call('SET', ARGV[2] .. slot, sequence .. ' ' .. id, 'EX', ${PRODUCER_TTL_SECONDS})
+  end
   ids[#ids + 1] = id
-  at = name == '' and after or after + 1
+  at = after + 2 * ARGV[3]
 end
 for topic, id in pairs(latest) do redis.call('HSET', KEYS[3], topic, id) end
 if added > 0 then redis.call('HINCRBY', KEYS[3], '', added) end
@@ -147,10 +162,16 @@ export class RedisPublisher {
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
   publish(topic: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
+    const { deduplicationId, deduplicationWindow = "minutes", producer } = options;
+    checkRetryAge(topic, producer, PRODUCER_TTL_SECONDS * 1000 - PUBLISH_TIMEOUT_MS);
     const event = this.#unacknowledged.add(payload, options.isChained);
-    const { deduplicationId = "", deduplicationWindow = "minutes" } = options;
+    // No topic has a space or is empty, so the names are unambiguous.
+    const key = deduplicationId
+      ? [`${topic} ${deduplicationId}`, DEDUPLICATION_WINDOW_SECONDS[deduplicationWindow]]
+      : ["", ""];
+    const slot = producer ? [` ${producer.id} ${producer.sequence % PRODUCER_WINDOW}`, producer.sequence] : ["", ""];
     const fields = encodeOptionalFields(options);
-    const command = [topic, payload, deduplicationId, fields.length, ...fields];
+    const command = [topic, payload, ...key, ...slot, fields.length, ...fields];
     if (this.#options.channels) {
       // The stream has the bytes themselves.
       command.push(
@@ -158,7 +179,6 @@ export class RedisPublisher {
         encodeChannelMessage(payload, options.headers) ?? JSON.stringify(payload.toBase64()),
       );
     }
-    if (deduplicationId !== "") command.push(DEDUPLICATION_WINDOW_SECONDS[deduplicationWindow]);
     this.#dropExpired();
     this.#unsent.push({ event, command });
     this.#running ??= this.#run();
@@ -187,12 +207,17 @@ export class RedisPublisher {
     await undefined;
     for (let batch; (batch = this.#takeBatch()).length > 0;) {
       try {
-        const ids = await this.#send(batch);
+        const results = await this.#send(batch);
         for (const [at, { event, command: [topic] }] of batch.entries()) {
-          const id = ids[at];
-          if (id.startsWith(CHANNEL_DENIED_MARK)) {
+          const result = results[at];
+          const id = result.replace(/^\D/, "");
+          if (isAfterId(id, this.#lastId ?? BEFORE_FIRST)) this.#lastId = id;
+          if (result.startsWith(CHANNEL_DENIED_MARK)) {
             this.#unacknowledged.reject(event, this.#createChannelDeniedError(topic));
-          } else this.#unacknowledged.resolve(event, { id, time: idToTime(id) });
+          } else {
+            const published = { id, time: idToTime(id) };
+            this.#unacknowledged.resolve(event, result === id ? published : { ...published, duplicate: true });
+          }
         }
       } catch (error) {
         for (const { event } of batch) this.#unacknowledged.reject(event, error);
@@ -237,14 +262,12 @@ export class RedisPublisher {
     const command: Argument[] = ["EVAL", PUBLISH_SCRIPT, 4, stream, this.#batchKey, latest, retained];
     command.push(++this.#batchCount, deduplicationPrefix, channels ? 1 : 0);
     for (const { command: event } of batch) for (const argument of event) command.push(argument);
-    const ids = await this.#server.runWithRetry(async (connection) => {
-      const reply = connection.send(command);
+    // The last event was published last, so it may wait longest.
+    const reply = await this.#unacknowledged.send(batch[batch.length - 1].event, (connection) => {
+      const replying = connection.send(command);
       retention?.recordPublished(batch.length, connection);
-      return replyToText(await reply).split(" ");
-      // The last event was published last, so it may wait longest.
-    }, () => this.#unacknowledged.has(batch[batch.length - 1].event));
-    const newest = ids[batch.length - 1].replace(CHANNEL_DENIED_MARK, "");
-    if (isAfterId(newest, this.#lastId ?? BEFORE_FIRST)) this.#lastId = newest;
-    return ids;
+      return replying;
+    });
+    return replyToText(reply).split(" ");
   }
 }

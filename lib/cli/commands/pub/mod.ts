@@ -50,8 +50,8 @@ const options = {
   priority: { value: "N", help: "run its job before those with a lower N; from -100 to 100 (default: 0)" },
   id: {
     value: "KEY",
-    help: "publish once, even if repeated with the same KEY; a bus that stores events remembers KEY for two minutes, " +
-      "and while a delayed event waits",
+    help: "publish once, even if repeated with the same TOPIC and KEY within two minutes; " +
+      "with --in, --at or --cron, replace the waiting event instead",
   },
   in: { value: "DURATION", help: "publish later, after DURATION, such as 10m or 2h" },
   at: { value: "TIME", help: "publish at TIME, such as 2026-12-24T18:00 (local)" },
@@ -84,7 +84,7 @@ With --in or --at, the event waits on the bus. To list or cancel such events, ru
 published while any ollie subscribes to the bus or serves it, or when ollie tick runs. NATS publishes it itself.
 
 With --cron, the event recurs in the same way until you cancel it. EXPRESSION is MINUTE HOUR DAY MONTH WEEKDAY, as in a
-crontab. Repeating the command adds no second event. With --id, it replaces the one with the same TOPIC and KEY.
+crontab. Repeating the command adds no second event.
 
 With --json, each line names its topic, as {"topic": "color", "payload": "red"} does. At a line that is not an event,
 ollie stops and names it. The lines before it are published.
@@ -104,6 +104,7 @@ it.`,
     ["ollie pub --retain -d 21.5 /tmp/a home.kitchen", "publish a state that MQTT clients get when they subscribe"],
     ["ollie pub --id order-17 /tmp/a order < order.json", "publish once, even if this is repeated"],
     ["ollie pub --in 10m -d 'tea is ready' /tmp/a reminder", "publish in ten minutes"],
+    ["ollie pub --in 1m --id dog -d down /tmp/a alarm", "raise an alarm unless this is repeated within a minute"],
     ["ollie pub --cron '0 3 * * *' --id nightly -d all /tmp/a backup", "publish at 3:00 each day"],
     ["ollie events -f json /tmp/a | ollie pub --json /tmp/b", "copy all events, with their times"],
     ["ollie pub -v /tmp/a order < order.json", "publish a file, and print its id"],
@@ -169,6 +170,7 @@ export async function run(args: readonly string[]): Promise<number> {
         `only ollie sub -f raw on this directory prints them: everything else accepts at most ${MAX_PAYLOAD_BYTES}`;
       await warn(`published ${payload.length} bytes, but ${limitation}`);
     }
+    if (published.duplicate) await warn(`not published again: ${published.id} has the same topic and key`);
     if (values.verbose) printId(escapeId(published.id));
   };
   if (lines === undefined) {

@@ -13,11 +13,10 @@ import { type EventContent, type EventHeaders, jsonToPayload, markText } from ".
 import { addPriorityHeader, isHeaders, isPriority, PRIORITY_RANGE } from "../../event/headers.ts";
 import type { PublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
-import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";
+import { decodeProducer, isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";
 
 /** An event that is to be published. */
-export interface EventLine
-  extends Pick<PublishOptions, "via" | "headers" | "time" | "deduplicationId" | "due" | "cron" | "timeZone" | "ttlMs"> {
+export interface EventLine extends PublishOptions {
   readonly topic: string;
   readonly payload: Uint8Array | string;
 }
@@ -57,6 +56,7 @@ export function parseEventLine(line: string): EventLine {
     throw new EventLineError(`deduplication_id takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
   }
   const { priority } = members;
+  const producer = decodeProducer(members.producer, EventLineError);
   if (priority !== undefined && !isPriority(priority)) throw new EventLineError(`priority takes ${PRIORITY_RANGE}`);
   const content = extractLineContent(line, members, addPriorityHeader(topic, { headers, priority }));
   return {
@@ -68,6 +68,7 @@ export function parseEventLine(line: string): EventLine {
       ? {}
       : { time: parseTimeMember(original_time, original_time === time ? "time" : "original_time") },
     ...deduplication_id === undefined ? {} : { deduplicationId: deduplication_id },
+    ...producer && { producer },
     ...due === undefined ? {} : { due: parseDueMember(due) },
     ...members.ttl === undefined ? {} : { ttlMs: parseTtlMember(members.ttl) },
     ...members.cron === undefined ? {} : { cron: parseStringMember(members.cron, "cron", "0 3 * * *") },

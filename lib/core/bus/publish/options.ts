@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
+import { BusError, RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { formatTime, parseEpochMs, systemClock } from "../../../platform/time/clock.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import type { EventHeaders } from "../../event/event.ts";
@@ -31,6 +31,7 @@ export function normalizePublishOptions(topic: string, options: PublishOptions):
   const { ttlMs, time, due, via, deduplicationId, producer } = options;
   if (deduplicationId === "") refuseOption(topic, "its deduplication id is empty; name the event, or leave out the id");
   if (producer !== undefined && !isProducerSequence(producer)) refuseOption(topic, PRODUCER_RULE);
+  checkRetryAge(topic, producer, PRODUCER_MEMORY_MS);
   if (ttlMs !== undefined && !(typeof ttlMs === "number" && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) {
     refuseOption(topic, `its time to live takes 0 to ${MAX_TTL_MS} ms`);
   }
@@ -142,14 +143,11 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
   if (!capabilities.deduplication && deduplicationId !== undefined && !isScheduled(options)) {
     refuse("deduplication", "leave out the id, or use a bus that stores events");
   }
-  if (!capabilities.delayedDeduplication && deduplicationId !== undefined && due !== undefined) {
-    refuse("deduplication of delayed events", "leave out the id, or use a directory or a database");
-  }
   if (!capabilities.longDeduplication && deduplicationWindow === "days") {
     refuse("deduplication window of days", "leave it out, or use a directory, a database or a stream on Redis");
   }
   if (!capabilities.producers && options.producer !== undefined) {
-    refuse("records of producers", "use a deduplication id, or a directory or a database");
+    refuse("records of producers", "leave out the producer, or use a bus that stores events");
   }
   if (!capabilities.expiry && options.ttlMs !== undefined) {
     refuse("expiry", "leave out the time to live, or use a directory or a database");
@@ -166,7 +164,7 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
 /** Returns options with as much deduplication as a bus has, for a publisher that prefers a duplicate to an error. */
 export function limitDeduplication(options: PublishOptions, capabilities: Capabilities): PublishOptions {
   if (capabilities.longDeduplication) return options;
-  const keepsId = capabilities.deduplication || options.cron !== undefined;
+  const keepsId = capabilities.deduplication || isScheduled(options);
   return { ...options, deduplicationId: keepsId ? options.deduplicationId : undefined, deduplicationWindow: undefined };
 }
 
@@ -185,17 +183,68 @@ const STRIPE_EVENTS = 64;
  * Makes each stripe of a producer's window a producer of its own. A commit reads the whole record of a producer. With
  * one record, a client whose `oldest` lags would make each of its events cost five times as much.
  */
-export function selectStripe({ id, sequence, oldest }: ProducerSequence): ProducerSequence {
-  return { id: `${id} ${Math.floor(sequence % PRODUCER_WINDOW / STRIPE_EVENTS)}`, sequence, oldest };
+export function selectStripe(producer: ProducerSequence): ProducerSequence {
+  return { ...producer, id: `${producer.id} ${Math.floor(producer.sequence % PRODUCER_WINDOW / STRIPE_EVENTS)}` };
+}
+
+/** Time for which a directory or a database remembers a producer, in milliseconds. No bus remembers one for longer. */
+export const PRODUCER_MEMORY_MS = 24 * 60 * 60 * 1000;
+
+/**
+ * Refuses a retry that a bus might store a second time.
+ *
+ * @param memoryMs time for which the bus remembers the first attempt
+ * @throws {BusError} With the code `unknown-outcome`.
+ */
+export function checkRetryAge(topic: string, producer: ProducerSequence | undefined, memoryMs: number): void {
+  if (producer?.firstSentAt === undefined || Math.max(0, Date.now() - producer.firstSentAt) < memoryMs) return;
+  throw new BusError(
+    "unknown-outcome",
+    `cannot publish ${JSON.stringify(topic)} again: the bus cannot recognize the first attempt, ` +
+      "which may or may not be stored; check whether the bus has it",
+  );
+}
+
+/**
+ * Returns the producer of a client's event, if the server's bus takes one. A bus that keeps no events gets a retry as
+ * a new event.
+ *
+ * @throws {BusError} If another bus would keep the retry as a second event.
+ */
+export function limitProducer(
+  topic: string,
+  { producer, due }: PublishOptions,
+  { producers, replay }: Capabilities,
+): ProducerSequence | undefined {
+  if (producers) return producer;
+  if (replay || due !== undefined) checkRetryAge(topic, producer, 0);
 }
 
 /** Describes a valid {@linkcode ProducerSequence} in an error. */
-export const PRODUCER_RULE = `"producer" takes an "id", and the whole numbers "sequence" and "oldest", ` +
-  `which is 0 to ${PRODUCER_WINDOW - 1} lower`;
+const PRODUCER_RULE =
+  `"producer" takes an "id" of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters, and the whole numbers "sequence" and ` +
+  `"oldest", which is 0 to ${PRODUCER_WINDOW - 1} lower`;
 
-/** Whether a value from another process is a valid {@linkcode ProducerSequence}. */
-export function isProducerSequence(value: unknown): value is ProducerSequence {
-  const { id, sequence, oldest } = Object(value);
+function isProducerSequence({ id, sequence, oldest }: ProducerSequence): boolean {
   return typeof id === "string" && id !== "" && Number.isSafeInteger(sequence) && Number.isSafeInteger(oldest) &&
     oldest >= 0 && oldest <= sequence && sequence < oldest + PRODUCER_WINDOW;
+}
+
+/** Returns the member `producer` of a message. It has the age of a retry, since clocks differ between machines. */
+export function encodeProducer({ id, sequence, oldest, firstSentAt }: ProducerSequence): object {
+  return { id, sequence, oldest, age_ms: firstSentAt && Math.max(0, Date.now() - firstSentAt) };
+}
+
+/**
+ * Reads the member `producer` of a message.
+ *
+ * @param Failure the class of the error for an invalid member
+ * @returns `undefined` if it has no `sequence`: a client may have a member of that name for its own use
+ */
+export function decodeProducer(member: unknown, Failure: new (message: string) => Error): ProducerSequence | undefined {
+  const { id, sequence, oldest, age_ms: ageMs } = Object(member);
+  if (sequence === undefined) return undefined;
+  const producer = { id, sequence, oldest, firstSentAt: typeof ageMs === "number" ? Date.now() - ageMs : undefined };
+  if (isDeduplicationId(id) && isProducerSequence(producer)) return producer;
+  throw new Failure(PRODUCER_RULE);
 }

@@ -133,6 +133,10 @@ const SERVER_SENT_EVENT = defineModel("ServerSentEvent", "One message of a strea
 export const RECEIPT = defineModel("Receipt", "An event that the bus has taken.", {
   id: describe(v.string(), "The id of the event. That of a delayed event is for `DELETE /later`."),
   time: describe(TIME, "When the event was published, or when it is due."),
+  duplicate: describeOptional(
+    v.boolean(),
+    "True if the bus stored nothing, since an earlier event had the topic and key.",
+  ),
 });
 
 const TOPIC_PATH = v.object({
@@ -167,7 +171,8 @@ export const BUS_ERRORS = {
   504: "The server of the bus has not answered in time.",
 };
 
-const KEY_EXPECTED = `1 to ${MAX_DEDUPLICATION_CHARACTERS} characters; send a text that no other event has`;
+const KEY_EXPECTED =
+  `1 to ${MAX_DEDUPLICATION_CHARACTERS} characters; send a text that no other event of the topic has`;
 
 const PRIORITY_DESCRIPTION = `Work groups run the highest priority first: ${PRIORITY_RANGE}. The default is 0.`;
 
@@ -213,7 +218,8 @@ export const PUBLISH = {
   headers: v.object({
     "Idempotency-Key": describeOptional(
       v.pipe(v.string(), v.nonEmpty(KEY_EXPECTED), v.maxLength(MAX_DEDUPLICATION_CHARACTERS, KEY_EXPECTED)),
-      "A request that repeats a key within two minutes publishes nothing. This needs a bus that remembers keys.",
+      "A request that repeats a topic and key within two minutes publishes nothing, on a bus that remembers keys. " +
+        "With `due` or `cron`, it replaces the waiting schedule.",
       "order-5",
     ),
   }),

@@ -201,6 +201,6 @@ function formatIssue(issue: v.GenericIssue): string {
 function formatAnswer(result: Published | HttpError): string {
   const answer = result instanceof HttpError
     ? { error: result.message, code: result.code }
-    : { id: result.id, time: result.time };
+    : { id: result.id, time: result.time, duplicate: result.duplicate };
   return `${JSON.stringify(answer)}\n`;
 }

@@ -25,7 +25,13 @@ import {
   TOKEN_PROTOCOL_PREFIX,
 } from "../../../protocols/credentials.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../../protocols/hub/subprotocols.ts";
-import { type Access, scopeDeduplicationId, setPublisherHeader, type TokenVerifier } from "../../auth/access.ts";
+import {
+  type Access,
+  scopeDeduplicationId,
+  scopeProducer,
+  setPublisherHeader,
+  type TokenVerifier,
+} from "../../auth/access.ts";
 import {
   checkMayListConnections,
   checkMayReadMetrics,
@@ -282,8 +288,8 @@ export class HubServer {
     const event = await this.#reportRefusal(request, reading);
     this.#access.limiter.admitEvents(event.access, 1, measureEvent(event.payload, event.options.headers));
     const publish = () => this.#publishEvents([this.#prepareEvent(event)]);
-    const { id, time } = unwrapResult((await this.#withReservation(event.payload.length, publish))[0]);
-    return createJsonResponse<typeof RECEIPT>({ id, time }, 201);
+    const { id, time, duplicate } = unwrapResult((await this.#withReservation(event.payload.length, publish))[0]);
+    return createJsonResponse<typeof RECEIPT>({ id, time, duplicate }, 201);
   }
 
   #publishBatch(request: Request, parseInput: () => PublishInput): Promise<Response> {
@@ -305,9 +311,10 @@ export class HubServer {
   /** Adds the name of the client to its event. */
   #prepareEvent({ topic, payload, options, access }: PublishRequest): PublishRequest {
     const deduplicationId = scopeDeduplicationId(access, options.deduplicationId);
+    const producer = options.producer && scopeProducer(access, options.producer);
     const content = adaptTextMark({ payload, headers: options.headers }, this.#bus.capabilities);
     const headers = setPublisherHeader(content.headers, access, this.#bus);
-    return { topic, payload: content.payload, options: { ...options, headers, deduplicationId }, access };
+    return { topic, payload: content.payload, options: { ...options, headers, deduplicationId, producer }, access };
   }
 
   #publishEvents(events: readonly PublishRequest[]): Promise<PublishResult[]> {

@@ -102,7 +102,7 @@ export class ClientPublisher {
 
   /**
    * Records the client's producer, and takes it over from a throttled earlier connection. The client sends the queue of
-   * that again. Both would share the rate, and a bus without deduplication would have each event twice.
+   * that again. Both would share the rate, and a bus without producers would have each event twice.
    */
   claimProducer(id: string): void {
     if (!this.#isRestricted) return;
@@ -215,7 +215,9 @@ export class ClientPublisher {
         // Do not count this error against the client: the bus has failed, or does not store such an event.
         const isRefused = result instanceof RefusedEventError;
         this.#session.sendError(toErrorCode(result), formatPublicError(result), topic, ref, isRefused);
-      } else if (ref !== undefined) receipts.push([ref, result.id, result.time]);
+      } else if (ref !== undefined) {
+        receipts.push(result.duplicate ? [ref, result.id, result.time, true] : [ref, result.id, result.time]);
+      }
     }
     this.#session.sendReceipts(receipts);
     // The answers to all batches of one commit share a write.

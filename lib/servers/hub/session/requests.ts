@@ -4,9 +4,8 @@
  *
  * @module
  */
-import type { PublishOptions } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
-import { selectStripe } from "../../../core/bus/publish/options.ts";
+import { limitProducer, selectStripe } from "../../../core/bus/publish/options.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { adaptTextMark } from "../../../core/event/event.ts";
 import { addTtlHeader, readTtlMs } from "../../../core/event/headers.ts";
@@ -41,7 +40,7 @@ import { isClientMessageType, listClientMessageTypes, readMembers } from "../../
 import { parsePresenceTopic } from "../../../protocols/hub/presence.ts";
 import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";
 import { hasFoundingForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
-import { type Access, scopeDeduplicationId, setPublisherHeader } from "../../auth/access.ts";
+import { type Access, scopeDeduplicationId, scopeProducer, setPublisherHeader } from "../../auth/access.ts";
 import { checkMaySchedule } from "../../auth/client_access.ts";
 import type { LimitedUser } from "../../auth/limiter.ts";
 import { type ConnectionStatus, truncateFilterList } from "../../shared/connection_status.ts";
@@ -340,6 +339,10 @@ export class ClientRequests implements FilterOwner {
   }
 
   #refuse(error: unknown, envelope: Envelope | undefined, ref: unknown): void {
+    if (error instanceof BusError && error.code === "unknown-outcome") {
+      // A retry that the bus cannot recognize is not the client's fault, so it does not count against the client.
+      return this.session.sendError(error.code, error.message, envelope && getRequestTopic(envelope), ref);
+    }
     if (!isRefusal(error)) {
       // This is a bug in the hub. The other clients stay connected.
       this.#context.options.log?.(`internal error: ${errorStack(error)}`);
@@ -462,7 +465,9 @@ export class ClientRequests implements FilterOwner {
       );
     }
     const originalTime = this.#mayLink && envelope.time !== undefined ? normalizeTime(envelope.time) : undefined;
-    const { deduplicationId, producer } = this.#chooseDeduplication(envelope, originalTime !== undefined);
+    const deduplicationId = scopeDeduplicationId(this.session.access, envelope.deduplication_id);
+    const numbered = limitProducer(topic, envelope, this.#context.bus.capabilities);
+    const producer = numbered && selectStripe(scopeProducer(this.session.access, numbered));
     const subtractAge = (ttlMs: number | undefined) => ttlMs && Math.max(0, ttlMs - (envelope.age_ms ?? 0));
     const ttlMs = subtractAge(envelope.ttl_ms);
     const agedHeaders = addTtlHeader(content.headers, subtractAge(readTtlMs(content.headers)));
@@ -477,20 +482,6 @@ export class ClientRequests implements FilterOwner {
       ref,
       bytes: bytes + HEADER_OVERHEAD_BYTES * Object.keys(envelope.headers ?? {}).length,
     });
-  }
-
-  /** Returns the option by which the bus recognizes a repeat of an event, if there is one. */
-  #chooseDeduplication({ deduplication_id, producer, due, cron }: Envelope, isCopy: boolean): PublishOptions {
-    const { access } = this.session;
-    if (deduplication_id !== undefined) return { deduplicationId: scopeDeduplicationId(access, deduplication_id) };
-    const { deduplication, delayedDeduplication, backdating, producers } = this.#context.bus.capabilities;
-    // A backdated copy is recognized without an id. With one, each run of an import would store it again.
-    if (producer === undefined || !deduplication || (isCopy && backdating) || cron !== undefined) return {};
-    if (due !== undefined && !delayedDeduplication) return {};
-    const id = scopeDeduplicationId(access, producer.id);
-    if (producers && !isCopy && due === undefined) return { producer: selectStripe({ ...producer, id }) };
-    // Keys with one prefix and a counter lie together in an index.
-    return { deduplicationId: `${id} ${producer.sequence.toString(36).padStart(8, "0")}` };
   }
 
   get #mayLink(): boolean {

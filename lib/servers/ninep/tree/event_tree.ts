@@ -22,6 +22,7 @@ import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { BatchEvent, PublishResult } from "../../../core/bus/publish/batch.ts";
 import type { EventLine } from "../../../core/bus/publish/json_line.ts";
+import { isScheduled } from "../../../core/bus/publish/options.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
@@ -194,9 +195,9 @@ export class EventTree {
       if (result instanceof RefusedEventError && bytes > MAX_PAYLOAD_BYTES) {
         return new NinepError(`${REFUSED_PREFIX}${formatPublicError(result)}`, Errno.EFBIG, { cause: result });
       }
-      // The result may be that of an earlier event with another topic and payload, or of one that is published later.
-      const isThisEvent = (options?.deduplicationId ?? options?.due ?? options?.cron) === undefined;
-      if (isThisEvent && !(result instanceof Error)) this.#latest.recordPublished({ ...result, topic, bytes });
+      // The result may be that of an event that is published later, or of an earlier one with another payload.
+      const isThisEvent = !(result instanceof Error || result.duplicate || isScheduled(options ?? {}));
+      if (isThisEvent) this.#latest.recordPublished({ ...result, topic, bytes });
       return result;
     };
     return {

@@ -7,6 +7,7 @@ import type { Bus, Published } from "../../../core/bus/bus.ts";
 import type { Capabilities } from "../../../core/bus/capabilities.ts";
 import { publishInOrder } from "../../../core/bus/publish/batch.ts";
 import { type EventLine, EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
+import { limitProducer } from "../../../core/bus/publish/options.ts";
 import { adaptTextMark } from "../../../core/event/event.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
@@ -222,9 +223,9 @@ export class PublishResults implements MemoryOwner {
   }
 
   /** Adds the result of an event. */
-  add({ id, time }: Published): void {
+  add({ id, time, duplicate }: Published): void {
     if (this.#isClosed) return;
-    this.#unread.push({ id, time });
+    this.#unread.push({ id, time, duplicate });
     if (!this.#memory.reserve(this, RESULT_BYTES)) this.drop();
     this.#resultAdded.resolve();
   }
@@ -275,7 +276,11 @@ export class PublishResults implements MemoryOwner {
 export function parseJsonLine(line: Uint8Array, capabilities: Capabilities): EventLine {
   try {
     const event = parseEventLine(decodeClientText(line, "the line"));
-    return { ...event, ...adaptTextMark(event, capabilities) };
+    return {
+      ...event,
+      ...adaptTextMark(event, capabilities),
+      producer: limitProducer(event.topic, event, capabilities),
+    };
   } catch (error) {
     throw error instanceof EventLineError ? new NinepError(error.message, Errno.EINVAL) : error;
   }
