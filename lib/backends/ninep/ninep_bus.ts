@@ -268,7 +268,8 @@ export class NinepBus extends AbstractBus {
         const bytes = utf8.encode(`${line.slice(0, -1)},"producer":${JSON.stringify(encodeProducer(attempt))}}\n`);
         firstSentAt ??= Date.now();
         await pub.write(bytes).catch((error) => {
-          if (error instanceof NinepError) firstSentAt = attempt.firstSentAt;
+          // A server that stops answers each open request with its error, also one that the bus is storing.
+          if (error instanceof NinepError && !(error instanceof ServerEndingError)) firstSentAt = attempt.firstSentAt;
           throw error;
         });
         const { id, time, duplicate } = parseRecord(await published, ["id", "time"], this.#address);
