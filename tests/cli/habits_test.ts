@@ -94,7 +94,7 @@ const REFUSED: readonly (readonly [line: string, hint: string, status?: number])
 
   ["jobs status", "ACTION must be list, show, logs, cancel, retry, drop, pause, resume or delete"],
   ["later rm ./bus 1", "ACTION must be list or cancel"],
-  ["later cancel ./bus both", "several topics have this key; ollie later ./bus lists the ids", 1],
+  ["later cancel ./bus both", "several events have this key; add --topic or --author", 1],
   ["request -W 1ms -d x -t size ./bus", "Start one with ollie work --reply, or wait longer with --timeout", 124],
 ];
 

@@ -1,36 +1,86 @@
-/** An event that a Spoke sends again, since the connection closed before its acknowledgement. */
+/** An event that a client sends again, since the connection closed before its acknowledgement. */
 import assert from "node:assert/strict";
 import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../lib/servers/ninep/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { MemoryBus, openBus } from "../../mod.ts";
 import { type Asked, ScriptedHub } from "../servers/hub/scripted_hub.ts";
+import { startLossyProxy } from "../support/lossy_proxy.ts";
+import { storedTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
+const FAR = "2999-12-24T18:00:00.000000000Z";
+
 for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
-  Deno.test(`${store} stores a resent event once, unless its publisher declines that`, async () => {
+  Deno.test(`${store} stores a resent event once, whatever its options are`, async () => {
     using directory = temporaryDirectory();
     await using bus = await openBus(`${scheme}${directory.path}/bus`);
     await bus.publish("start", "");
     await using hub = await serveHub(bus, { port: 0 });
-    let acknowledgements = 0;
-    const connect = () => {
-      const socket = new WebSocket(hub.url, "ollie.batch.v1");
-      socket.addEventListener("message", (event) => {
-        // Every other acknowledgement is lost.
-        if (!event.data.includes("__published") || ++acknowledgements % 2 === 0) return;
-        event.stopImmediatePropagation();
-        socket.close();
-      });
-      return socket;
-    };
-    await using spoke = new Spoke({ name: "the hub", canReconnect: true, connect });
-    await spoke.publish("n", 1);
-    await spoke.publish("n", 2);
-    await spoke.publish("n", 3, { deduplicationId: null });
-    const stored = bus.subscribe("n", { from: { last: 10 }, until: "now" });
-    assert.deepEqual(await Array.fromAsync(stored, (event) => event.text()), ["1", "2", "3", "3"]);
+    using proxy = await startLossyProxy(Number(new URL(hub.url).port));
+    await using spoke = new Spoke(`ws://127.0.0.1:${proxy.port}`);
+    await spoke.publish("n", 0);
+    const keyed = { deduplicationId: "k" };
+    const options = [{}, keyed, { due: FAR }, { ...keyed, due: "2020-01-01T00:00Z" }, {
+      cron: "0 3 29 2 *",
+      timeZone: "UTC",
+    }];
+    proxy.loseAnswer();
+    const results = await Promise.all(options.map((options, n) => spoke.publish("n", n + 1, options)));
+    assert.deepEqual(results.filter(({ duplicate }) => duplicate), []);
+    assert.deepEqual((await storedTexts(bus)).sort(), ["", "0", "1", "2", "4"]);
+    assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [results[4].id, results[2].id]);
   });
 }
+
+Deno.test("a 9P server stores a resent event once", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openBus(`sqlite:${directory.path}/bus`);
+  await using server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
+  using proxy = await startLossyProxy(Number(server.addresses[0].split(":")[2]));
+  await using client = new NinepBus(`tcp:127.0.0.1:${proxy.port}`);
+  await client.publish("n", "1");
+  proxy.loseAnswer();
+  await client.publish("n", "2");
+  assert.deepEqual(await storedTexts(bus), ["1", "2"]);
+});
+
+Deno.test("a hub whose store has no producers answers each retry with an unknown outcome", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openBus(`sqlite:${directory.path}/bus`);
+  Object.defineProperty(bus, "capabilities", { value: { ...bus.capabilities, producers: false } });
+  await using hub = await serveHub(bus, { port: 0 });
+  using proxy = await startLossyProxy(Number(new URL(hub.url).port));
+  await using spoke = new Spoke(`ws://127.0.0.1:${proxy.port}`);
+  await spoke.publish("n", "first");
+  proxy.loseAnswer();
+  // That is more than the errors after which a hub disconnects a client.
+  const publishing = Array.from({ length: 200 }, (_, n) => spoke.publish("n", n));
+  await Promise.all(publishing.map((result) => assert.rejects(result, { code: "unknown-outcome" })));
+  await spoke.publish("n", "last");
+  const texts = await storedTexts(bus);
+  assert.equal(new Set(texts).size, texts.length);
+});
+
+Deno.test("a failure after a lost answer is an unknown outcome, also for the rest of a series", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  const series = {};
+  const results = Promise.allSettled([
+    bus.enqueue("n", "1", {}, series),
+    bus.enqueue("n", "2", {}, series),
+    bus.publish("n", "3"),
+  ]);
+  const first = await hub.next();
+  for (let n = 0; n < 3; n++) await first.next();
+  first.close(1001);
+  const peer = await hub.next();
+  const [locked, , refused] = [await peer.next(), await peer.next(), await peer.next()];
+  peer.send({ type: "__error", payload: { ref: locked.ref, code: "failed", reason: "the database is locked" } });
+  peer.send({ type: "__error", payload: { ref: refused.ref, code: "forbidden", reason: "no", refused: true } });
+  const codes = (await results).map((result) => result.status === "rejected" && result.reason.code);
+  assert.deepEqual(codes, Array(3).fill("unknown-outcome"));
+});
 
 Deno.test("a hub that has just started takes an event although its upstream hub cannot deduplicate", async () => {
   await using memory = new MemoryBus();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import {
-  encodeDeduplicationId,
   encodeHeaders,
+  encodeName,
   parseHeaders,
   readHeaders,
   type ReceivedHeaders,
@@ -92,6 +92,6 @@ Deno.test("an event cannot have a header that NATS or Ollie uses", () => {
 });
 
 Deno.test("a repeatable message id is ASCII without a newline", () => {
-  assert.equal(encodeDeduplicationId("é\r\na b"), "%C3%A9%0D%0Aa%20b");
-  assert.equal(encodeDeduplicationId("\ud800"), "%EF%BF%BD");
+  assert.equal(encodeName("key", "é\r\na", "b"), "key:%C3%A9%0D%0Aa%20b");
+  assert.equal(encodeName("key", "\ud800"), "key:%EF%BF%BD");
 });

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a client of a hub cannot suppress the events of another by their deduplication ids", async () => {
@@ -20,6 +21,30 @@ Deno.test("a client of a hub cannot suppress the events of another by their dedu
   const headers = { authorization: "Bearer 1", "idempotency-key": "17" };
   const byHttp = await fetch(`${served.url}/pub/order`, { method: "POST", headers, body: "17" });
   assert(ids.has((await byHttp.json()).id));
+});
+
+Deno.test("HTTP, a 9P server and ollie pub report a duplicate", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using ninep = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
+  await using ninepClient = new NinepBus(ninep.addresses[0]);
+  const post = async (path: string, headers: HeadersInit, body: string) =>
+    await (await fetch(`${hub.url}${path}`, { method: "POST", headers, body })).json();
+  const first = await post("/pub/order", { "idempotency-key": "17" }, "1");
+  assert.deepEqual(Object.keys(first), ["id", "time"]);
+  const line = '{"topic":"order","payload":2,"deduplication_id":"17"}\n';
+  const repeats = [
+    await post("/pub/order", { "idempotency-key": "17" }, "2"),
+    await post("/pub", { "content-type": "application/x-ndjson" }, line),
+    await ninepClient.publish("order", "2", { deduplicationId: "17" }),
+  ];
+  assert.deepEqual(repeats, Array(3).fill({ ...first, duplicate: true }));
+  const { code, stderr } = await ollie(["pub", "--json", hub.url.replace("http", "ws")], { stdin: line + line });
+  assert.deepEqual([code, stderr], [
+    0,
+    `ollie pub: not published again: ${first.id} has the same topic and key\n`.repeat(2),
+  ]);
 });
 
 Deno.test("a hub and a 9P server refuse a deduplication id of more than 1000 characters", async () => {

@@ -93,8 +93,8 @@ Deno.test("an event that is published twice with one name is stored once, and bo
   const deduplicationId = "order 1/é";
   const first = await bus.publish("a", "1", { deduplicationId });
   await bus.publish("a", "2");
-  assert.deepEqual(await bus.publish("a", "3", { deduplicationId }), first);
-  assert.deepEqual(await other.publish("a", "4", { deduplicationId }), first);
+  assert.deepEqual(await bus.publish("a", "3", { deduplicationId }), { ...first, duplicate: true });
+  assert.deepEqual(await other.publish("a", "4", { deduplicationId }), { ...first, duplicate: true });
   const events = await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start", until: "now" }), Infinity);
   assert.deepEqual(events.map((event) => event.text()), ["1", "2"]);
   assert.deepEqual([events[0].id, events[0].time], [first.id, first.time]);

@@ -90,6 +90,32 @@ Deno.test("NATS does not repeat a delayed event after a purge and a restart", as
   assert.deepEqual(await storedTexts(bus), ["2"]);
 });
 
+Deno.test("of the schedules with one key that are added together on NATS, the last one waits", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = new NatsBus(server.url(), STREAM);
+  const schedule = (payload: string, options: object) =>
+    bus.publish("n", payload, { ...options, deduplicationId: "k" });
+  await schedule("moved", soon(60_000));
+  const results = await Promise.all([
+    schedule("now", soon(-1)),
+    ...["1", "2", "3"].map((n) => schedule(n, { due: FAR })),
+  ]);
+  const { id } = results[3];
+  assert.deepEqual(await bus.later?.list(), [{ id, time: FAR, topic: "n" }]);
+  assert.equal(new TextDecoder().decode((await bus.later?.read(id))?.payload), "3");
+  assert.deepEqual(await storedTexts(bus), ["now"]);
+});
+
+Deno.test("NATS does not store a retry after its window, or after its due time", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = new NatsBus(server.url(), STREAM);
+  for (const [ageMs, options] of [[300_000, {}], [300_000, { due: FAR }], [0, soon(-1)]] as const) {
+    const producer = { id: "p", sequence: 0, oldest: 0, firstSentAt: Date.now() - ageMs };
+    await assert.rejects(bus.publish("n", "", { ...options, producer }), { code: "unknown-outcome" });
+  }
+  assert.deepEqual([await storedTexts(bus), await bus.later?.list()], [[], []]);
+});
+
 Deno.test("a recurring event on NATS is replaced, published, listed and cancelled by its key", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), STREAM);

@@ -80,7 +80,7 @@ for (const program of ["nats-server", "nats-server-current"]) {
         ["d", "e", "d", "f"].map((id) => bus.publish("n", id, { deduplicationId: id })),
       );
       expected.push("d", "e", "f");
-      assert.deepEqual(results[2], results[0]);
+      assert.deepEqual(results[2], { ...results[0], duplicate: true });
       assert.deepEqual(await readTexts(), expected);
     });
 

@@ -9,7 +9,8 @@ import { RedisPublisher } from "../../../../lib/backends/redis/stream/publisher.
 import { Topology } from "../../../../lib/backends/redis/topology.ts";
 import { BusError } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
-import { takeTexts } from "../../../support/reading.ts";
+import { startLossyProxy } from "../../../support/lossy_proxy.ts";
+import { storedTexts, takeTexts } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 const NOT_ACKNOWLEDGED = /has not acknowledged the event: .+; the server may or may not have received it/;
@@ -108,6 +109,18 @@ Deno.test("events for channels still arrive when their bus is closed right away"
   assert.deepEqual(await takeTexts(events, 3), ["1", "2", "3"]);
 });
 
+Deno.test("an error of Redis after a lost reply is an unknown outcome", async () => {
+  await using redis = await TestRedis.start();
+  using proxy = await startLossyProxy(redis.port);
+  await using bus = new RedisBus(`redis://127.0.0.1:${proxy.port}/a`);
+  await bus.publish("n", "1");
+  proxy.loseAnswer(() => redis.run("ACL", "SETUSER", "default", "-eval"));
+  await assert.rejects(bus.publish("n", "2"), { code: "unknown-outcome" });
+  await assert.rejects(bus.publish("n", "3"), { code: "forbidden" });
+  await redis.run("ACL", "SETUSER", "default", "+eval");
+  assert.deepEqual(await storedTexts(bus), ["1", "2"]);
+});
+
 Deno.test("a stream remembers each deduplication id of a batch for its own window", async () => {
   await using redis = await TestRedis.start();
   await using bus = new RedisBus(redis.url("a"), { channels: true });
@@ -116,7 +129,7 @@ Deno.test("a stream remembers each deduplication id of a batch for its own windo
   await Promise.all(all.map((options, at) => bus.publish("n", `${at}`, options)));
   assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start" }), 4), ["0", "1", "2", "4"]);
   const readSeconds = async (id: string) =>
-    Number(await redis.run("TTL", `${new StreamKeys("a").deduplicationPrefix}${id}`));
+    Number(await redis.run("TTL", `${new StreamKeys("a").deduplicationPrefix}n ${id}`));
   assert.equal(Math.round(await readSeconds("long") / 3600), 96);
   assert(await readSeconds("short") <= 120);
 });

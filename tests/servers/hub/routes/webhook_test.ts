@@ -300,6 +300,14 @@ Deno.test("a delivery is published once in four days", async () => {
   assert.equal([...Deno.readDirSync(`${hub.path}/events`)].length, 2);
 });
 
+Deno.test("a delayed webhook is stored once, also when its retry comes after it was due", async () => {
+  await using hub = await served();
+  for (let n = 0; n < 2; n++) {
+    await hub.post("/pub/hook.a?due=2020-01-01T00:00Z", { ...bearer("all-t0ken"), "webhook-id": "a" });
+  }
+  assert.deepEqual(await hub.stored(), ["1"]);
+});
+
 Deno.test("a delivery id suppresses no event of another sender or topic", async () => {
   await using hub = await served();
   await hub.post("/pub/hook.a?token=other-t0ken", { "webhook-id": "a" }, "other sender");

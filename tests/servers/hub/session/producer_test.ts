@@ -14,7 +14,7 @@ async function publish(hub: LocalHub, members: object, token?: string): Promise<
   return (await client.hear()).payload;
 }
 
-for (const bus of ["a database", "a bus that has only keys"]) {
+for (const bus of ["a database", "another hub"]) {
   Deno.test(`a hub on ${bus} stores one event for each token, producer and sequence`, async () => {
     using directory = temporaryDirectory();
     const database = `sqlite:${directory.path}/bus`;
@@ -63,7 +63,7 @@ Deno.test("a hub refuses an invalid producer", async () => {
   for (const producer of changes.map((change) => ({ ...FIRST, ...change }))) {
     const { code, reason } = await publish(hub, { producer });
     assert.equal(code, "invalid", JSON.stringify(producer));
-    assert.match(reason, /^"producer(\.id)?" takes/);
+    assert.match(reason, /^"producer" takes/);
   }
 });
 
@@ -74,18 +74,13 @@ Deno.test("a hub refuses an event whose producer no longer awaits it", async () 
   assert.equal((await publish(hub, { producer: FIRST })).code, "conflict");
 });
 
-Deno.test("a hub ignores a producer beside a key, and on a bus without deduplication", async () => {
+Deno.test("a hub takes a retry within a day, and reports an unknown outcome for an older one", async () => {
   using directory = temporaryDirectory();
-  await using database = await LocalHub.start(`sqlite:${directory.path}/bus`);
-  await using memory = await LocalHub.start();
-  const ids = new Set<string>();
-  for (const deduplication_id of ["a", "b"]) {
-    for (const [hub, members] of [[database, { deduplication_id }], [memory, {}]] as const) {
-      const { at, reason } = await publish(hub, { producer: FIRST, ...members });
-      ids.add(at ?? assert.fail(reason));
-    }
-  }
-  assert.equal(ids.size, 4);
+  await using hub = await LocalHub.start(`sqlite:${directory.path}/bus`);
+  const retry = (hours: number) => publish(hub, { producer: { ...FIRST, age_ms: hours * 3_600_000 } });
+  const first = await publish(hub, { producer: FIRST });
+  assert.deepEqual(await retry(23), first);
+  assert.equal((await retry(25)).code, "unknown-outcome");
 });
 
 Deno.test("a hub schedules a delayed event once when its producer sends it again", async () => {
