@@ -13,6 +13,9 @@ async function checkDelay(publisher: Bus, subscriber: Bus): Promise<void> {
   await events.ready;
   await publisher.publish("n", "at once", { due: "2000-01-01T00:00Z" });
   assert.equal((await events.next()).value?.text(), "at once");
+  await publisher.publish("n", "replaced", { due: FAR_FUTURE, deduplicationId: "k" });
+  await publisher.publish("n", "moved", { due: new Date(Date.now() + 30).toISOString(), deduplicationId: "k" });
+  assert.equal((await events.next()).value?.text(), "moved");
   const due = new Date(Date.now() + 30).toISOString();
   await publisher.publish("n", "later", { due, headers: { a: "b" }, via: ["0".repeat(32)] });
   const { value } = await events.next();
@@ -71,20 +74,9 @@ async function checkRead(bus: Bus): Promise<void> {
   }
 }
 
-/** Moves a schedule by its key, to an earlier time. */
-async function checkMove(bus: Bus): Promise<void> {
-  await using events = bus.subscribe("n");
-  await events.ready;
-  const schedule = (payload: string, due: string) => bus.publish("n", payload, { due, deduplicationId: "k" });
-  await schedule("replaced", FAR_FUTURE);
-  await schedule("moved", new Date(Date.now() + 30).toISOString());
-  assert.equal((await events.next()).value?.text(), "moved");
-}
-
 /** Tests the delayed events of a backend. */
 export function testDelayedEvents(backend: Backend): void {
   testOn(backend, "the bus and its servers publish an event when it is due", checkBus);
-  testOn(backend, "a schedule with a key replaces the waiting one", checkMove);
   testOn(backend, "delayed events are listed in the order in which they are due", checkOrder);
   testOn(backend, "a delayed or recurring event can be read until it is cancelled", checkRead);
 }

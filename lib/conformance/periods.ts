@@ -202,12 +202,6 @@ const CASES: Readonly<Record<string, Case>> = {
     const [copy] = await take(events, 1);
     assert.equal(copy.originalTime ?? copy.time, ORIGINAL_TIME);
   },
-  "an event that is published twice with one deduplication id": async (bus, topic) => {
-    const deduplicationId = `${topic}/1`;
-    const first = await bus.publish(topic, "1", { deduplicationId });
-    assert.deepEqual(await bus.publish(topic, "2", { deduplicationId }), { ...first, duplicate: true });
-    assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1");
-  },
   "equal copies with three deduplication ids": async (bus, topic) => {
     const publish = (id: number) => bus.publish(topic, "1", { time: ORIGINAL_TIME, deduplicationId: `${topic}/${id}` });
     const published = await Promise.all([1, 2, 3].map(publish));

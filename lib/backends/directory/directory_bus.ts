@@ -55,7 +55,6 @@ const NETWORK_CAPABILITIES: Capabilities = {
   ...FILE_CAPABILITIES,
   deduplication: false,
   longDeduplication: false,
-  delayedDeduplication: false,
   producers: false,
   scheduling: false,
   work: false,

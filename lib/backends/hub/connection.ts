@@ -302,11 +302,8 @@ export class ClientConnection {
     this.hasAnswered ||= message.type !== "__error";
     if (message.type === "__published_batch") {
       for (const [ref, at, time, duplicate] of message.payload.receipts) {
-        this.#replyHandlers.get(ref)?.({
-          type: "__published",
-          payload: { ref, at, time, duplicate },
-          text: message.text,
-        });
+        const payload = { ref, at, time, duplicate };
+        this.#replyHandlers.get(ref)?.({ type: "__published", payload, text: message.text });
       }
       return;
     }

@@ -5,7 +5,7 @@
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
-import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
+import { type Capabilities, FILE_CAPABILITIES, intersectCapabilities } from "../../core/bus/capabilities.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { BusEvent, createFallbackId } from "../../core/event/event.ts";
@@ -28,17 +28,10 @@ import { toTransport, type Transport } from "./transport.ts";
 
 /** The features that the protocol carries. A hub replaces `published-by` with the name of the client's token. */
 const PROTOCOL_CAPABILITIES: Capabilities = {
-  ...NO_CAPABILITIES,
-  replay: true,
-  tombstones: true,
-  headers: true,
-  backdating: true,
-  deduplication: true,
-  producers: true,
-  scheduling: true,
-  expiry: true,
-  work: true,
-  priority: true,
+  ...FILE_CAPABILITIES,
+  longDeduplication: false,
+  sync: false,
+  publishedBy: false,
 };
 
 /**

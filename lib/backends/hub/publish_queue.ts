@@ -9,6 +9,7 @@
 import type { ProducerSequence, Published, PublishOptions } from "../../core/bus/bus.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { encodeProducer, normalizePublishOptions, PRODUCER_WINDOW } from "../../core/bus/publish/options.ts";
+import { PendingEvents } from "../../core/bus/publish/pending_events.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { TTL_HEADER } from "../../core/event/headers.ts";
 import { Queue } from "../../platform/async/queue.ts";
@@ -33,12 +34,14 @@ export interface QueuedEventOptions extends PublishOptions {
   readonly ageMs?: number;
 }
 
-interface PendingEvent extends Omit<PromiseWithResolvers<Published>, "promise"> {
+interface PendingEvent {
+  readonly result: PromiseWithResolvers<Published>;
   readonly topic: string;
   readonly envelope: string;
   readonly bytes: number;
   readonly series: object | undefined;
-  readonly sequence: number;
+  /** Its number among the events of this producer. */
+  readonly token: number;
   /** The numbers that another publisher gave it, for which this client passes it on. */
   readonly producer: ProducerSequence | undefined;
   /** When its time to live began, in milliseconds since 1970. Unlike `performance.now()`, that counts a suspend. */
@@ -57,25 +60,24 @@ export class PublishQueue {
   readonly #beforeSend: () => void;
   readonly #maxBytes: number;
   /** All events, in order. */
-  readonly #events = new Set<PendingEvent>();
+  readonly #events: PendingEvents<PendingEvent>;
   /** The events that this connection has yet to send. It skips any that have failed meanwhile. */
   readonly #unsent = new Queue<PendingEvent>();
   readonly #inFlight = new Set<PendingEvent>();
   readonly #producerId = generateIdentity();
-  #nextSequence = 0;
+  #nextToken = 0;
   #connection: ClientConnection | undefined;
   /** The last event of any series that has been sent. The hub follows one series of a connection at a time. */
   #lastOfSeries: PendingEvent | undefined;
-  #bytes = 0;
   #inFlightBytes = 0;
   #closedError: BusError | undefined;
-  #onDrained: (() => void) | undefined;
 
   /** @param beforeSend sends the messages that must precede the events */
   constructor(hubName: string, beforeSend: () => void, maxBytes = DEFAULT_MAX_QUEUE_BYTES) {
     this.#hubName = hubName;
     this.#beforeSend = beforeSend;
     this.#maxBytes = maxBytes;
+    this.#events = new PendingEvents(maxBytes);
   }
 
   /** Number of events. */
@@ -99,13 +101,6 @@ export class PublishQueue {
       const reason = `it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`;
       throw new RefusedEventError(this.#formatError(topic, reason));
     }
-    if (this.#bytes + bytes > this.#maxBytes) {
-      const reason = `the queue is full (${this.size} events, ${this.#bytes} bytes unacknowledged); ` +
-        "publish more slowly or raise maxQueueBytes";
-      throw new BusError("overloaded", this.#formatError(topic, reason));
-    }
-    const { promise, resolve, reject } = Promise.withResolvers<Published>();
-    const sequence = this.#nextSequence++;
     const hasTtl = (options.ageMs ?? options.ttlMs ?? options.headers?.[TTL_HEADER]) !== undefined;
     const queuedAt = hasTtl && !(options.due ?? options.cron ?? options.time)
       ? Date.now() - (options.ageMs ?? 0)
@@ -113,24 +108,13 @@ export class PublishQueue {
     const { series, producer } = options;
     const firstSentAt = producer?.firstSentAt;
     const isRetry = firstSentAt !== undefined;
-    const pending = {
-      topic,
-      envelope,
-      bytes,
-      series,
-      sequence,
-      producer,
-      queuedAt,
-      firstSentAt,
-      isRetry,
-      resolve,
-      reject,
-    };
-    this.#bytes += bytes;
-    this.#events.add(pending);
+    const token = this.#nextToken++;
+    const result = Promise.withResolvers<Published>();
+    const pending = { topic, envelope, bytes, series, token, producer, queuedAt, firstSentAt, isRetry, result };
+    this.#events.add(pending, () => `${JSON.stringify(topic)} to ${this.#hubName}`);
     this.#unsent.push(pending);
     this.#flush();
-    return promise;
+    return result.promise;
   }
 
   #formatOptions(topic: string, options: PublishOptions): string {
@@ -144,15 +128,15 @@ export class PublishQueue {
   /** Refuses further events. Resolves when the queue is empty; `undefined` if it is. */
   drain(error: BusError): Promise<void> | undefined {
     this.#closedError = error;
-    return this.size === 0 ? undefined : new Promise((resolve) => this.#onDrained = resolve);
+    return this.#events.drain();
   }
 
   /** Rejects all events, also later ones. */
   fail(error: BusError): void {
     this.#closedError = error;
-    for (const event of this.#events) {
+    for (const event of this.#events.values()) {
       this.#remove(event);
-      event.reject(event.firstSentAt === undefined ? error : toUnacknowledgedError(error));
+      event.result.reject(event.firstSentAt === undefined ? error : toUnacknowledgedError(error));
     }
   }
 
@@ -188,7 +172,7 @@ export class PublishQueue {
     this.#inFlightBytes = 0;
     this.#lastOfSeries = undefined;
     this.#unsent.clear();
-    for (const event of this.#events) this.#unsent.push(event);
+    for (const event of this.#events.values()) this.#unsent.push(event);
   }
 
   /** Sends events until the maximum is in flight. */
@@ -196,10 +180,10 @@ export class PublishQueue {
     this.#beforeSend();
     const connection = this.#connection;
     for (let event; connection?.isOpen && (event = this.#unsent.first) !== undefined; this.#unsent.shift()) {
-      if (!this.#events.has(event)) continue;
+      if (this.#events.get(event.token) === undefined) continue;
       // The number of the first event that the hub has not answered.
-      const oldest = (this.#inFlight.values().next().value ?? event).sequence;
-      if (event.sequence >= oldest + PRODUCER_WINDOW || !this.#maySend(event)) return;
+      const oldest = (this.#inFlight.values().next().value ?? event).token;
+      if (event.token >= oldest + PRODUCER_WINDOW || !this.#maySend(event)) return;
       this.#inFlight.add(event);
       this.#inFlightBytes += event.bytes;
       event.firstSentAt ??= Date.now();
@@ -217,7 +201,7 @@ export class PublishQueue {
 
   #send(connection: ClientConnection, event: PendingEvent, oldest: number): void {
     let members = event.queuedAt ? `,"age_ms":${Math.max(0, Date.now() - event.queuedAt)}` : "";
-    const producer = event.producer ?? { id: this.#producerId, sequence: event.sequence, oldest };
+    const producer = event.producer ?? { id: this.#producerId, sequence: event.token, oldest };
     const firstSentAt = event.isRetry ? event.firstSentAt : undefined;
     members += `,"producer":${JSON.stringify(encodeProducer({ ...producer, firstSentAt }))}`;
     if (event.series !== undefined) {
@@ -234,7 +218,7 @@ export class PublishQueue {
     connection.sendEnvelope(frame);
     connection.whenDrained(() => {
       this.#remove(event);
-      event.resolve({ id: "", time: "" });
+      event.result.resolve({ id: "", time: "" });
       this.#flush();
     });
   }
@@ -243,7 +227,7 @@ export class PublishQueue {
     if (reply.type === "__published") {
       this.#remove(event);
       const { at: id, time, duplicate } = reply.payload;
-      event.resolve(duplicate ? { id, time, duplicate } : { id, time });
+      event.result.resolve(duplicate ? { id, time, duplicate } : { id, time });
     } else if (reply.type === "__error") {
       const error = toBusError(this.#hubName, reply.payload);
       this.#reject(event, reply.payload.refused ? new RefusedEventError(error.message, { code: error.code }) : error);
@@ -253,24 +237,23 @@ export class PublishQueue {
 
   /** Rejects an event, and the later ones of its series. */
   #reject(failed: PendingEvent, error: BusError): void {
-    const series = failed.series ? [...this.#events].filter(({ series }) => series === failed.series) : [failed];
+    const series = failed.series ? [...this.#events.values()].filter((one) => one.series === failed.series) : [failed];
     for (const event of series.slice(series.indexOf(failed))) {
       // The hub may have passed a later event to the bus together with the failed one.
       const mayBeStored = event.isRetry || (this.#inFlight.has(event) && error.code === "unknown-outcome");
       this.#remove(event);
       const message = this.#formatError(event.topic, "an earlier event of its series has failed");
       const failure = event === failed ? error : new BusError("failed", message, { cause: error });
-      event.reject(mayBeStored ? toUnacknowledgedError(failure) : failure);
+      event.result.reject(mayBeStored ? toUnacknowledgedError(failure) : failure);
     }
   }
 
   #remove(event: PendingEvent): void {
-    if (this.#events.delete(event)) this.#bytes -= event.bytes;
+    this.#events.delete(event);
     if (this.#inFlight.delete(event)) {
       this.#inFlightBytes -= event.bytes;
       this.#connection?.endRequest(event.ref);
     }
-    if (this.size === 0) this.#onDrained?.();
   }
 
   #formatError(topic: string, reason: string): string {

@@ -32,7 +32,6 @@ const CAPABILITIES: Capabilities = {
   ...NO_CAPABILITIES,
   headers: true,
   publishedBy: true,
-  delayedDeduplication: true,
   scheduling: true,
   expiry: true,
   work: true,

@@ -73,7 +73,6 @@ export class NatsDelayedEvents implements DelayedEvents {
   readonly #busStream: Stream;
   readonly #sideStream: SideStream;
   readonly #retained: NatsRetainedEvents;
-  readonly #pendingAdds = new Set<Promise<Published>>();
   /** The last running change for each topic and key. The next one waits for it, so that the last one wins. */
   readonly #lastChanges = new Map<string, Promise<unknown>>();
   /** The running checks of the sources. Events that are added at the same time share one, and stay in order. */
@@ -133,24 +132,17 @@ export class NatsDelayedEvents implements DelayedEvents {
   /** Runs a change after the earlier ones of the same topic and key. */
   async #change(action: string, { topic, options }: NewEvent, change: () => Promise<Published>): Promise<Published> {
     const name = `${topic} ${options.deduplicationId ?? crypto.randomUUID()}`;
-    const changing = this.#busStream.requestOnce(
-      action,
-      () => this.#lastChanges.get(name)?.then(change, change) ?? change(),
-    );
+    const previous = this.#lastChanges.get(name);
+    const changing = this.#busStream.requestOnce(action, () => previous?.then(change, change) ?? change());
     this.#lastChanges.set(name, changing);
-    this.#pendingAdds.add(changing);
     return await changing.finally(() => {
-      this.#pendingAdds.delete(changing);
       if (this.#lastChanges.get(name) === changing) this.#lastChanges.delete(name);
     });
   }
 
   async #addDelayed(event: NewEvent, due: string): Promise<Published> {
-    const lines: HeaderLine[] = [[SCHEDULE_HEADER, `@at ${due < MAX_DUE_TIME ? due : MAX_DUE_TIME}`], [
-      DUE_HEADER,
-      due,
-    ]];
-    const id = await this.#store(event, lines);
+    const schedule = `@at ${due < MAX_DUE_TIME ? due : MAX_DUE_TIME}`;
+    const id = await this.#store(event, [[SCHEDULE_HEADER, schedule], [DUE_HEADER, due]]);
     return { id, time: parseDueTime(id) ?? due };
   }
 
@@ -305,16 +297,6 @@ export class NatsDelayedEvents implements DelayedEvents {
   /** Returns the subject that matches schedules of this bus. Several buses may share a stream. */
   #formatSubjectFilter(kind: ScheduleKind | "*", id: string): string {
     return `${this.#sideStream.prefix}.schedule.${kind}.${id}.${this.#busStream.prefix}.>`;
-  }
-
-  /** Number of events that are being added. */
-  get pendingCount(): number {
-    return this.#pendingAdds.size;
-  }
-
-  /** Resolves when the server has answered for the events that are being added. */
-  async waitUntilIdle(): Promise<void> {
-    await Promise.allSettled(this.#pendingAdds);
   }
 
   /** Closes the stream. */

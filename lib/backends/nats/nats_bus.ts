@@ -27,6 +27,7 @@ import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts
 import { Backlog } from "../../core/bus/subscription/queued.ts";
 import type { PullSubscription } from "../../core/bus/subscription/subscription.ts";
 import { validatePayload } from "../../core/event/payload.ts";
+import { isRetained } from "../../core/event/headers.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
@@ -111,6 +112,8 @@ export class NatsBus extends AbstractBus {
   readonly #backlog: Backlog;
   readonly #subscriptions = new Set<PullSubscription>();
   readonly #live: LiveSubscriptions<Session>;
+  /** The running publishes that also write to a side stream. */
+  readonly #sideWrites = new Set<Promise<Published>>();
   readonly #workers = new Set<Jobs>();
   /** Connections to each server of a cluster; `undefined` if there is one server, or no selection. */
   #barrier: SubscriptionBarrier | undefined;
@@ -270,24 +273,30 @@ export class NatsBus extends AbstractBus {
     const hasPassed = options?.due !== undefined && !(due !== undefined && due > formatTime(systemClock()));
     // The first attempt may have stored a schedule, which the stream of the bus does not know.
     if (hasPassed) checkRetryAge(topic, producer, 0);
-    const publish = (session: Session, options = checkedOptions) =>
+    const dueOrRecurrence = recurrence ?? due;
+    const append = (session: Session, options: PublishOptions | undefined) =>
       (session.stream === undefined ? session.publisher : session.retained)
         .publish(topicToSubject(this.#address.prefix, topic), bytes, { ...options, isChained });
-    const dueOrRecurrence = recurrence ?? due;
-    if (dueOrRecurrence !== undefined) {
+    const publish = (session: Session) => {
+      if (dueOrRecurrence === undefined) {
+        const publishing = append(session, checkedOptions);
+        return isRetained(checkedOptions?.headers) ? this.#track(publishing) : publishing;
+      }
+      if (session.stream === undefined) {
+        const message = this.#formatNoStreamError(`publish ${JSON.stringify(topic)} later`);
+        throw new RefusedEventError(message, { code: "unsupported" });
+      }
       const event = { topic, payload: bytes, options: { ...checkedOptions } };
-      const schedule = (session: JetStreamSession) =>
-        hasPassed
-          ? session.delayed.supersede(
-            event,
-            publish(session, normalizePublishOptions(topic, { ...options, deduplicationId: undefined })),
-          )
-          : session.delayed.add(event, dueOrRecurrence);
-      if (this.#session?.stream !== undefined) return schedule(this.#session);
-      const createError = (message: string) => new RefusedEventError(message, { code: "unsupported" });
-      return this.#connectToStream(`publish ${JSON.stringify(topic)} later`, createError).then(schedule);
-    }
+      if (!hasPassed) return this.#track(session.delayed.add(event, dueOrRecurrence));
+      const withoutKey = normalizePublishOptions(topic, { ...options, deduplicationId: undefined });
+      return this.#track(session.delayed.supersede(event, append(session, withoutKey)));
+    };
     return this.#session === undefined ? this.#connect().then(publish) : publish(this.#session);
+  }
+
+  #track(publishing: Promise<Published>): Promise<Published> {
+    this.#sideWrites.add(publishing);
+    return publishing.finally(() => this.#sideWrites.delete(publishing));
   }
 
   /**
@@ -379,13 +388,10 @@ export class NatsBus extends AbstractBus {
     this.#session = undefined;
     if (session === undefined) return;
     const jetStream = session.stream === undefined ? undefined : session;
-    const senders = [session.publisher, jetStream?.delayed, jetStream?.retained].filter((sender) =>
-      sender !== undefined
-    );
-    const drained = Promise.all(senders.map((sender) => sender.waitUntilIdle()));
-    await waitForDrain(CLOSE_TIMEOUT_MS, drained, () => senders.reduce((sum, sender) => sum + sender.pendingCount, 0));
-    for (const sender of senders) sender.close();
-    jetStream?.records.close();
+    const { pending } = session.publisher;
+    const drained = Promise.allSettled([pending.drain(), ...this.#sideWrites]);
+    await waitForDrain(CLOSE_TIMEOUT_MS, drained, () => pending.size + this.#sideWrites.size);
+    for (const part of [session.publisher, jetStream?.delayed, jetStream?.retained, jetStream?.records]) part?.close();
     await session.connection.close();
   }
 
@@ -428,14 +434,15 @@ export class NatsBus extends AbstractBus {
   }
 
   /** Connects for an action that needs a stream. */
-  async #connectToStream(
-    action: string,
-    toError = (message: string) => new BusError("unsupported", message),
-  ): Promise<JetStreamSession> {
+  async #connectToStream(action: string): Promise<JetStreamSession> {
     const session = this.#session ?? await this.#connect();
     if (session.stream !== undefined) return session;
+    throw new BusError("unsupported", this.#formatNoStreamError(action));
+  }
+
+  #formatNoStreamError(action: string): string {
     const restartHint = this.#noStream?.kind === "missing" ? ", and restart the programs that run without it" : "";
-    throw toError(`cannot ${action}: ${this.#explainNoStream()}${restartHint}`);
+    return `cannot ${action}: ${this.#explainNoStream()}${restartHint}`;
   }
 
   #connect(): Promise<Session> {

@@ -13,6 +13,8 @@
  */
 import type { Published } from "../../core/bus/bus.ts";
 import type { QueueOptions } from "../../core/bus/publish/batch.ts";
+import { PendingEvents } from "../../core/bus/publish/pending_events.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusError, type ErrorCode, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -47,8 +49,6 @@ const BATCH_HEADER_BYTES = 128;
 const ACK_TIMEOUT_MS = 1000;
 /** Time between two checks of these limits, in milliseconds. */
 const TIMEOUT_CHECK_INTERVAL_MS = 250;
-/** Approximate memory of a queued event besides its payload, in bytes. */
-const EVENT_OVERHEAD_BYTES = 256;
 
 /** JetStream's error code for an overloaded stream. */
 const STREAM_OVERLOADED = 10_167;
@@ -69,6 +69,7 @@ const WRONG_LAST_SEQUENCE = [10_071, 10_164];
 interface PendingEvent {
   /** Its number among the events of this publisher. */
   readonly token: number;
+  readonly bytes: number;
   readonly isChained: boolean;
   readonly subject: string;
   readonly headers: Uint8Array;
@@ -88,8 +89,7 @@ interface PendingEvent {
   attempts: number;
   /** Whether the leader has reported since the last attempt that it has the event. */
   isInLog: boolean;
-  resolve(published: Published): void;
-  reject(error: BusError): void;
+  readonly result: PromiseWithResolvers<Published>;
 }
 
 /** The position of an event that was published. */
@@ -111,12 +111,12 @@ interface PubAck {
 export class NatsPublisher {
   readonly #connection: ServerConnection;
   readonly #stream: Stream | undefined;
-  readonly #maxBytes: number;
   readonly #clock: Clock;
   /** Unique name of this publisher. */
   readonly #name = createRandomName();
   readonly #inbox: string;
-  readonly #pending = new Map<number, PendingEvent>();
+  /** The events that the server has yet to acknowledge. */
+  readonly pending: PendingEvents<PendingEvent>;
   /** The unsettled events of the current batch. */
   readonly #inFlight = new Set<PendingEvent>();
   /** The last atomic batch, until it is answered. */
@@ -126,7 +126,6 @@ export class NatsPublisher {
   /** The last event that the stream has appended. */
   #lastAppended = { token: 0, sequence: 0 };
   #failFastUntil = 0;
-  #pendingBytes = 0;
   #lastToken = 0;
   #timer: ReturnType<typeof setInterval> | undefined;
   #isScheduled = false;
@@ -134,7 +133,6 @@ export class NatsPublisher {
   #checksWithoutAck = 0;
   /** Whether events wait until the stream answers. */
   #isPaused = false;
-  #idle = Promise.withResolvers<void>();
   /** The last event that the stream has acknowledged. */
   #lastAcknowledged: PublishedPosition | undefined;
 
@@ -145,7 +143,7 @@ export class NatsPublisher {
   constructor(connection: ServerConnection, stream: Stream | undefined, maxBytes: number, clock: Clock = systemClock) {
     this.#connection = connection;
     this.#stream = stream;
-    this.#maxBytes = maxBytes;
+    this.pending = new PendingEvents(maxBytes);
     this.#clock = createIncreasingClock(clock);
     this.#inbox = `_INBOX.${this.#name}.`;
     if (stream !== undefined) {
@@ -159,7 +157,7 @@ export class NatsPublisher {
       onReconnect: () => {
         this.#failFastUntil = 0;
         if (stream !== undefined) this.#pause(stream);
-        else for (const pending of this.#pending.values()) this.#send(pending);
+        else for (const pending of this.pending.values()) this.#send(pending);
         this.#scheduleSend();
       },
       onLost: (error) => this.#rejectAll(error),
@@ -204,14 +202,6 @@ export class NatsPublisher {
         `the event has ${payload.length} bytes: ${address} takes at most ${maxPayload}, of which ${headers.length} are for its headers`,
       );
     }
-    const bytes = payload.length + EVENT_OVERHEAD_BYTES;
-    if (this.#pending.size > 0 && this.#pendingBytes + bytes > this.#maxBytes) {
-      throw new BusError(
-        "overloaded",
-        `cannot publish to ${address}: the queue is full (${this.#pending.size} events, ${this.#pendingBytes} bytes unacknowledged); ` +
-          "publish more slowly or raise maxQueueBytes",
-      );
-    }
     const queuedAt = performance.now();
     if (queuedAt < this.#failFastUntil) {
       throw new BusError(
@@ -219,48 +209,35 @@ export class NatsPublisher {
         `cannot publish to ${address}: it has stopped acknowledging events; this one was not sent`,
       );
     }
-    return new Promise((resolve, reject) => {
-      const pending: PendingEvent = {
-        subject,
-        headers,
-        payload,
-        id,
-        time,
-        hasKey,
-        producer,
-        onRepeat: options.onRepeat,
-        token: ++this.#lastToken,
-        isChained,
-        queuedAt,
-        sentAt: firstSentAt === undefined ? Infinity : queuedAt - (Date.now() - firstSentAt),
-        attempts: firstSentAt === undefined ? 0 : 1,
-        isInLog: false,
-        resolve,
-        reject,
-      };
-      this.#pending.set(pending.token, pending);
-      this.#pendingBytes += bytes;
-      this.#timer ??= setInterval(() => this.#checkTimeouts(), TIMEOUT_CHECK_INTERVAL_MS);
-      if (this.#stream === undefined && this.#connection.isConnected) this.#send(pending);
-      this.#scheduleSend();
-    });
-  }
-
-  /** Number of unacknowledged events. */
-  get pendingCount(): number {
-    return this.#pending.size;
-  }
-
-  /** Resolves when the queue is empty. */
-  async waitUntilIdle(): Promise<void> {
-    if (this.#pending.size > 0) await this.#idle.promise;
+    const pending: PendingEvent = {
+      subject,
+      headers,
+      payload,
+      id,
+      time,
+      hasKey,
+      producer,
+      onRepeat: options.onRepeat,
+      token: ++this.#lastToken,
+      bytes: payload.length + EVENT_OVERHEAD_BYTES,
+      isChained,
+      queuedAt,
+      sentAt: firstSentAt === undefined ? Infinity : queuedAt - (Date.now() - firstSentAt),
+      attempts: firstSentAt === undefined ? 0 : 1,
+      isInLog: false,
+      result: Promise.withResolvers(),
+    };
+    this.pending.add(pending, () => `to ${address}`);
+    this.#timer ??= setInterval(() => this.#checkTimeouts(), TIMEOUT_CHECK_INTERVAL_MS);
+    if (this.#stream === undefined && this.#connection.isConnected) this.#send(pending);
+    this.#scheduleSend();
+    return pending.result.promise;
   }
 
   /** Rejects all queued events. */
   close(): void {
-    this.#rejectAll(
-      new BusError("closed", `the bus at ${this.#connection.address} was closed before it had acknowledged the event`),
-    );
+    const message = `the bus at ${this.#connection.address} was closed before it had acknowledged the event`;
+    this.#rejectAll(new BusError("closed", message));
   }
 
   /** Sends in the next microtask, so that events published together share a batch. */
@@ -269,7 +246,7 @@ export class NatsPublisher {
     this.#isScheduled = true;
     queueMicrotask(() => {
       this.#isScheduled = false;
-      if (!this.#connection.isConnected || this.#isPaused || this.#pending.size === 0) return;
+      if (!this.#connection.isConnected || this.#isPaused || this.pending.size === 0) return;
       if (this.#stream === undefined) this.#flush();
       else if (this.#inFlight.size === 0) this.#sendBatch(this.#stream);
     });
@@ -301,7 +278,7 @@ export class NatsPublisher {
     const maxSize = Math.min(maxPayload, publishPolicy.maxMessageBytes) - BATCH_HEADER_BYTES;
     const events: PendingEvent[] = [];
     let bytes = 0;
-    for (const pending of this.#pending.values()) {
+    for (const pending of this.pending.values()) {
       if (this.#rejectIfExpired(stream, pending)) continue;
       if (pending.token < this.#lastAppended.token && !pending.isInLog) {
         const error = new BusError("unknown-outcome", `${address} has acknowledged a later event, but not this one`);
@@ -320,7 +297,7 @@ export class NatsPublisher {
   }
 
   #send(pending: PendingEvent, reply?: string, headers = pending.headers): void {
-    if (!this.#pending.has(pending.token)) return;
+    if (this.pending.get(pending.token) === undefined) return;
     try {
       this.#connection.nats.publish(pending.subject, pending.payload, { headers: toMsgHdrs(headers), reply });
       if (pending.attempts++ === 0) pending.sentAt = performance.now();
@@ -366,8 +343,8 @@ export class NatsPublisher {
       // The events are sent again after the reconnect.
       return;
     }
-    for (const [token, pending] of this.#pending) {
-      if (token > lastToken) return;
+    for (const pending of this.pending.values()) {
+      if (pending.token > lastToken) return;
       if (pending.attempts > 0) this.#settle(pending, { id: pending.id, time: pending.time });
     }
   }
@@ -402,7 +379,7 @@ export class NatsPublisher {
       this.#acknowledgeAppended(stream, events, seq - events.length + 1);
       return;
     }
-    const pending = this.#pending.get(Number(message.subject.slice(this.#inbox.length)));
+    const pending = this.pending.get(Number(message.subject.slice(this.#inbox.length)));
     // An event that was sent twice is answered twice.
     if (pending === undefined) return;
     if (error?.err_code === DUPLICATE_IN_PROCESS || (duplicate && seq === 0)) {
@@ -475,14 +452,14 @@ export class NatsPublisher {
   #checkTimeouts(): void {
     const { isConnected } = this.#connection;
     const stream = this.#stream;
-    const [first] = this.#pending.values();
+    const [first] = this.pending.values();
     if (performance.now() - first.queuedAt >= PUBLISH_TIMEOUT_MS) {
       this.#failFastUntil = performance.now() + FAIL_FAST_MS;
       this.#rejectAll(this.#createTimeoutError(PUBLISH_TIMEOUT_MS));
     } else if (
       stream !== undefined && (this.#isPaused || ++this.#checksWithoutAck * TIMEOUT_CHECK_INTERVAL_MS >= ACK_TIMEOUT_MS)
     ) {
-      for (const pending of this.#pending.values()) this.#rejectIfExpired(stream, pending);
+      for (const pending of this.pending.values()) this.#rejectIfExpired(stream, pending);
       if (isConnected) this.#pause(stream);
     }
   }
@@ -515,7 +492,7 @@ export class NatsPublisher {
     if (!pending.isChained) return;
     const message = `cannot publish to ${this.#connection.address} after an event has failed`;
     const chainError = new BusError("unavailable", message, { cause: error });
-    for (const later of this.#pending.values()) {
+    for (const later of this.pending.values()) {
       if (later.isChained && later.token > pending.token && !this.#inFlight.has(later)) {
         this.#settle(later, addStorageStatus(later, chainError));
       }
@@ -523,16 +500,13 @@ export class NatsPublisher {
   }
 
   #settle(pending: PendingEvent, outcome: Published | BusError): void {
-    if (!this.#pending.delete(pending.token)) return;
-    if (this.#inFlight.delete(pending) && this.#pending.size > 0) this.#scheduleSend();
-    this.#pendingBytes -= pending.payload.length + EVENT_OVERHEAD_BYTES;
-    if (outcome instanceof BusError) pending.reject(outcome);
-    else pending.resolve(outcome);
-    if (this.#pending.size > 0) return;
+    if (!this.pending.delete(pending)) return;
+    if (this.#inFlight.delete(pending) && this.pending.size > 0) this.#scheduleSend();
+    if (outcome instanceof BusError) pending.result.reject(outcome);
+    else pending.result.resolve(outcome);
+    if (this.pending.size > 0) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
-    this.#idle.resolve();
-    this.#idle = Promise.withResolvers();
   }
 
   #createInboxError(error: Error): BusError {
@@ -541,7 +515,7 @@ export class NatsPublisher {
   }
 
   #rejectAll(error: BusError): void {
-    for (const pending of this.#pending.values()) this.#settle(pending, addStorageStatus(pending, error));
+    for (const pending of this.pending.values()) this.#settle(pending, addStorageStatus(pending, error));
   }
 }
 

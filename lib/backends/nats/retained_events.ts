@@ -43,7 +43,6 @@ export class NatsRetainedEvents {
   readonly #busStream: Stream;
   readonly #publisher: NatsPublisher;
   readonly #sideStream: SideStream;
-  readonly #pendingCopies = new Set<Promise<Published>>();
   /** The subjects whose copies are being stored. Of a subject's queued events, only the last needs a copy. */
   readonly #writesBySubject = new Map<
     string,
@@ -60,11 +59,7 @@ export class NatsRetainedEvents {
   publish(subject: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
     if (!isRetained(options.headers)) return this.#publisher.publish(subject, payload, options);
     const topic = subjectToTopic(this.#busStream.prefix, subject);
-    const copying = this.#copy(this.#publisher.publish(subject, payload, options), { topic, payload, options });
-    this.#pendingCopies.add(copying);
-    const remove = () => this.#pendingCopies.delete(copying);
-    copying.then(remove, remove);
-    return copying;
+    return this.#copy(this.#publisher.publish(subject, payload, options), { topic, payload, options });
   }
 
   async #copy(publishing: Promise<Published>, event: Omit<Original, keyof Published>): Promise<Published> {
@@ -188,16 +183,6 @@ export class NatsRetainedEvents {
       yield copies.filter(({ topic }) => topic.startsWith(prefix))
         .map((copy) => new BusEvent({ ...copy, topic: copy.topic.slice(prefix.length) }));
     }
-  }
-
-  /** Number of copies that the server has yet to store. */
-  get pendingCount(): number {
-    return this.#pendingCopies.size;
-  }
-
-  /** Resolves when the server has stored all copies. */
-  async waitUntilIdle(): Promise<void> {
-    await Promise.allSettled(this.#pendingCopies);
   }
 
   /** Closes the stream. */

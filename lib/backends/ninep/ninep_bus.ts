@@ -12,7 +12,7 @@ import type {
   SubscribeOptions,
   Subscription,
 } from "../../core/bus/bus.ts";
-import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
+import { type Capabilities, FILE_CAPABILITIES, intersectCapabilities } from "../../core/bus/capabilities.ts";
 import { generateIdentity, isIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities, encodeProducer, normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
@@ -30,17 +30,10 @@ import { NinepSubscription } from "./subscription.ts";
 
 /** The features that the protocol carries. */
 const PROTOCOL_CAPABILITIES: Capabilities = {
-  ...NO_CAPABILITIES,
-  replay: true,
-  tombstones: true,
-  headers: true,
-  backdating: true,
-  deduplication: true,
-  producers: true,
-  scheduling: true,
-  expiry: true,
-  publishedBy: true,
-  priority: true,
+  ...FILE_CAPABILITIES,
+  longDeduplication: false,
+  sync: false,
+  work: false,
 };
 
 /**

@@ -243,8 +243,9 @@ export class RedisBus extends AbstractBus {
     if (this.#connected !== undefined) {
       // Events that were published before this call are in the queue from here on.
       await this.#connected.catch(() => {});
-      closing = this.#publisher.waitUntilIdle().then(() => this.#stream?.publisher.close()).catch(() => {});
-      await waitForDrain(CLOSE_TIMEOUT_MS, closing, () => this.#publisher.pendingCount);
+      const { pending } = this.#publisher.unacknowledged;
+      closing = Promise.allSettled([pending.drain(), this.#stream?.publisher.close()]);
+      await waitForDrain(CLOSE_TIMEOUT_MS, closing, () => pending.size);
     }
     this.#isClosed = true;
     for (const subscription of this.#subscriptions) subscription.end();

@@ -5,15 +5,13 @@
  * @module
  */
 import type { ProducerSequence, Published } from "../../core/bus/bus.ts";
+import { PRODUCER_MEMORY_MS } from "../../core/bus/publish/options.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 
 /** The table, whose rows are in the order in which they were `saved`. That is in milliseconds since 1970. */
 export const PRODUCER_SCHEMA =
   "CREATE TABLE producers (id TEXT NOT NULL UNIQUE, saved INTEGER NOT NULL, progress TEXT NOT NULL) STRICT";
-
-/** Time for which a store remembers a producer after its last event, in milliseconds. */
-const PRODUCER_TTL_MS = 24 * 3_600_000;
 
 /** Number of producers beyond which a store forgets those that have been idle longest. */
 const MAX_PRODUCERS = 100_000;
@@ -81,7 +79,7 @@ export class Producers {
       const count = this.sql.getNumber("SELECT count(*) AS number FROM producers") ?? 0;
       if (count > MAX_PRODUCERS) this.#removeOldest(count - MAX_PRODUCERS, now, 0);
     }
-    this.#removeOldest(2 * this.recent.size, now, PRODUCER_TTL_MS);
+    this.#removeOldest(2 * this.recent.size, now, PRODUCER_MEMORY_MS);
     this.recent.clear();
   }
 

@@ -45,6 +45,12 @@ function pickRarely<const Value>(period: number, ...values: Value[]): fc.Arbitra
   return fc.oneof({ weight: period - 1, arbitrary: fc.constant(undefined) }, fc.constantFrom(...values));
 }
 
+const producerIds = ["i", "é /"];
+const producer = pickRarely(
+  5,
+  ...producerIds.flatMap((id) => [0, 1, 2].map((sequence) => ({ id, sequence, oldest: 0 }))),
+);
+
 /** @param rarity the period of the options that often keep an event from subscribers */
 function generateDraft(rarity: number): fc.Arbitrary<Draft> {
   return fc.record({
@@ -56,10 +62,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     via: pickRarely(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
     deduplicationId: pickRarely(3, "i", "i", "é /", ""),
     deduplicationWindow: pickRarely(rarity, "minutes", "days"),
-    producer: pickRarely(
-      5,
-      ...["i", "é /"].flatMap((id) => [0, 1, 2].map((sequence) => ({ id, sequence, oldest: 0 }))),
-    ),
+    producer,
     // An hour has passed only for a copy.
     ttlMs: pickRarely(4, 0, 3_600_000, 1e13),
     sync: pickRarely(rarity, false, true),
@@ -74,21 +77,13 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
 }
 
 /** Schedules with few topics and keys, so that they often replace each other. */
-const keyedSchedule = fc.tuple(
-  generateDraft(40),
-  fc.constantFrom(TOPICS[0], TOPICS[1]),
-  fc.constantFrom<Partial<Draft>>(
-    ...[PAST_TIMES[0], "2100-01-01T00:00:00Z", "2101-01-01T00:00:00Z"].map((due) => ({ due })),
-    { cron: "0 3 29 2 *" },
-  ),
-).map(([draft, topic, when]) => ({
-  ...draft,
-  topic,
-  time: undefined,
-  deduplicationId: "i",
-  deduplicationWindow: undefined,
-  ...when,
-}));
+const keyedSchedule = fc.record<Draft>({
+  topic: fc.constantFrom(TOPICS[0], TOPICS[1]),
+  payload: fc.constantFrom("1", "2"),
+  deduplicationId: fc.constant("i"),
+  producer,
+  due: fc.constantFrom(PAST_TIMES[0], "2100-01-01T00:00:00Z", "2101-01-01T00:00:00Z", undefined),
+}).map((draft) => draft.due === undefined ? { ...draft, cron: "0 3 29 2 *" } : draft);
 
 const filters = fc.constantFrom(
   [">"],

@@ -19,7 +19,7 @@ const clock = createIncreasingClock(systemClock);
 /** Publishes on the channels of one server. */
 export class ChannelPublisher {
   readonly #server: RedisServer;
-  readonly #unacknowledged: UnacknowledgedEvents;
+  readonly unacknowledged: UnacknowledgedEvents;
 
   /**
    * @param maxBytes maximum bytes in the queue; each event counts as its payload and 256 bytes
@@ -27,7 +27,7 @@ export class ChannelPublisher {
    */
   constructor(server: RedisServer, maxBytes: number, ackTimeoutMs?: number) {
     this.#server = server;
-    this.#unacknowledged = new UnacknowledgedEvents(server, maxBytes, ackTimeoutMs);
+    this.unacknowledged = new UnacknowledgedEvents(server, maxBytes, ackTimeoutMs);
   }
 
   /**
@@ -46,29 +46,19 @@ export class ChannelPublisher {
           `a channel carries no binary or deeply nested payload; use a stream, as in ${findAddressTemplate(address)}`,
       );
     }
-    const event = this.#unacknowledged.add(payload);
+    const event = this.unacknowledged.add(payload);
     this.#send(event, topicToChannel(topic), message);
     return event.result.promise;
-  }
-
-  /** Number of unacknowledged events. */
-  get pendingCount(): number {
-    return this.#unacknowledged.size;
-  }
-
-  /** Resolves when the queue is empty. */
-  waitUntilIdle(): Promise<void> {
-    return this.#unacknowledged.waitUntilIdle();
   }
 
   /** Sends an event, and retries while the server is unreachable. */
   async #send(event: UnacknowledgedEvent, channel: string, message: string): Promise<void> {
     try {
-      await this.#unacknowledged.send(event, (connection) => connection.send(["PUBLISH", channel, message]));
+      await this.unacknowledged.send(event, (connection) => connection.send(["PUBLISH", channel, message]));
       const time = formatTime(clock());
-      this.#unacknowledged.resolve(event, { id: createFallbackId(time), time });
+      this.unacknowledged.resolve(event, { id: createFallbackId(time), time });
     } catch (error) {
-      this.#unacknowledged.reject(event, error);
+      this.unacknowledged.reject(event, error);
     }
   }
 }

@@ -129,7 +129,7 @@ export class RedisPublisher {
   readonly #options: PublisherOptions;
   /** Remembers the last batch of this publisher. */
   readonly #batchKey: string;
-  readonly #unacknowledged: UnacknowledgedEvents;
+  readonly unacknowledged: UnacknowledgedEvents;
   /** The events that have yet to be sent. */
   readonly #unsent = new Queue<UnsentEvent>();
   #batchCount = 0;
@@ -140,7 +140,7 @@ export class RedisPublisher {
     this.#server = server;
     this.#keys = keys;
     this.#options = options;
-    this.#unacknowledged = new UnacknowledgedEvents(server, options.maxBytes, options.ackTimeoutMs);
+    this.unacknowledged = new UnacknowledgedEvents(server, options.maxBytes, options.ackTimeoutMs);
     this.#batchKey = keys.formatBatchKey(crypto.randomUUID());
   }
 
@@ -164,7 +164,7 @@ export class RedisPublisher {
   publish(topic: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
     const { deduplicationId, deduplicationWindow = "minutes", producer } = options;
     checkRetryAge(topic, producer, PRODUCER_TTL_SECONDS * 1000 - PUBLISH_TIMEOUT_MS);
-    const event = this.#unacknowledged.add(payload, options.isChained);
+    const event = this.unacknowledged.add(payload, options.isChained);
     // No topic has a space or is empty, so the names are unambiguous.
     const key = deduplicationId
       ? [`${topic} ${deduplicationId}`, DEDUPLICATION_WINDOW_SECONDS[deduplicationWindow]]
@@ -185,18 +185,9 @@ export class RedisPublisher {
     return event.result.promise;
   }
 
-  /** Number of unacknowledged events. */
-  get pendingCount(): number {
-    return this.#unacknowledged.size;
-  }
-
-  /** Resolves when the queue is empty. */
-  async waitUntilIdle(): Promise<void> {
-    await this.#running;
-  }
-
-  /** Deletes the key that deduplicates the last batch. */
+  /** Deletes the key that deduplicates the last batch, once that has its reply. */
   async close(): Promise<void> {
+    await this.#running;
     if (this.#batchCount > 0) {
       await this.#server.runWithRetry((connection) => connection.send(["DEL", this.#batchKey]), () => false);
     }
@@ -213,14 +204,14 @@ export class RedisPublisher {
           const id = result.replace(/^\D/, "");
           if (isAfterId(id, this.#lastId ?? BEFORE_FIRST)) this.#lastId = id;
           if (result.startsWith(CHANNEL_DENIED_MARK)) {
-            this.#unacknowledged.reject(event, this.#createChannelDeniedError(topic));
+            this.unacknowledged.reject(event, this.#createChannelDeniedError(topic));
           } else {
             const published = { id, time: idToTime(id) };
-            this.#unacknowledged.resolve(event, result === id ? published : { ...published, duplicate: true });
+            this.unacknowledged.resolve(event, result === id ? published : { ...published, duplicate: true });
           }
         }
       } catch (error) {
-        for (const { event } of batch) this.#unacknowledged.reject(event, error);
+        for (const { event } of batch) this.unacknowledged.reject(event, error);
       }
     }
     this.#running = undefined;
@@ -230,7 +221,7 @@ export class RedisPublisher {
     const batch: UnsentEvent[] = [];
     let bytes = 0;
     for (let next; batch.length < MAX_BATCH_SIZE && (next = this.#unsent.first) !== undefined; this.#unsent.shift()) {
-      if (!this.#unacknowledged.has(next.event)) continue;
+      if (!this.unacknowledged.has(next.event)) continue;
       bytes += next.event.bytes;
       if (batch.length > 0 && bytes > MAX_BATCH_BYTES) break;
       batch.push(next);
@@ -240,7 +231,7 @@ export class RedisPublisher {
 
   /** Drops the events that have waited for too long. They are the first ones. */
   #dropExpired(): void {
-    for (let next; (next = this.#unsent.first) !== undefined && !this.#unacknowledged.has(next.event);) {
+    for (let next; (next = this.#unsent.first) !== undefined && !this.unacknowledged.has(next.event);) {
       this.#unsent.shift();
     }
   }
@@ -263,7 +254,7 @@ export class RedisPublisher {
     command.push(++this.#batchCount, deduplicationPrefix, channels ? 1 : 0);
     for (const { command: event } of batch) for (const argument of event) command.push(argument);
     // The last event was published last, so it may wait longest.
-    const reply = await this.#unacknowledged.send(batch[batch.length - 1].event, (connection) => {
+    const reply = await this.unacknowledged.send(batch[batch.length - 1].event, (connection) => {
       const replying = connection.send(command);
       retention?.recordPublished(batch.length, connection);
       return replying;

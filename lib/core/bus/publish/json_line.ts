@@ -27,6 +27,8 @@ export class EventLineError extends Error {
   override name = "EventLineError";
 }
 
+const TIME_EXPECTED = "a time such as 2026-12-01T08:00:00Z";
+const TTL_EXPECTED = 'a length of time such as "30s"';
 const FORMAT_HINT = 'an event is {"topic": ..., "payload": ...}, or has "payload_base64" in place of "payload"';
 
 /**
@@ -44,7 +46,7 @@ export function parseEventLine(line: string): EventLine {
     throw new EventLineError(`this is not JSON, or too complex: ${FORMAT_HINT}`, { cause: errorMessage(error) });
   }
   const members = typeof parsed === "object" && parsed !== null ? parsed as Readonly<Record<string, unknown>> : {};
-  const { topic, via, headers, time, original_time = time, deduplication_id, due } = members;
+  const { topic, via, headers, time, original_time = time, deduplication_id, due, ttl, cron, tz, priority } = members;
   if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${FORMAT_HINT}`);
   if (via !== undefined && !isVia(via)) {
     throw new EventLineError(`via takes a list of identities of buses, ${MAX_HOPS} at most`);
@@ -55,24 +57,22 @@ export function parseEventLine(line: string): EventLine {
   if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
     throw new EventLineError(`deduplication_id takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
   }
-  const { priority } = members;
   const producer = decodeProducer(members.producer, EventLineError);
   if (priority !== undefined && !isPriority(priority)) throw new EventLineError(`priority takes ${PRIORITY_RANGE}`);
   const content = extractLineContent(line, members, addPriorityHeader(topic, { headers, priority }));
+  const timeName = original_time === time ? "time" : "original_time";
   return {
     topic,
     payload: content.payload,
     ...via === undefined ? {} : { via },
     ...content.headers === undefined ? {} : { headers: content.headers },
-    ...original_time === undefined
-      ? {}
-      : { time: parseTimeMember(original_time, original_time === time ? "time" : "original_time") },
-    ...deduplication_id === undefined ? {} : { deduplicationId: deduplication_id },
+    ...original_time !== undefined && { time: parseMember(timeName, original_time, normalizeTime, TIME_EXPECTED) },
+    ...deduplication_id !== undefined && { deduplicationId: deduplication_id },
     ...producer && { producer },
-    ...due === undefined ? {} : { due: parseDueMember(due) },
-    ...members.ttl === undefined ? {} : { ttlMs: parseTtlMember(members.ttl) },
-    ...members.cron === undefined ? {} : { cron: parseStringMember(members.cron, "cron", "0 3 * * *") },
-    ...members.tz === undefined ? {} : { timeZone: parseStringMember(members.tz, "tz", "Europe/Berlin") },
+    ...due !== undefined && { due: parseMember("due", due, parseDue, "a time, or a length of time such as 10m") },
+    ...ttl !== undefined && { ttlMs: parseMember("ttl", ttl, parseDuration, TTL_EXPECTED).milliseconds },
+    ...cron !== undefined && { cron: parseMember("cron", cron, String, 'a text such as "0 3 * * *"') },
+    ...tz !== undefined && { timeZone: parseMember("tz", tz, String, 'a text such as "Europe/Berlin"') },
   };
 }
 
@@ -96,7 +96,9 @@ export function extractLineContent(
     if (bytes === undefined) throw new EventLineError("payload_base64 is not base64");
     return { payload: bytes, headers };
   }
-  if (payload_text !== undefined) return { payload: parseStringMember(payload_text, "payload_text", "1.10"), headers };
+  if (payload_text !== undefined) {
+    return { payload: parseMember("payload_text", payload_text, String, 'a text such as "1.10"'), headers };
+  }
   if (typeof payload === "string") {
     const marked = markText(payload, headers);
     return { payload: jsonToPayload(payload, marked), headers: marked };
@@ -106,25 +108,9 @@ export function extractLineContent(
   return { payload: json, headers };
 }
 
-function parseTimeMember(text: unknown, name: string): string {
-  const time = typeof text === "string" ? normalizeTime(text) : undefined;
-  if (time !== undefined) return time;
-  throw new EventLineError(`${name} takes a time such as 2026-12-01T08:00:00Z, not ${JSON.stringify(text)}`);
-}
-
-function parseStringMember(value: unknown, name: string, example: string): string {
-  if (typeof value === "string") return value;
-  throw new EventLineError(`${name} takes a text such as "${example}", not ${JSON.stringify(value)}`);
-}
-
-function parseTtlMember(text: unknown): number {
-  const ttl = typeof text === "string" ? parseDuration(text) : undefined;
-  if (ttl !== undefined) return ttl.milliseconds;
-  throw new EventLineError(`ttl takes a length of time such as "30s", not ${JSON.stringify(text)}`);
-}
-
-function parseDueMember(text: unknown): string {
-  const due = typeof text === "string" ? parseDue(text) : undefined;
-  if (due !== undefined) return due;
-  throw new EventLineError(`due takes a time, or a length of time such as 10m, not ${JSON.stringify(text)}`);
+/** Parses a member that must be a text. */
+function parseMember<Value>(name: string, text: unknown, parse: (text: string) => Value | undefined, expected: string) {
+  const value = typeof text === "string" ? parse(text) : undefined;
+  if (value !== undefined) return value;
+  throw new EventLineError(`${name} takes ${expected}, not ${JSON.stringify(text)}`);
 }

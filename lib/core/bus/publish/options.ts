@@ -163,9 +163,12 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
 
 /** Returns options with as much deduplication as a bus has, for a publisher that prefers a duplicate to an error. */
 export function limitDeduplication(options: PublishOptions, capabilities: Capabilities): PublishOptions {
-  if (capabilities.longDeduplication) return options;
-  const keepsId = capabilities.deduplication || isScheduled(options);
-  return { ...options, deduplicationId: keepsId ? options.deduplicationId : undefined, deduplicationWindow: undefined };
+  return {
+    ...options,
+    deduplicationId: capabilities.deduplication || isScheduled(options) ? options.deduplicationId : undefined,
+    deduplicationWindow: capabilities.longDeduplication ? options.deduplicationWindow : undefined,
+    producer: capabilities.producers ? options.producer : undefined,
+  };
 }
 
 // Idempotent producers. A publisher numbers its events, so that a store recognizes a retry without a key for each

@@ -89,7 +89,7 @@ export async function readPublishRequest(
   const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
   const deduplication = deliveryId === undefined
     ? { deduplicationId: idempotencyKey }
-    : toDeduplicationOptions(resolvedTopic, deliveryId, due, options.capabilities);
+    : toDeduplicationOptions(resolvedTopic, deliveryId, due !== undefined);
   const recurrence = resolveRecurrence(resolvedTopic, { cron, timeZone: tz, due });
   if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
   if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
@@ -104,18 +104,13 @@ export async function readPublishRequest(
 }
 
 /** Returns the options with which a bus publishes a webhook once, however often its sender retries. */
-function toDeduplicationOptions(
-  topic: string,
-  deliveryId: string,
-  due: string | undefined,
-  { producers }: Capabilities,
-): PublishOptions {
+function toDeduplicationOptions(topic: string, deliveryId: string, isDelayed: boolean): PublishOptions {
   if (deliveryId.length > MAX_DELIVERY_ID_LENGTH) {
     throw new HttpError(400, `the delivery id has more than ${MAX_DELIVERY_ID_LENGTH} characters; send a shorter one`);
   }
-  if (due === undefined) return { deduplicationId: deliveryId, deduplicationWindow: "days" };
+  if (!isDelayed) return { deduplicationId: deliveryId, deduplicationWindow: "days" };
   // With a key, a retry would move the schedule, or add another once that has fired.
-  return producers ? { producer: { id: `${topic} ${deliveryId}`, sequence: 0, oldest: 0 } } : {};
+  return { producer: { id: `${topic} ${deliveryId}`, sequence: 0, oldest: 0 } };
 }
 
 /** Whether the body is a CloudEvent in structured mode. */

@@ -291,7 +291,7 @@ Deno.test("the event of a webhook has the priority of its sender, and no header 
 
 Deno.test("a delivery is published once in four days", async () => {
   await using hub = await served();
-  const deliver = async () => (await hub.post(GITHUB, signedByGitHub("1", "a"))).text;
+  const deliver = async () => JSON.parse((await hub.post(GITHUB, signedByGitHub("1", "a"))).text).id;
   const responses = await Promise.all([deliver(), deliver(), deliver()]);
   hub.clock.aheadMs = 95 * 3_600_000;
   assert.equal(new Set([...responses, await deliver()]).size, 1);

@@ -33,7 +33,7 @@ for (const bus of ["a database", "another hub"]) {
   });
 }
 
-Deno.test("a hub keeps each record of a producer small when its oldest event lags", async () => {
+Deno.test("a hub recognizes the retries of a whole window when the oldest event lags", async () => {
   using directory = temporaryDirectory();
   await using hub = await LocalHub.start(directory.path);
   using client = await RawWebSocket.connect(hub.port);
