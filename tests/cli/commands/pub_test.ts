@@ -167,7 +167,8 @@ Deno.test("--header adds headers, and --id publishes once", async () => {
   const bus = directory.path;
   const args = ["pub", "-v", "--header", "Content-Type=text/plain; charset=utf-8", "--header=a=b=c", "--id", "1", bus];
   const ids = await Promise.all(["red", "blue", "green"].map((text) => ollie([...args, "-d", text])));
-  assert.deepEqual(ids.map(({ code, stderr }) => [code, stderr]), [[0, ""], [0, ""], [0, ""]]);
+  const notice = `ollie pub: not published again: ${ids[0].stdout.trim()} has the same topic and key\n`;
+  assert.deepEqual(ids.map(({ code, stderr }) => [code, stderr]).sort(), [[0, ""], [0, notice], [0, notice]]);
   assert.equal(new Set(ids.map(({ stdout }) => stdout)).size, 1);
   assert.equal(readEvents(bus).length, 1);
   const { headers } = JSON.parse((await ollie(["sub", "-f", "json", bus])).stdout);

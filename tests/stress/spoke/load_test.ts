@@ -104,7 +104,5 @@ Deno.test("a Spoke loses no event that it publishes when the hub is killed and r
   await using bus = await openBus(directory.path);
   const stored = bus.subscribe("n", { from: "start", until: "now" });
   const numbers = await Array.fromAsync(stored, (event) => Number(event.text()));
-  // An event may be repeated if the hub was killed between publishing and acknowledging it. Otherwise all are there, in
-  // order.
-  assert.deepEqual([...new Set(numbers)], Array.from({ length: published }, (_, i) => i));
+  assert.deepEqual(numbers, Array.from({ length: published }, (_, i) => i));
 });

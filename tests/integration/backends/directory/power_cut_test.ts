@@ -271,7 +271,7 @@ Deno.test("an idempotency key counts after a power cut, also when its event is p
   await disk.cut();
   await disk.restart();
   await prune(path, { keep: 0 });
-  await succeed("pub", "--id", "key", "-d", "again", path);
+  assert.match((await ollie(["pub", "--id", "key", "-d", "again", path])).stderr, /not published again/);
   assert.deepEqual(readPayloads(path), []);
 });
 
