@@ -118,10 +118,10 @@ export class PublishQueue {
   }
 
   #formatOptions(topic: string, options: PublishOptions): string {
-    const { via, time, due } = normalizePublishOptions(topic, { ...options, headers: undefined });
+    const { via, time, due, ttlMs } = normalizePublishOptions(topic, { ...options, headers: undefined });
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
-    const { ttlMs: ttl_ms, deduplicationId: deduplication_id } = options;
-    const members: Partial<Envelope> = { via, time, due, cron, tz, ttl_ms, deduplication_id };
+    const { deduplicationId: deduplication_id } = options;
+    const members: Partial<Envelope> = { via, time, due, cron, tz, ttl_ms: ttlMs, deduplication_id };
     return JSON.stringify(members);
   }
 

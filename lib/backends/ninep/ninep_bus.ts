@@ -123,9 +123,10 @@ export class NinepBus extends AbstractBus {
     // The server refuses the options that its own bus cannot honour, but it ignores a producer.
     checkCapabilities(topic, options, options.producer ? this.#capabilities : PROTOCOL_CAPABILITIES);
     const payload_base64 = validatePayload(topic, payload).toBase64();
-    const { headers, time, due, via, deduplicationId: deduplication_id } = normalizePublishOptions(topic, options);
+    const { headers, time, due, via, ttlMs } = normalizePublishOptions(topic, options);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
-    const ttl = options.ttlMs === undefined ? undefined : `${Math.ceil(options.ttlMs)}ms`;
+    const ttl = ttlMs === undefined ? undefined : `${Math.ceil(ttlMs)}ms`;
+    const deduplication_id = options.deduplicationId;
     const line = JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz, ttl });
     const sequence = this.#nextSequence++;
     const { producer = { id: this.#producerId, sequence, oldest: sequence } } = options;

@@ -378,8 +378,8 @@ export function matches(filters: readonly string[], event: ModelEvent): boolean 
   return compileFilters(filters)(event.draft.topic) && !isExpired(event);
 }
 
-/** A copy expires with its original. */
-function isExpired({ time, draft: { ttlMs = Infinity, time: originalTime = time } }: ModelEvent): boolean {
+/** A copy expires with its original, and a late event as if it had been on time. */
+function isExpired({ time, draft: { ttlMs = Infinity, due = time, time: originalTime = due } }: ModelEvent): boolean {
   return ttlMs === 0 || Date.parse(originalTime) + ttlMs <= Date.now();
 }
 
