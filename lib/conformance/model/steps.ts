@@ -63,7 +63,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     deduplicationId: pickRarely(3, "i", "i", "é /", ""),
     deduplicationWindow: pickRarely(rarity, "minutes", "days"),
     producer,
-    // An hour has passed only for a copy.
+    // An hour has passed only for a copy, or an event that was due long ago.
     ttlMs: pickRarely(4, 0, 3_600_000, 1e13),
     sync: pickRarely(rarity, false, true),
     due: pickRarely(rarity, PAST_TIMES[0], "2100-01-01T00:00:00Z"),
