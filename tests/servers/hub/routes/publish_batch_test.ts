@@ -93,7 +93,8 @@ Deno.test("a repeated batch is published once, by the keys of its lines or of th
     deduplication_id: key,
   }));
   const first = await postLines(served, lines, { "idempotency-key": "batch" });
-  assert.deepEqual(await postLines(served, lines, { "idempotency-key": "batch" }), first);
+  const again = await postLines(served, lines, { "idempotency-key": "batch" });
+  assert.deepEqual(again, { ...first, answers: first.answers.map((answer) => ({ ...answer, duplicate: true })) });
   const single = await post(`${served.url}/pub/a`, "4", { "idempotency-key": "k" });
   assert.deepEqual(await single.json(), first.answers[3]);
   assert.deepEqual((await readStored(served.bus)).map((event) => event.text()), ["0", "1", "2"]);
