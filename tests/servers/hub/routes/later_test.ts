@@ -41,11 +41,11 @@ for (const [name, open] of Object.entries(BUSES)) {
       });
       await assert.rejects(client.publish("n", "", { ...YEARLY, due: "2000-01-01" }), RefusedEventError);
     }
+    clock = systemClock;
     const texts = [];
     while (texts.length < ids.length) texts.push((await events.next()).value?.text());
     assert.deepEqual(texts.sort(), ["http", "hub", "ninep"]);
 
-    clock = systemClock;
     const listed = await hubClient.later.list();
     assert.deepEqual(listed, await bus.later?.list());
     assert.deepEqual(listed.map(({ id }) => id).sort(), ids.toSorted());
