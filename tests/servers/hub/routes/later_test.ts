@@ -42,6 +42,7 @@ for (const [name, open] of Object.entries(BUSES)) {
       await assert.rejects(client.publish("n", "", { ...YEARLY, due: "2000-01-01" }), RefusedEventError);
     }
     clock = systemClock;
+    await bus.later?.publishDue?.();
     const texts = [];
     while (texts.length < ids.length) texts.push((await events.next()).value?.text());
     assert.deepEqual(texts.sort(), ["http", "hub", "ninep"]);
