@@ -342,6 +342,18 @@ export function testOrderedWork(backend: Backend): void {
     assert.equal((await takeJob(jobs)).topic, "inv.paid:ann.lee");
   });
 
+  test(backend, "a group lists and announces a job whose event has expired", async (bus) => {
+    if (!bus.capabilities.expiry) return;
+    await using ends = bus.subscribe("ollie.job.g.expired");
+    await using jobs = bus.work("g", "n", { announce: true });
+    await Promise.all([ends.ready, jobs.ready]);
+    const { id } = await bus.publish("n", "late", { ttlMs: 0 });
+    await bus.publish("n", "in time");
+    assert.equal((await takeJob(jobs)).text(), "in time");
+    assert.equal((await within(ends.next(), "the announcement")).value?.json<{ id: string }>().id, id);
+    assert.deepEqual((await bus.groups.jobs("g", ["expired"])).map(({ id }) => id), [id]);
+  });
+
   for (const bulk of [0, -1]) {
     test(backend, `higher priorities and their retries overtake a backlog of priority ${bulk}`, async (bus) => {
       await using jobs = bus.work("g");

@@ -49,7 +49,7 @@ export interface ConnectionListener {
   onStateChange(state: ConnectionState): void;
   /** The first subscription, or another one for a new token, has begun. */
   onSubscribed(): void;
-  /** An event has been received. A live one was published just now. */
+  /** An event has been received, or the notice that it has expired. A live one was published just now. */
   onEvent(event: PageEvent, isLive: boolean): void;
   /** The hub could not resume, so events may have been missed. */
   onResumeFailure(): void;
@@ -203,13 +203,14 @@ export class Connection {
     const subscription: ClientSubscription = client.subscriptions.add({
       filters: this.#filters,
       from,
-      onEvent: ({ topic, envelope: { at = "", time = "" }, text }) => {
+      includeExpired: true,
+      onEvent: ({ topic, envelope: { at = "", time = "", deadline }, text }) => {
         if (delivered.has(at)) return;
         // Removes many at once, since the others have to be copied.
         if (this.#recentIds.push(at) === 2 * DEDUPLICATION_WINDOW_EVENTS) {
           this.#recentIds = this.#recentIds.slice(DEDUPLICATION_WINDOW_EVENTS);
         }
-        listener.onEvent({ id: at, topic, time, line: text }, subscription.isConfirmed);
+        listener.onEvent({ id: at, topic, time, line: text, deadline }, subscription.isConfirmed);
       },
       onLoss(error, position) {
         if (!(error instanceof GapError)) listener.onError(error.message);

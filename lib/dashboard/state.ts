@@ -6,6 +6,7 @@
  * @module
  */
 import { computed, effect, signal, untracked } from "@preact/signals";
+import { isExpired } from "../core/event/headers.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
 import { parseEpochMs } from "../platform/time/clock.ts";
 import { Activity } from "./activity.ts";
@@ -79,6 +80,7 @@ export const connection: Connection = new Connection({
     const second = toEpochSecond(Date.now());
     topics.advance(second);
     topics.add(event, isLive);
+    if (isExpired(event)) return;
     if (isLive) liveRate.add(second);
     activity.add(event);
     tail.add(event);

@@ -28,6 +28,8 @@ export interface Topic {
   line: string;
   /** When that was published: ISO 8601, UTC. */
   time: string;
+  /** When that expires, on the clock of `performance.now()`. The topic is then dropped. */
+  deadline?: number;
   /** Number of events in the last {@linkcode RATE_WINDOW_SECONDS} seconds, without the present one. */
   recent: number;
 }
@@ -74,7 +76,7 @@ export class Topics {
    * @param event its topic, time and envelope
    * @param isLive whether it was received when it was published, so that it counts for the rate
    */
-  add({ topic: name, time, line }: PageEvent, isLive: boolean): void {
+  add({ topic: name, time, line, deadline }: PageEvent, isLive: boolean): void {
     let topic = this.#topics.get(name);
     if (topic === undefined) this.#addName(name);
     if (topic === undefined) topic = { name, line: "", time: "", recent: 0 };
@@ -84,6 +86,7 @@ export class Topics {
       // The line may be a slice that would keep its whole frame in memory.
       topic.line = line.length > MAX_ENVELOPE_CHARACTERS ? truncateEnvelope(line) : copyString(line);
       topic.time = time;
+      topic.deadline = deadline;
     }
     if (isLive) this.#currentCounts.set(topic, (this.#currentCounts.get(topic) ?? 0) + 1);
     if (this.#topics.size <= this.#maxTopics) return;
@@ -91,9 +94,13 @@ export class Topics {
     // Drops a tenth at once: to find the oldest topic, a `Map` iterator skips over all deleted entries.
     for (const oldest of this.#topics.keys()) {
       if (this.#topics.size <= this.#maxTopics * 0.9) break;
-      this.#topics.delete(oldest);
-      this.#sharedStarts.delete(toSimilarityKey(oldest));
+      this.#delete(oldest);
     }
+  }
+
+  #delete(name: string): void {
+    this.#topics.delete(name);
+    this.#sharedStarts.delete(toSimilarityKey(name));
   }
 
   #addName(name: string): void {
@@ -116,6 +123,9 @@ export class Topics {
    * @param now the present second
    */
   advance(now: number): void {
+    for (const topic of now > this.#now ? this.#topics.values() : []) {
+      if (topic.deadline !== undefined && topic.deadline <= performance.now()) this.#delete(topic.name);
+    }
     for (let elapsed = Math.min(now - this.#now, SPARKLINE_SECONDS + 1); elapsed > 0; elapsed--) {
       for (const [topic, count] of this.#currentCounts) topic.recent += count;
       this.#countHistory.push(this.#currentCounts);

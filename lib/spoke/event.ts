@@ -21,6 +21,8 @@ export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {
   readonly time?: string;
   /** Headers of the event, by names in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
+  /** When the event expires, on the clock of `performance.now()`. */
+  readonly deadline?: number;
 }
 
 /**
@@ -51,6 +53,8 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
   readonly time: string;
   /** Headers of the event, by names in lower case, such as `content-type`. */
   readonly headers: Readonly<Record<string, string>>;
+  /** If the event has a time to live: when it expires, on the clock of `performance.now()`. */
+  readonly deadline: number | undefined;
 
   /**
    * Creates an event.
@@ -64,6 +68,7 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
     this.id = init.id ?? "";
     this.time = init.time ?? "";
     this.headers = init.headers ?? {};
+    this.deadline = init.deadline;
     this.name = topicToTypeAndId(init.topic);
     this.publisher = this.headers[PUBLISHED_BY];
   }
@@ -71,9 +76,9 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
 
 /** Returns the event of an envelope, for a receiver that has subscribed by a name. */
 export function toSpokeEvent(name: string | TypeAndId, { topic, envelope }: ReceivedEvent): SpokeEvent {
-  const { at, time, headers } = envelope;
+  const { at, time, headers, deadline } = envelope;
   const type = typeof name === "string" ? name : `${name.type}:${name.id}`;
-  return new SpokeEvent(type, { detail: readDetail(envelope), topic, id: at, time, headers });
+  return new SpokeEvent(type, { detail: readDetail(envelope), topic, id: at, time, headers, deadline });
 }
 
 /** Returns the value that was published. Only `payload_base64` has JSON that a strict parser would refuse. */

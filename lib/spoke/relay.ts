@@ -208,6 +208,7 @@ class Tab {
         filters: [filter],
         from,
         end: request.end,
+        includeExpired: true,
         onPosition: (position, end) => {
           if (hasStarted || [...stream.values()].some((other) => !other.hasStarted)) return;
           hasStarted = true;

@@ -7,8 +7,10 @@ import type { HubClient } from "../backends/hub/hub_client.ts";
 import type { ReceivedEvent } from "../backends/hub/incoming.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import { isNewer } from "../core/event/event.ts";
+import { isExpired } from "../core/event/headers.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
-import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
+import { MAX_TIMER_MS, type Timer } from "../platform/time/clock.ts";
+import { SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 
 /**
  * The last event of each topic that matches a filter, by topics, kept up to date. `Spoke.state` makes one.
@@ -18,6 +20,9 @@ import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } f
  * each topic that has changed meanwhile. A `CustomEvent` of the type `error` reports that the hub refuses the filter,
  * for example because its bus stores no events. It also reports that the hub does not accept the token. Then the state
  * receives no more events.
+ *
+ * When the last event of a topic expires, the state drops the topic, and dispatches a `delete` with the event that it
+ * had.
  *
  * @typeParam Detail type of the payloads
  *
@@ -49,6 +54,7 @@ import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } f
 export class SpokeState<Detail = unknown> extends EventTarget
   implements Iterable<[topic: string, last: SpokeEvent<Detail>]>, Disposable {
   readonly #lastEventByTopic = new Map<string, SpokeEvent<Detail>>();
+  readonly #expiryTimers = new Map<string, Timer>();
   readonly #client: HubClient;
   readonly #subscription: ClientSubscription;
 
@@ -60,8 +66,10 @@ export class SpokeState<Detail = unknown> extends EventTarget
       filters: [filter],
       from: "latest",
       restartsOnReconnect: true,
+      includeExpired: true,
       onEvent: (event) => this.#receive(event),
       onFailure: (error) => {
+        this.#expiryTimers.forEach((timer) => clearTimeout(timer));
         const detail = { reason: error.message, topic: filter, error };
         if (error.code !== "closed") this.dispatchEvent(new CustomEvent<SpokeStatus>("error", { detail }));
       },
@@ -70,7 +78,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
 
   /** Number of topics. */
   get size(): number {
-    return this.#lastEventByTopic.size;
+    return this.#expiryTimers.size === 0 ? this.#lastEventByTopic.size : [...this].length;
   }
 
   /**
@@ -83,22 +91,24 @@ export class SpokeState<Detail = unknown> extends EventTarget
 
   /** Returns the last event of a topic, if there is one. */
   get(topic: string): SpokeEvent<Detail> | undefined {
-    return this.#lastEventByTopic.get(topic);
+    const event = this.#lastEventByTopic.get(topic);
+    // A browser delays the timers of a hidden page by up to a minute.
+    return event && !isExpired(event) ? event : undefined;
   }
 
   /** Whether there is an event of a topic. */
   has(topic: string): boolean {
-    return this.#lastEventByTopic.has(topic);
+    return this.get(topic) !== undefined;
   }
 
   /** Iterates over the topics and their last events, in the order in which the topics were received first. */
-  [Symbol.iterator](): IterableIterator<[topic: string, last: SpokeEvent<Detail>]> {
-    return this.#lastEventByTopic.entries();
+  *[Symbol.iterator](): IterableIterator<[topic: string, last: SpokeEvent<Detail>]> {
+    for (const entry of this.#lastEventByTopic) if (!isExpired(entry[1])) yield entry;
   }
 
-  /** Adds a listener for events that become the last ones of their topics. */
+  /** Adds a listener for events that become the last ones of their topics, or that the state drops. */
   override addEventListener(
-    type: "change",
+    type: "change" | "delete",
     listener: SpokeListener<SpokeEvent<Detail>> | null,
     options?: AddEventListenerOptions | boolean,
   ): void;
@@ -117,7 +127,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
     super.addEventListener(type, listener as EventListenerOrEventListenerObject | null, options);
   }
 
-  /** Unsubscribes. The events that have been received stay. */
+  /** Unsubscribes. The events that have been received stay until they expire. */
   close(): void {
     this.#client.subscriptions.remove(this.#subscription, new BusError("closed", "the state was closed"));
   }
@@ -136,8 +146,27 @@ export class SpokeState<Detail = unknown> extends EventTarget
     if (isOrderedByTime(id, time) && last !== undefined && !isNewer({ id, time }, last)) return;
     // The caller has declared the type of the payloads.
     const event = toSpokeEvent("change", received) as SpokeEvent<Detail>;
+    if (!this.#watchExpiry(event)) return;
     this.#lastEventByTopic.set(topic, event);
     this.dispatchEvent(event);
+  }
+
+  /** Drops the topic of an event once that has expired. Returns whether it has yet to. */
+  #watchExpiry(event: SpokeEvent<Detail>): boolean {
+    const { topic, deadline } = event;
+    clearTimeout(this.#expiryTimers.get(topic));
+    this.#expiryTimers.delete(topic);
+    if (deadline === undefined) return true;
+    const remainingMs = deadline - performance.now();
+    const last = this.#lastEventByTopic.get(topic);
+    if (remainingMs > 0) {
+      this.#expiryTimers.set(topic, setTimeout(() => this.#watchExpiry(event), Math.min(remainingMs, MAX_TIMER_MS)));
+    } else if (last !== undefined) {
+      this.#lastEventByTopic.delete(topic);
+      const { detail, id, time, headers } = last;
+      this.dispatchEvent(new SpokeEvent("delete", { detail, topic, id, time, headers }));
+    }
+    return remainingMs > 0;
   }
 }
 

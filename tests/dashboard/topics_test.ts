@@ -87,3 +87,12 @@ Deno.test("a topic keeps only the start of a long payload", () => {
   const [{ line }] = topics.listMatching(parseSearch("start xxx"));
   assert(line.length < 3000, `${line.length}`);
 });
+
+Deno.test("a topic is dropped once its last event has expired", () => {
+  const topics = new Topics(100, 0);
+  topics.add(event("valve", 0), true);
+  topics.add({ ...event("valve", 1), deadline: 0 }, true);
+  topics.add({ ...event("pump", 1), deadline: Infinity }, true);
+  topics.advance(1);
+  assert.deepEqual(topics.listMatching(ALL).map(({ name }) => name), ["pump"]);
+});

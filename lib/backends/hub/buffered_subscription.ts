@@ -38,7 +38,7 @@ export class BufferedSubscription<Event extends EventKey> extends RemoteSubscrip
 
   constructor(client: HubClient, options: BufferedOptions<Event>) {
     super(options);
-    const { filters, from, until, via, signal } = options;
+    const { filters, from, until, via, signal, includeExpired } = options;
     this.#client = client;
     this.#options = options;
     this.#subscription = client.subscriptions.add({
@@ -46,6 +46,7 @@ export class BufferedSubscription<Event extends EventKey> extends RemoteSubscrip
       from,
       until,
       via,
+      includeExpired,
       onEvent: (event) => this.#receive(event),
       onPosition: (position) => {
         if (position !== undefined) this.enqueuePosition(position);

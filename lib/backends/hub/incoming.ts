@@ -6,7 +6,7 @@
 import { isVia } from "../../core/bus/identity.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import type { EventParts } from "../../core/event/event.ts";
-import { isHeaders } from "../../core/event/headers.ts";
+import { computeDeadline, isHeaders } from "../../core/event/headers.ts";
 import { typeAndIdToTopic } from "../../core/event/topic.ts";
 import { extractRawMember, keepJsonText } from "../../platform/encoding/json.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -15,6 +15,7 @@ import {
   decodeEnvelopePayload,
   type Envelope,
   EnvelopeError,
+  EXPIRY_NOTICE,
   isControl,
   toRecord,
 } from "../../protocols/hub/envelope.ts";
@@ -32,6 +33,8 @@ export interface ReceivedEnvelope extends Envelope {
   readonly position?: Position;
   /** If the event is a copy with a new date: the time of the original. */
   readonly original_time?: string;
+  /** When the event expires, on the clock of `performance.now()`. */
+  readonly deadline?: number;
 }
 
 type MemberPath = readonly [string, ...string[]];
@@ -52,6 +55,9 @@ export type Incoming = ReceivedEvent | (HubMessage & { readonly text: string }) 
 export function parseIncoming(text: string): Incoming | undefined {
   const envelope = toReceivedEnvelope(tryOrUndefined(() => JSON.parse(text)));
   if (envelope === undefined || !isControl(envelope)) return toReceivedEvent(envelope, text);
+  if (envelope.type === EXPIRY_NOTICE) {
+    return { type: "event", topic: envelope.id, envelope: { ...envelope, deadline: 0 }, text };
+  }
   const message = parseHubMessage(envelope.type, envelope.payload);
   return message === undefined ? { type: "unknown" } : Object.assign(message, { text });
 }
@@ -74,8 +80,8 @@ export function toBusError(hub: string, { code, reason, refused }: HubPayload<"_
  */
 export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined {
   const members = toRecord(value);
-  const { type, id = "", payload = null, payload_base64, via, headers, at, time, position, original_time, ref } =
-    members;
+  const { type, id = "", payload = null, payload_base64, via, at, time, position, original_time, ref } = members;
+  const headers = isHeaders(members.headers) ? members.headers : undefined;
   if (typeof type !== "string" || type === "" || typeof id !== "string") return undefined;
   if (payload_base64 !== undefined && typeof payload_base64 !== "string") return undefined;
   if (at !== undefined && typeof at !== "string") return undefined;
@@ -91,7 +97,8 @@ export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined
     position: typeof position === "string" ? position : undefined,
     original_time: typeof original_time === "string" ? original_time : undefined,
     via: isVia(via) ? via : undefined,
-    headers: isHeaders(headers) ? headers : undefined,
+    headers,
+    deadline: computeDeadline(members.expires_in_ms, headers),
   };
 }
 
@@ -103,12 +110,13 @@ export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined
  * @throws {BusError} If the envelope is not one of a hub.
  */
 export function toEventParts(hub: string, event: ReceivedEvent, path?: MemberPath): EventParts {
-  const { at: id, time, original_time: originalTime, via, headers } = event.envelope;
+  const { at: id, time, original_time: originalTime, via, headers, deadline } = event.envelope;
   if (id === undefined || time === undefined) {
     throw new BusError("failed", `${hub} sent an event without "at" and "time", so it is not a hub`);
   }
   try {
-    return { id, time, originalTime, topic: event.topic, payload: decodeExactPayload(event, path), via, headers };
+    const payload = decodeExactPayload(event, path);
+    return { id, time, originalTime, topic: event.topic, payload, via, headers, deadline };
   } catch (error) {
     if (!(error instanceof EnvelopeError)) throw error;
     throw new BusError("failed", `${hub}: ${error.message}, so it is not a hub`, { cause: error });

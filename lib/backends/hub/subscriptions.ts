@@ -379,7 +379,7 @@ function isUnreadableEvent({ code, topic }: HubPayload<"__error">): boolean {
 }
 
 /** The events that a view asks for, and its callbacks. None is called before `add` has returned. */
-export interface Subscriber extends Pick<SubscribeOptions, "from" | "until"> {
+export interface Subscriber extends Pick<SubscribeOptions, "from" | "until" | "includeExpired"> {
   /** Valid filters. */
   readonly filters: readonly string[];
   /** Texts that an event must contain. They need an `until`. */
@@ -469,10 +469,11 @@ export class ClientSubscription {
     };
   }
 
-  /** Passes an event on, unless the subscriber has had it. */
+  /** Passes an event on, unless the subscriber has had it, or it has expired. */
   deliver(event: ReceivedEvent): void {
-    const { position, at, time } = event.envelope;
+    const { position, at, time, deadline } = event.envelope;
     this.hasStarted = true;
+    if (deadline !== undefined && deadline <= performance.now() && !this.subscriber.includeExpired) return;
     if (this.#from === "retained" && position === undefined) {
       // The id alone would not do: a stream that is created anew counts its ids from the start.
       const key = `${at} ${time}`;

@@ -13,7 +13,7 @@ import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
 import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusEvent } from "../../core/event/event.ts";
-import { findExpiry, hasPassed, isExpired, isRetained } from "../../core/event/headers.ts";
+import { findExpiry, hasPassed, isRetained } from "../../core/event/headers.ts";
 import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { notifyInBatches, yieldToEventLoop } from "../../platform/async/event_loop.ts";
@@ -169,7 +169,7 @@ export class MemoryBus extends AbstractBus {
       this.#subscriptionsByFilter.match(event.topic),
       (subscription, timeSlice) => subscription.deliver(queued, timeSlice),
     );
-    if (!isExpired(event)) this.#host.deliver(queued);
+    this.#host.deliver(queued);
     return { id: event.id, time: event.time };
   }
 

@@ -6,7 +6,7 @@
 import { isVia } from "../../core/bus/identity.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import { BusEvent } from "../../core/event/event.ts";
-import { isHeaders } from "../../core/event/headers.ts";
+import { computeDeadline, isHeaders } from "../../core/event/headers.ts";
 import { parseBase64 } from "../../platform/encoding/base64.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -49,7 +49,8 @@ export function parseRecord<Key extends string>(
  */
 export function parseEventRecord(line: Uint8Array, address: string): { event: BusEvent; position?: Position } {
   const record = parseRecord(line, EVENT_KEYS, address);
-  const { id, time, original_time, topic, payload_base64, via, headers, position } = record;
+  const { id, time, original_time, topic, payload_base64, via, position } = record;
+  const headers = isHeaders(record.headers) ? record.headers : undefined;
   const payload = parseBase64(payload_base64);
   if (payload === undefined) {
     throw new BusError("failed", `${address} sent a payload that is not base64: it is not a bus of Ollie`);
@@ -61,7 +62,8 @@ export function parseEventRecord(line: Uint8Array, address: string): { event: Bu
     topic,
     payload,
     via: isVia(via) ? via : undefined,
-    headers: isHeaders(headers) ? headers : undefined,
+    headers,
+    deadline: computeDeadline(record.expires_in_ms, headers),
   });
   return { event, position: toOptionalString(position) };
 }

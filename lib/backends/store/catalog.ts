@@ -5,7 +5,6 @@
  */
 import type { CatalogEntry, EventCatalog } from "../../core/bus/catalog.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
-import { hasPassed } from "../../core/event/headers.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import type { EventTable, Row } from "./event_table.ts";
@@ -47,7 +46,7 @@ export abstract class TableCatalog implements EventCatalog {
       // Yield, since thousands of callers may have waited for the same update.
       if (isTimeSliceOver()) await yieldToEventLoop();
       const rows = this.#readAfter(table, key, PAGE_SIZE);
-      yield rows.flatMap((row) => row.key < end && !hasPassed(row.expires) ? this.toEntry(row) ?? [] : []);
+      yield rows.flatMap((row) => row.key < end ? this.toEntry(row) ?? [] : []);
       key = rows[PAGE_SIZE - 1]?.key ?? end;
     }
   }
@@ -59,8 +58,9 @@ export abstract class TableCatalog implements EventCatalog {
 
   #readAfter(table: EventTable, key: string, limit: number): Row[] {
     const maxSeq = Number.MAX_SAFE_INTEGER;
+    const query = { filters: [">"], upTo: maxSeq, removedAfter: maxSeq, expiredBy: Date.now(), limit };
     try {
-      return table.readPage("afterKey", key, { filters: [">"], upTo: maxSeq, removedAfter: maxSeq, limit });
+      return table.readPage("afterKey", key, query);
     } catch (error) {
       throw this.wrapError(error);
     }

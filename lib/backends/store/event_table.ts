@@ -4,7 +4,8 @@
  *
  * - A removed event stays as a tombstone until a later one of its topic is removed. A subscription meets it in its
  *   place, and reports a gap. Each removal takes a number, too, which shows whether it came before a subscription.
- * - An expired event leaves no tombstone, since no subscriber can miss it.
+ * - An expired event leaves no tombstone, since no subscriber can miss it. It still counts as the newest of its topic,
+ *   and so stays stored while it hides another event. A directory's index can therefore be rebuilt from the files.
  * - Each process that writes begins an epoch. After a restored backup or a power cut, sequence numbers are reused, but
  *   in another epoch. So the table knows which positions belong to its own history. The first commit of an epoch is
  *   synced. So after a power cut, the table knows the epoch of each position, and how much of it is lost.
@@ -89,6 +90,7 @@ const COLUMNS =
 const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE_BYTES}`;
 const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL), iif(${IS_INLINE}, payload, NULL)`;
 const FIND_HIGHEST_KEY = "SELECT max(seq) AS number FROM log WHERE key = (SELECT max(key) FROM log)";
+const COUNT_EXPIRED = "SELECT topic, count(*), sum(bytes) FROM log INDEXED BY expiring WHERE expires <= ? GROUP BY 1";
 const FIND_BY_KEY = `SELECT ${COLUMNS_WITH_CONTENT} FROM log WHERE key = ? AND removed = 0`;
 
 /** The statements that read a page, by order. */
@@ -547,7 +549,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   // The newest events, and counts. A generator yields after each short step, so that its caller can pause.
 
-  /** Returns the newest stored event of each topic that may match, or the newest retained one. */
+  /** Returns the newest stored event of each topic that may match, or the newest retained one, even if expired. */
   *findLatest(filters: readonly string[], upTo: number, scope: Scope = "all"): Generator<undefined, Row[]> {
     this.verify();
     const listAll = scope === "all"
@@ -555,7 +557,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       : "SELECT json_group_array(DISTINCT topic) AS ids FROM log INDEXED BY retained WHERE retained AND removed = 0";
     const topics = this.#findTopics(filters, scope === "all" ? MAX_SEQ - 1 : undefined) ??
       new Set<number>(JSON.parse(this.database.get<{ ids: string }>(listAll)?.ids ?? "[]"));
-    if (scope === "all") return yield* this.#findNewest(topics, { upTo, expiredBy: Date.now() });
+    if (scope === "all") return yield* this.#findNewest(topics, { upTo });
     const rows: Row[] = [];
     for (const topic of topics) {
       const row = this.#findNewestRetained(topic, upTo);
@@ -624,11 +626,24 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return ends;
   }
 
-  /** Counts the stored events by topic. */
+  /** Returns the events, among some expired ones, whose removal would bring back an event that they have replaced. */
+  *findHiding(expired: readonly Row[]): Generator<undefined, Row[]> {
+    const topics = new Set(expired.map(({ topicId }) => topicId));
+    const unexpired = yield* this.#findEnds(topics, "beforeKey", MAX_KEY, { upTo: MAX_SEQ, expiredBy: Date.now() });
+    const newest = yield* this.#findNewest(new Set(unexpired.keys()), { upTo: MAX_SEQ });
+    const seqs = new Set(newest.map(({ seq }) => seq));
+    return expired.filter((row) => seqs.has(row.seq) || (row.isRetained && this.isEffectiveRetained(row)));
+  }
+
+  /** Counts the stored events by topic, without the expired ones. */
   summary(): BusSummary {
     return this.database.withSnapshot(() => {
       const counts = runToEnd(this.countByTopic());
-      const [ids, query] = [new Set(counts.keys()), { upTo: MAX_SEQ }];
+      const [ids, query] = [new Set(counts.keys()), { upTo: MAX_SEQ, expiredBy: Date.now() }];
+      for (const [id, events, bytes] of this.database.allArrays<number[]>(COUNT_EXPIRED, query.expiredBy)) {
+        const all = counts.get(id) ?? { events, bytes };
+        counts.set(id, { events: all.events - events, bytes: all.bytes - bytes });
+      }
       const firstRows = runToEnd(this.#findEnds(ids, "afterKey", "", query));
       const topics = runToEnd(this.#findNewest(ids, query)).map(({ topicId, topic = "", id }): TopicCount => {
         const { events = 0, bytes = 0 } = counts.get(topicId) ?? {};
@@ -693,9 +708,10 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Whether a retained event still counts: it is the newest one. An empty or expired one must also hide another. */
   isEffectiveRetained(row: Row): boolean {
-    const other = "SELECT 1 FROM log INDEXED BY retained WHERE topic = ? AND seq != ? AND retained AND removed = 0";
-    return this.#findNewestRetained(row.topicId, MAX_SEQ)?.seq === row.seq &&
-      ((row.bytes > 0 && !hasPassed(row.expires)) || this.database.get(other, row.topicId, row.seq) !== undefined);
+    if (this.#findNewestRetained(row.topicId, MAX_SEQ)?.seq !== row.seq) return false;
+    const sql = `SELECT 1 FROM log INDEXED BY retained
+      WHERE topic = ? AND (seq != ? OR bytes > 0) AND retained AND removed = 0 AND ifnull(expires > ?, true)`;
+    return this.database.get(sql, row.topicId, row.seq, Date.now()) !== undefined;
   }
 
   /** Returns the tombstones of the events that were stored at a number, and have been removed since. */

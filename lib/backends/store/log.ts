@@ -9,7 +9,7 @@ import type { Entry, EventReference, Log, LogQuery, LogStart, Page } from "../..
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { Tails } from "../../core/bus/subscription/tail.ts";
 import { GapError } from "../../core/event/errors.ts";
-import type { BusEvent } from "../../core/event/event.ts";
+import { BusEvent } from "../../core/event/event.ts";
 import { hasPassed } from "../../core/event/headers.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -86,9 +86,12 @@ export class TableLog implements Log<Offset> {
     return this.#reader.head;
   }
 
-  load({ row }: RowReference): ReturnType<LoadEvent> {
-    // Prune may have removed it since its row was read, which is not a gap.
-    if (hasPassed(row.expires)) return "none";
+  load(reference: RowReference): ReturnType<LoadEvent> {
+    const { row, id, topic = "" } = reference;
+    // An expired event is not read. Prune may have removed it since its row was read, which is not a gap.
+    if (hasPassed(row.expires)) {
+      return new BusEvent({ id, time: reference.time, topic, payload: new Uint8Array(), deadline: 0 });
+    }
     try {
       return this.#options.load(row);
     } catch (error) {
@@ -180,7 +183,7 @@ export class TableLog implements Log<Offset> {
   /** Returns the event that is `count` from the end; `undefined` if there are fewer. */
   async #findNthFromEnd(table: EventTable, count: number, upTo: number, order: "date" | "arrival") {
     const { filters, signal } = this.#query;
-    const query = { filters, upTo, removedAfter: Number.MAX_SAFE_INTEGER };
+    const query = { filters, upTo, removedAfter: Number.MAX_SAFE_INTEGER, expiredBy: Date.now() };
     for (
       let before = { key: this.#endKey, seq: upTo + 1 }, found = 0, limit = Math.min(count, ROWS_PER_PAGE);
       !signal.aborted;
@@ -195,7 +198,7 @@ export class TableLog implements Log<Offset> {
     }
   }
 
-  /** Returns the newest stored event of each topic, or the newest retained one, in no order. */
+  /** Returns the newest stored event of each topic, or the newest retained one, in no order. It may have expired. */
   async #findLatest(table: EventTable, upTo: number, scope: "all" | "retained"): Promise<Row[]> {
     const task = table.findLatest(this.#query.filters, upTo, scope);
     for (let step = task.next();; step = task.next()) {
@@ -205,8 +208,8 @@ export class TableLog implements Log<Offset> {
     }
   }
 
-  #matches({ topic, expires }: Row): boolean {
-    return topic === undefined || (this.#query.matches(topic) && !hasPassed(expires));
+  #matches({ topic }: Row): boolean {
+    return topic === undefined || this.#query.matches(topic);
   }
 
   // Reading.

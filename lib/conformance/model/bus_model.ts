@@ -168,7 +168,8 @@ export class BusModel {
 
     if (from === "now") return [];
     if (from === "start") return ordered;
-    if (from === "latest") return keepOrder(selectLatest(byDate));
+    // An expired event still replaces the earlier ones of its topic.
+    if (from === "latest") return keepOrder(selectLatest(this.sortByDate(this.stored)));
     if (from === "retained") {
       const retained = this.#listRetained().filter((event) => isWanted(event) && event.draft.payload !== "");
       return retained.map((event) => ({ ...event, isRemoved: false }));
@@ -191,17 +192,24 @@ export class BusModel {
     return this.log.findLastIndex((event) => event.id === id);
   }
 
-  /** Removes the expired events, then all but the newest events, as far as no retained state and no job needs them. */
-  prune(keep: number, keepLatest: boolean): void {
-    for (const event of this.sortByDate(this.stored).filter(isExpired)) {
-      event.isRemoved = !this.#holdsRetainedState(event);
+  /**
+   * Removes the expired events, then all but the newest events, as far as no state and no job needs them.
+   *
+   * @param remainingIds the events that the bus still has. It keeps an expired one until its groups have reached it
+   */
+  prune(keep: number, keepLatest: boolean, remainingIds: readonly string[]): void {
+    const { stored } = this;
+    const unfinished = [...this.groups.values()].flatMap((group) => group.list("waiting", "dead", "expired"));
+    const hiding = stored.filter(isExpired)
+      .filter((event) => this.#hidesOther(event, stored) || this.#holdsRetainedState(event));
+    for (const event of stored.filter(isExpired)) {
+      event.isRemoved = !hiding.includes(event) && !(unfinished.includes(event) && remainingIds.includes(event.id));
     }
-    const byDate = this.sortByDate(this.stored);
-    const unfinished = [...this.groups.values()].flatMap((group) => group.list("waiting", "dead"));
+    const latest = keepLatest ? selectLatest(this.sortByDate(this.stored)) : [];
+    const byDate = this.sortByDate(this.stored).filter((event) => !hiding.includes(event));
     for (const event of byDate.slice(0, Math.max(0, byDate.length - keep))) {
       if (this.capabilities.tombstones) {
-        const isLatest = keepLatest && selectLatest(byDate.filter((other) => !isExpired(other))).includes(event);
-        if (isLatest || unfinished.includes(event) || this.#holdsRetainedState(event)) continue;
+        if (latest.includes(event) || unfinished.includes(event) || this.#holdsRetainedState(event)) continue;
       } else if (unfinished.includes(event)) break;
       event.isRemoved = true;
     }
@@ -217,11 +225,16 @@ export class BusModel {
     return selectLatest(this.sortByDate(this.capabilities.tombstones ? this.stored : this.log).filter(isRetained));
   }
 
+  /** Whether an event is the last of its topic among some, and one of the others there has not expired. */
+  #hidesOther(event: ModelEvent, events: ModelEvent[]): boolean {
+    const ofTopic = this.sortByDate(events).filter(({ draft }) => draft.topic === event.draft.topic);
+    return ofTopic.pop() === event && !ofTopic.every(isExpired);
+  }
+
   /** An empty or expired event is needed only while it hides another. */
   #holdsRetainedState(event: ModelEvent): boolean {
-    const ofTopic = this.stored.filter((other) => isRetained(other) && other.draft.topic === event.draft.topic);
-    return this.#listRetained().includes(event) &&
-      ((event.draft.payload !== "" && !isExpired(event)) || ofTopic.length > 1);
+    if (event.draft.payload !== "" && !isExpired(event)) return this.#listRetained().includes(event);
+    return this.#hidesOther(event, this.stored.filter(isRetained));
   }
 }
 
@@ -312,7 +325,7 @@ export class CursorModel {
 /** The methods with which a worker answers a job. */
 export type Answer = "ack" | "retry" | "fail" | "release";
 
-type JobState = "waiting" | "dead" | "done";
+type JobState = "waiting" | "dead" | "done" | "expired";
 
 /** The rules by which a group chooses among its waiting jobs. */
 interface GroupRules {
@@ -335,7 +348,8 @@ export class GroupModel {
   }
 
   add(event: ModelEvent): void {
-    if (matches(this.filters, event)) this.#jobs.set(event, { state: "waiting", failures: 0 });
+    const state = isExpired(event) ? "expired" : "waiting";
+    if (compileFilters(this.filters)(event.draft.topic)) this.#jobs.set(event, { state, failures: 0 });
   }
 
   list(...states: JobState[]): ModelEvent[] {
@@ -373,7 +387,7 @@ export function listHeaders({ headers, priority }: Draft): Draft["headers"] {
   return priority === undefined ? headers : { ...headers, "job-priority": `${priority}` };
 }
 
-/** Whether an event matches one of the filters. An expired one matches none, so it is neither a job nor a gap. */
+/** Whether an event matches one of the filters. An expired one matches none, so it is neither delivered nor a gap. */
 export function matches(filters: readonly string[], event: ModelEvent): boolean {
   return compileFilters(filters)(event.draft.topic) && !isExpired(event);
 }

@@ -258,11 +258,9 @@ class Driver implements AsyncDisposable {
     if ("subscribe" in source || ids.length <= step.keep) return;
     const keepLatest = step.keepLatest && this.#model.capabilities.tombstones;
     await source.remove(ids, ids.length - step.keep, { keepLatest });
-    this.#model.prune(step.keep, keepLatest);
-    assert.deepEqual(
-      await this.#listStoredIds(),
-      this.#model.stored.filter((event) => matches([">"], event)).map(({ id }) => id),
-    );
+    const remainingIds = await this.#listStoredIds();
+    this.#model.prune(step.keep, keepLatest, remainingIds);
+    assert.deepEqual(remainingIds, this.#model.stored.map(({ id }) => id));
   }
 
   async #restart(): Promise<void> {
@@ -305,6 +303,7 @@ class Driver implements AsyncDisposable {
       from: "start",
       until: "now",
       resumable: true,
+      includeExpired: true,
       ...REJECT_ON_LOSS,
     });
     return (await take(events, Infinity)).map(({ id }) => id);
@@ -365,12 +364,12 @@ class Driver implements AsyncDisposable {
   async #compareGroups(): Promise<void> {
     if (this.#model.groups.size === 0) return;
     const statuses = await this.#session.client.groups?.list() ?? [];
-    const actual = statuses.map(({ name, jobs, done }) => {
-      return { name, waiting: jobs.waiting + jobs.retrying, running: jobs.running, dead: jobs.dead, done };
+    const actual = statuses.map(({ name, jobs, done, expired }) => {
+      return { name, waiting: jobs.waiting + jobs.retrying, running: jobs.running, dead: jobs.dead, done, expired };
     });
     const expected = Array.from(this.#model.groups, ([name, group]) => {
-      const [waiting, dead, done] = [group.list("waiting"), group.list("dead"), group.list("done")];
-      return { name, waiting: waiting.length, running: 0, dead: dead.length, done: done.length };
+      const states = ["waiting", "dead", "done", "expired"] as const;
+      return { name, running: 0, ...Object.fromEntries(states.map((state) => [state, group.list(state).length])) };
     });
     assert.deepEqual(actual, expected.sort((a, b) => a.name < b.name ? -1 : 1));
   }

@@ -219,8 +219,9 @@ export interface PublishOptions {
    */
   readonly timeZone?: string;
   /**
-   * Time to live in milliseconds. For a scheduled event, it counts from the publication. An expired event
-   * is not delivered, starts no job and causes no gap. It sets the header `ttl-ms`, and needs the capability `expiry`.
+   * Time to live in milliseconds, from when the event is due. After it, no subscriber or worker receives the event, and
+   * it causes no gap. The events that it has replaced stay replaced, and a job that still waits ends as `expired`. It
+   * sets the header `ttl-ms`, and needs the capability `expiry`.
    */
   readonly ttlMs?: number;
 }
@@ -321,6 +322,13 @@ export interface SubscribeOptions {
    * @default {false}
    */
   readonly resumable?: boolean;
+  /**
+   * Whether to return the expired events that the subscription meets, so that a view of state can drop the values that
+   * they have replaced. Such an event may lack its payload and its headers.
+   *
+   * @default {false}
+   */
+  readonly includeExpired?: boolean;
   /** Cancels the subscription when it is aborted. */
   readonly signal?: AbortSignal;
   /**

@@ -29,6 +29,8 @@ export interface EventParts {
   readonly via?: readonly string[];
   /** Metadata of the payload, by names in lower case, such as `content-type`. */
   readonly headers?: EventHeaders;
+  /** If a server has sent the event with a time to live: when it expires, on the clock of `performance.now()`. */
+  readonly deadline?: number;
 }
 
 const utf8 = new TextDecoder();
@@ -56,9 +58,10 @@ export class BusEvent implements EventParts {
   declare readonly originalTime?: string;
   declare readonly via?: readonly string[];
   declare readonly headers?: EventHeaders;
+  declare readonly deadline?: number;
 
   /** Makes an event, as a bus of your own delivers it. */
-  constructor({ id, time, originalTime, topic, payload, via, headers }: EventParts) {
+  constructor({ id, time, originalTime, topic, payload, via, headers, deadline }: EventParts) {
     this.id = id;
     this.time = time;
     this.topic = topic;
@@ -66,6 +69,7 @@ export class BusEvent implements EventParts {
     if (originalTime !== undefined) this.originalTime = originalTime;
     if (via !== undefined) this.via = via;
     if (headers !== undefined) this.headers = headers;
+    if (deadline !== undefined) this.deadline = deadline;
   }
 
   /**

@@ -72,8 +72,9 @@ function findViolation(headers: Readonly<Record<string, unknown>>): string | und
   return undefined;
 }
 
-// Events that expire. A header has the time to live, which counts from the event's time. So the clock of a server's
-// client does not matter, each recurrence has its own expiry, and a copy expires with its original.
+// Events that expire. A header has the time to live, which counts from the event's time. So each recurrence has its
+// own expiry, and a copy expires with its original. The clock of a client may differ from the one that has dated the
+// event. So a server sends the time that remains, and the client counts that on its monotonic clock.
 
 /** The header with the time to live, in whole milliseconds. */
 export const TTL_HEADER = "ttl-ms";
@@ -81,7 +82,7 @@ export const TTL_HEADER = "ttl-ms";
 /** Maximum time to live in milliseconds: more than MQTT's 136 years. */
 export const MAX_TTL_MS = 1e13;
 
-type DatedEvent = Pick<EventParts, "time" | "originalTime" | "headers">;
+type DatedEvent = Pick<EventParts, "time" | "originalTime" | "headers" | "deadline">;
 
 /** Returns the time to live in milliseconds; `undefined` if the header is missing or malformed. */
 export function readTtlMs(headers: EventHeaders | undefined): number | undefined {
@@ -94,8 +95,24 @@ export function addTtlHeader(headers: EventHeaders | undefined, ttlMs: number | 
   return ttlMs === undefined ? headers : { ...headers, [TTL_HEADER]: `${Math.max(0, Math.ceil(ttlMs))}` };
 }
 
+/**
+ * Returns the {@linkcode EventParts.deadline} of an event that a server has just sent.
+ *
+ * @param expiresInMs the time that remains, if the server has reported it. Otherwise, the whole time to live counts
+ */
+export function computeDeadline(expiresInMs: unknown, headers: EventHeaders | undefined): number | undefined {
+  const remainingMs = typeof expiresInMs === "number" ? expiresInMs : readTtlMs(headers);
+  return remainingMs === undefined ? undefined : performance.now() + remainingMs;
+}
+
+/** Returns the milliseconds until an expiry, as a server reports them: 0 once it has passed. */
+export function computeRemainingMs(expires: number | undefined): number | undefined {
+  return expires === undefined ? undefined : Math.max(0, expires - Date.now());
+}
+
 /** Returns when an event expires, in milliseconds since 1970; `undefined` if it never does. */
 export function findExpiry(event: DatedEvent): number | undefined {
+  if (event.deadline !== undefined) return Date.now() + Math.ceil(event.deadline - performance.now());
   const ttlMs = readTtlMs(event.headers);
   if (ttlMs === undefined) return undefined;
   // An event with a time to live of 0 has expired, even if its date is ahead of this clock.
@@ -107,7 +124,7 @@ export function hasPassed(expires: number | null | undefined): boolean {
   return typeof expires === "number" && expires <= Date.now();
 }
 
-/** Whether an event has expired. A client leaves this to its server, whose clock has dated the event. */
+/** Whether an event has expired. */
 export function isExpired(event: DatedEvent): boolean {
   return hasPassed(findExpiry(event));
 }

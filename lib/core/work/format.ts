@@ -13,7 +13,7 @@ const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["m", 60_000], ["s", 1000]] 
 
 /** Whether no attempt follows a state, unless an operator retries the job. */
 export function hasEnded(state: JobState): boolean {
-  return state === "done" || state === "dead" || state === "cancelled";
+  return state === "done" || state === "dead" || state === "cancelled" || state === "expired";
 }
 
 /** Whether a worker has tried a job, and its bus has not kept the attempt. */

@@ -31,15 +31,15 @@ export interface GroupSettings {
   /** Maximum number of jobs that all workers together have at once. `null` removes the limit. `@default {null}` */
   readonly limit?: number | null;
   /**
-   * Whether the end of each job is an event. Its topic is `ollie.job.GROUP.STATE`, where the state is `done`, `dead` or
-   * `cancelled`. Its payload is the job's {@linkcode JobStatus} with its `group`, as JSON. For an event of
+   * Whether the end of each job is an event. Its topic is `ollie.job.GROUP.STATE`, where the state is `done`, `dead`,
+   * `cancelled` or `expired`. Its payload is the job's {@linkcode JobStatus} with its `group`, as JSON. For an event of
    * `direct:NAME`, it has only the state. Such an event is a job only for other groups, and only if their filter begins
    * with `ollie.`.
    *
    * @default {false}
    */
   readonly announce?: boolean;
-  /** Number of done jobs, and of cancelled ones, that the group remembers with their attempts. `@default {1000}` */
+  /** Number of jobs that the group remembers with their attempts, in each finished state. `@default {1000}` */
   readonly history?: number;
 }
 
@@ -136,20 +136,20 @@ export interface Jobs extends AsyncIterableIterator<Job, undefined>, AsyncDispos
   [Symbol.asyncIterator](): Jobs;
 }
 
-/**
- * The state of a job that is neither done nor cancelled: it waits for a worker, has one, waits for an attempt, or for
- * an operator.
- */
+/** The state of an unfinished job: it waits for a worker, has one, waits for an attempt, or for an operator. */
 export type OpenJobState = "waiting" | "running" | "retrying" | "dead";
 
-/** The state of a job. */
-export type JobState = OpenJobState | "done" | "cancelled";
+/** The state of a job. A job is `expired` if the time to live of its event has ended while it waited. */
+export type JobState = OpenJobState | "done" | "cancelled" | "expired";
 
 /** The states of the jobs that need a worker or an operator. */
 export const OPEN_JOB_STATES: readonly OpenJobState[] = ["waiting", "running", "retrying", "dead"];
 
+/** The states of the jobs that a group keeps only as its history. */
+export const FINISHED_JOB_STATES: readonly JobState[] = ["done", "cancelled", "expired"];
+
 /** All states of a job. */
-export const JOB_STATES: readonly JobState[] = [...OPEN_JOB_STATES, "done", "cancelled"];
+export const JOB_STATES: readonly JobState[] = [...OPEN_JOB_STATES, ...FINISHED_JOB_STATES];
 
 /** One work group. */
 export interface GroupStatus extends GroupSettings {
@@ -167,6 +167,8 @@ export interface GroupStatus extends GroupSettings {
   readonly jobs: Readonly<Record<OpenJobState, number>>;
   /** Number of jobs that workers have acknowledged since the group was created. */
   readonly done: number;
+  /** Number of jobs that have expired since the group was created. */
+  readonly expired: number;
   /** Time of the oldest event that is waiting, running or retrying: ISO 8601, UTC. */
   readonly oldest?: string;
 }
@@ -203,7 +205,7 @@ export interface JobStatus {
   readonly priority?: number;
   /** Name of the worker that has it, if it is running. */
   readonly worker?: string;
-  /** Since when it has been running, dead, done or cancelled: ISO 8601, UTC. */
+  /** Since when it has been running, dead or finished: ISO 8601, UTC. */
   readonly since?: string;
   /** When the next attempt may begin, if it is retrying: ISO 8601, UTC. */
   readonly due?: string;
@@ -262,7 +264,7 @@ export interface WorkGroups {
   /**
    * Lists the jobs of a group, the oldest first.
    *
-   * @param states the states to list `@default all but done and cancelled`
+   * @param states the states to list `@default all but done, cancelled and expired`
    * @throws {BusError} If there is no such group.
    */
   jobs(group: string, states?: readonly JobState[]): Promise<readonly JobStatus[]>;

@@ -78,11 +78,11 @@ export class WorkerJobs implements Jobs {
     if (!this.signal.aborted) this.#prefetched.push(job);
   }
 
-  /** Hands a job to the oldest pending `next()`. Without one, it releases the job. */
+  /** Hands a job to the oldest pending `next()`. Without one, or if the job has expired, it releases the job. */
   deliver(job: Job): void {
     // The group releases the jobs of a worker that leaves.
     if (this.signal.aborted) return;
-    const pendingRead = this.#pendingReads.shift();
+    const pendingRead = isExpired(job) ? undefined : this.#pendingReads.shift();
     if (pendingRead !== undefined) pendingRead.resolve({ done: false, value: job });
     else job.release().catch((error) => this.fail(error));
   }

@@ -13,6 +13,8 @@ export interface PageEvent {
   readonly time: string;
   /** Its envelope, as the hub sent it. */
   readonly line: string;
+  /** When it expires, on the clock of `performance.now()`. */
+  readonly deadline?: number;
 }
 
 /** An event that has been received. */

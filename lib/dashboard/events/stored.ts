@@ -64,8 +64,8 @@ export async function readStored(
     from,
     until: before === undefined ? "now" : { before },
     texts: texts.length > 0 ? texts : undefined,
-    onEvent({ topic, envelope: { at, time = "" }, text }) {
-      if (onEvent({ id: at, topic, time, line: text })) return;
+    onEvent({ topic, envelope: { at, time = "", deadline }, text }) {
+      if (onEvent({ id: at, topic, time, line: text, deadline })) return;
       resolve(false);
       // Closes the client at once, since more events may be in flight.
       client.close();

@@ -49,6 +49,7 @@ export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose():
     ["dead", formatLabel("Dead", jobs.dead)],
     ["done", "Done"],
     ["cancelled", "Cancelled"],
+    ["expired", formatLabel("Expired", group.expired)],
   ];
   const facts = [filters.join(" "), pluralize(workers, "worker"), formatGroupLimits(group)];
   const bar = (

@@ -259,6 +259,9 @@ export function formatJsonEnvelope(topic: string, json: string, headers?: EventH
   return `${formatEnvelopeStart(topic)},"payload":${json}${formatHeadersMember(headers)}}`;
 }
 
+/** The type of the envelope that a hub sends in place of an expired event. Its `id` is the topic of that event. */
+export const EXPIRY_NOTICE = "__expired";
+
 /** Formats the opening brace of an envelope, and its members `type` and `id`. */
 function formatEnvelopeStart(topic: string): string {
   const { type, id } = topicToTypeAndId(topic);

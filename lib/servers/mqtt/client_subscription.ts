@@ -7,7 +7,7 @@
 import type { Subscription } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
 import type { BusEvent } from "../../core/event/event.ts";
-import { isExpired, isRetained } from "../../core/event/headers.ts";
+import { isRetained } from "../../core/event/headers.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { getDeliveryQos, isPublishedBy } from "../../protocols/mqtt/message.ts";
@@ -141,6 +141,6 @@ export class ClientSubscription implements FeedReceiver, Sender {
     if (!feed.options.filters.matches(event.topic) || access?.mayReceive(event.topic, event.payload) === false) {
       return false;
     }
-    return !isExpired(event) && !(options.noLocal && isPublishedBy(event, id));
+    return !(options.noLocal && isPublishedBy(event, id));
   }
 }

@@ -8,6 +8,7 @@
  * @module
  */
 import type { BusEvent } from "../../core/event/event.ts";
+import { isExpired } from "../../core/event/headers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { toMqttMessage } from "../../protocols/mqtt/message.ts";
@@ -67,7 +68,7 @@ export class Outbox {
     this.#blockedSenders.delete(sender);
   }
 
-  /** Sends an event. Drops it if its topic has no name in MQTT, or it is larger than the client accepts. */
+  /** Sends an event. Drops it if it has expired, has no name in MQTT, or is larger than the client accepts. */
   send(event: BusEvent, delivery: Delivery): void {
     const { session, host: { capabilities, unread } } = this.#client;
     if (delivery.qos === 0) return void this.#sendPublish(event, delivery);
@@ -152,7 +153,7 @@ export class Outbox {
   #sendPublish(event: BusEvent, delivery: Delivery, messageId?: number, dup = false): boolean {
     const { packets, fail } = this.#client;
     const message = toMqttMessage(event);
-    if (message === undefined) return false;
+    if (message === undefined || isExpired(event)) return false;
     const { qos, retain, subscriptionIdentifier } = delivery;
     const existingAlias = this.#aliases.get(message.topic);
     const topicAlias = existingAlias ?? (this.#aliases.size < this.#maxAliases ? this.#aliases.size + 1 : undefined);

@@ -15,7 +15,7 @@
 import type { Bus } from "../../core/bus/bus.ts";
 import { isAnswer, isLost, type Job, type JobAction, type JobLease, type SettleResult } from "../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../core/work/rules.ts";
-import type { Jobs, WorkRequest } from "../../core/work/work.ts";
+import { FINISHED_JOB_STATES, type Jobs, type WorkRequest } from "../../core/work/work.ts";
 import { WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Access } from "../auth/access.ts";
@@ -199,7 +199,7 @@ export class JobSession {
  */
 export function findJoinRefusal(access: Access, { group, filters, options }: WorkRequest): string | undefined {
   if (!access.mayWork(group)) return `may not work in the group ${JSON.stringify(group)}`;
-  const outcomes = ["done", "dead", "cancelled"];
+  const outcomes = ["dead", ...FINISHED_JOB_STATES];
   if (options.announce && !outcomes.every((outcome) => access.mayPublish(`ollie.job.${group}.${outcome}`))) {
     return `may not announce the ends of jobs: its token needs pub=ollie.job.${group}.*`;
   }

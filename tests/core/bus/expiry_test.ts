@@ -6,6 +6,7 @@ import { prune as pruneDatabase, SqliteBus } from "../../../lib/backends/sqlite/
 import { REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../../lib/conformance/support/reading.ts";
 import type { Bus, SubscribeOptions } from "../../../lib/core/bus/bus.ts";
 import { reply } from "../../../lib/core/bus/request.ts";
+import type { JobStatus } from "../../../lib/core/work/work.ts";
 import { WorkerJobs } from "../../../lib/core/work/worker_jobs.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { readHistoryPage } from "../../../lib/servers/shared/history.ts";
@@ -35,15 +36,51 @@ for (const { name, open, prune } of STORES) {
     assert.deepEqual(await readStored(bus, "latest"), ["clears", "expires"]);
     using _ = secondsLater(1000);
     for (const removals of [1, 0]) {
-      for (const from of ["start", "latest", { last: 1 }] as const) {
-        assert.deepEqual(await readStored(bus, from), ["stays"]);
+      for (const from of ["start", { last: 1 }] as const) assert.deepEqual(await readStored(bus, from), ["stays"]);
+      for (const from of ["latest", "retained", { after: first.id }] as const) {
+        assert.deepEqual(await readStored(bus, from), []);
       }
-      for (const from of ["retained", { after: first.id }] as const) assert.deepEqual(await readStored(bus, from), []);
+      const { time } = first;
+      assert.deepEqual((await bus.summary()).topics, [{ topic: "a", events: 1, bytes: 5, first: time, last: time }]);
       assert.equal(await bus.catalog.read({ ...last, topic: "b" }), undefined);
       const listed = await Array.fromAsync(bus.catalog.listEvents(first.time.slice(0, 10)));
       assert.deepEqual(listed.flat().map(({ id }) => id), [first.id]);
       assert.equal((await prune(path, {})).events, removals);
     }
+  });
+
+  Deno.test(`${name} keeps an expired event only while it replaces another`, async () => {
+    using directory = temporaryDirectory();
+    const path = `${directory.path}/bus`;
+    {
+      await using bus = open(path);
+      await bus.publish("valve", "open", { ttlMs: 3 * ttlMs });
+      for (const text of ["closing", "closed"]) await bus.publish("valve", text, { ttlMs });
+    }
+    using _closed = secondsLater(1000);
+    assert.equal((await prune(path, { keep: 1 })).events, 1);
+    if (name === "a directory") Deno.removeSync(`${path}/index`, { recursive: true });
+    await using bus = open(path);
+    assert.deepEqual([await readStored(bus, "start"), await readStored(bus, "latest")], [["open"], []]);
+    using _open = secondsLater(1000);
+    assert.equal((await prune(path, {})).events, 2);
+  });
+
+  Deno.test(`${name} keeps an expired event until a group has ended its job`, async () => {
+    using directory = temporaryDirectory();
+    const path = `${directory.path}/bus`;
+    await using bus = open(path);
+    {
+      await using jobs = bus.work("g", "n", { announce: true });
+      await jobs.ready;
+    }
+    const { id } = await bus.publish("n", "late", { ttlMs: 0 });
+    assert.equal((await prune(path, {})).events, 0);
+    assert.equal((await bus.groups.job("g", id))?.state, "expired");
+    assert.equal(await bus.groups.cancel("g", [id]), 0);
+    assert.deepEqual((await take(bus.subscribe("ollie.>", { from: "start" }), 1))[0].topic, "ollie.job.g.expired");
+    assert.equal((await prune(path, {})).events, 1);
+    assert.deepEqual((await bus.groups.jobs("g", ["expired"])).map(({ id }) => id), [id]);
   });
 
   Deno.test(`${name} counts no expired event towards a limit, also in a dry run`, async () => {
@@ -55,9 +92,9 @@ for (const { name, open, prune } of STORES) {
       await bus.publish("a", "x", { ttlMs: 0 });
     }
     for (const limits of [{ keep: 2 }, { maxBytes: 2 }, { keepPerTopic: 2 }]) {
-      assert.equal((await prune(path, { ...limits, dryRun: true })).events, 4);
+      assert.equal((await prune(path, { ...limits, dryRun: true })).events, 3);
     }
-    assert.equal((await prune(path, { keep: 2 })).events, 4);
+    assert.equal((await prune(path, { keep: 2 })).events, 3);
     assert.deepEqual(await readStored(bus, "start"), ["2", "3"]);
   });
 
@@ -83,7 +120,7 @@ for (const { name, open, prune } of STORES) {
     await Promise.all([bus.request("ask", ""), takeJob(jobs).then((job) => reply(bus, job, "42"))]);
     assert.equal((await bus.summary()).topics.length, 2);
     using _ = secondsLater(100);
-    await prune(path, {});
+    assert.equal((await prune(path, {})).events, 2);
     assert.deepEqual(await bus.summary(), { topics: [], pruned: undefined });
   });
 }
@@ -103,10 +140,23 @@ for (const { name, open } of [...STORES, { name: "memory", open: () => new Memor
       await bus.publish("a", "stays");
       using _ = secondsLater(1000);
       assert.equal((await takeJob(jobs)).text(), "stays");
-      const [{ jobs: { waiting, retrying, dead } }] = await bus.groups.list();
-      assert.deepEqual([waiting, retrying, dead], [0, 0, 0]);
+      const [{ jobs: { waiting, retrying, dead }, expired }] = await bus.groups.list();
+      assert.deepEqual([waiting, retrying, dead, expired], [0, 0, 0, 4]);
     });
   }
+
+  Deno.test(`${name} announces a job that expires while no worker asks for one`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = open(`${directory.path}/bus`);
+    await using ends = bus.subscribe("ollie.job.g.expired");
+    await using jobs = bus.work("g", "n", { announce: true });
+    await Promise.all([ends.ready, jobs.ready]);
+    await bus.publish("n", "", { ttlMs });
+    await (await takeJob(jobs)).retry({ delayMs: 100 * ttlMs, reason: "busy" });
+    using _ = secondsLater(1000);
+    const { state, failures, reason } = (await take(ends, 1))[0].json<JobStatus>();
+    assert.deepEqual([state, failures, reason], ["expired", 1, "busy"]);
+  });
 
   Deno.test(`${name} starts no expired job of a long queue`, async () => {
     using directory = temporaryDirectory();
@@ -122,6 +172,7 @@ for (const { name, open } of [...STORES, { name: "memory", open: () => new Memor
     using _ = secondsLater(1000);
     assert.equal((await takeJob(jobs)).text(), "stays");
     assert.deepEqual(await bus.groups.jobs("g", ["waiting", "cancelled"]), []);
+    assert.equal((await bus.groups.jobs("g", ["expired"])).length, 300);
   });
 
   Deno.test(`${name} frees a lane when its retrying job expires, before the retry is due`, async () => {
@@ -202,15 +253,4 @@ Deno.test("a hub takes the time to live from a URL or a line, and not from the h
   await post("/pub/a", "", { "x-github-event": "push", "expires": "0", "ttl-ms": "0" });
   const ttls = (await take(events, 4)).map(({ headers }) => headers?.["ttl-ms"]);
   assert.deepEqual(ttls, ["3600000", "7200000", "86400000", undefined]);
-});
-
-Deno.test("an expired event in the backlog of a group is not a job", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new SqliteBus(`${directory.path}/bus`);
-  {
-    await using jobs = bus.work("g", "n");
-    await jobs.ready;
-  }
-  const { id } = await bus.publish("n", "late", { ttlMs: 0 });
-  assert.deepEqual([await bus.groups.job("g", id), await bus.groups.payload("g", id)], [undefined, undefined]);
 });

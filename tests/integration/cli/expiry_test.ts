@@ -13,9 +13,11 @@ for (const [name, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
     assert.equal(await succeed("prune", bus), "removed 1 event (1 byte)\n");
     await ollie(["pub", "--json", bus], { stdin: '{"topic":"gone","payload":1,"ttl":"1ms"}' });
     await ollie(["request", "-W", "1s", "-d", "1", bus, "gone.request"]);
-    assert.match(await succeed("topics", bus), /gone/);
+    const countExpired = async () => parseInt((await succeed("prune", "--dry-run", bus)).replace(/^\D+/, ""));
+    assert.equal(await countExpired(), 2);
+    assert.doesNotMatch(await succeed("topics", bus), /gone/);
     await using hub = (await startListening("hub", ["--listen", "127.0.0.1:0", bus])).running;
-    for (let checks = 0; (await succeed("topics", bus)).includes("gone"); await sleep(2000)) assert(++checks < 60);
+    for (let checks = 0; await countExpired() > 0; await sleep(2000)) assert(++checks < 60);
     assert.match(await succeed("topics", bus), /stays/);
     await end(hub);
   });

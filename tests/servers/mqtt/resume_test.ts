@@ -32,6 +32,18 @@ for (const [bus, serve] of [["a directory", serveDirectory], ["mem:", serveMemor
     assert.deepEqual(await second.texts(1), ["new"]);
   });
 
+  Deno.test(`on ${bus}, a message that expires in flight is not sent again`, async () => {
+    await using served = await serve();
+    using first = await PacketClient.connect(served.url, DURABLE);
+    await first.subscribe("a");
+    await served.bus.publish("a", "expires", { ttlMs: 600_000 });
+    await served.bus.publish("a", "stays");
+    await first.texts(2);
+    using _ = secondsLater(1000);
+    using second = await PacketClient.connect(served.url, DURABLE);
+    assert.deepEqual(await second.texts(1), ["stays"]);
+  });
+
   Deno.test(`on ${bus}, messages that are sent again keep to the Receive Maximum of the new connection`, async () => {
     await using served = await serve();
     using first = await PacketClient.connect(served.url, DURABLE);

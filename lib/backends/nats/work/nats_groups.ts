@@ -10,6 +10,7 @@ import type { JobLease, LeaseAction, SettleResult } from "../../../core/work/job
 import { createGroupInUseError, createMissingGroupError, toLeaseStatus } from "../../../core/work/rules.ts";
 import {
   compareJobs,
+  FINISHED_JOB_STATES,
   type GroupStatus,
   type JobDetails,
   type JobState,
@@ -84,7 +85,7 @@ export class NatsGroups implements WorkGroups {
 
   async jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
     // A list of all jobs, or of all recent ones, has those that NATS keeps.
-    const finished = states.find((state) => state === "done" || state === "cancelled");
+    const finished = states.find((state) => FINISHED_JOB_STATES.includes(state));
     if (finished !== undefined && !RECENT_STATES.every((state) => states.includes(state))) {
       throw createNoHistoryError(`list the ${finished} jobs of the group ${name}`);
     }
@@ -385,14 +386,7 @@ async function readStatus(group: Group): Promise<GroupStatus> {
   const liveJobs = deliveredJobs.filter(({ state }) => state !== "dead");
   const [oldest] = [...liveJobs, backlog].flatMap(({ time }) => time ?? []).sort();
   const paused = info.paused ?? false;
-  return {
-    name,
-    filters,
-    order: "none",
-    paused,
-    workers: workers.length,
-    jobs,
-    done,
-    ...oldest === undefined ? {} : { oldest },
-  };
+  // NATS refuses a time to live. It skips an expired request, and counts that as done.
+  const status: GroupStatus = { name, filters, order: "none", paused, workers: workers.length, jobs, done, expired: 0 };
+  return oldest === undefined ? status : { ...status, oldest };
 }

@@ -4,7 +4,6 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
-import { hasPassed } from "../../../core/event/headers.ts";
 import { TimeSlice } from "../../../platform/async/event_loop.ts";
 import { wrapError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
@@ -105,8 +104,8 @@ export abstract class Pruner implements PruneRun {
   /** Maximum number of events that are removed at once. */
   protected maxBatchRows: number = PRUNE_BATCH_SIZE;
   #steps = 0;
-  /** The expired events that a dry run has counted. A real run has removed them before it applies the limits. */
-  readonly #counted = new Map<number, Row>();
+  /** The expired events to which no limit applies: those that hide another event, and those that a dry run has counted. */
+  readonly #exempt = new Map<number, Row>();
 
   constructor(options: RunOptions) {
     this.options = options;
@@ -154,16 +153,17 @@ export abstract class Pruner implements PruneRun {
     while (ids.length > 0) await this.deleteTopics(ids.splice(-PRUNE_BATCH_SIZE), upTo, table);
   }
 
+  /** Removes the expired events, except for those that hide another event, or that a group has yet to make a job of. */
   async #removeExpired(table: EventTable): Promise<void> {
     const now = Date.now();
+    using resources = new DisposableStack();
+    let isUnfinished: ((row: Row) => boolean) | undefined;
     for (let rows: Row[] = []; (rows = table.readExpired(now, this.maxBatchRows, rows.at(-1))).length > 0;) {
-      // The last retained event of a topic can be removed only after the earlier ones, which it hides.
-      const isHiding = (row: Row) => row.isRetained && table.isEffectiveRetained(row);
-      const { first = [], last = [] } = Object.groupBy(rows, (row) => isHiding(row) ? "last" : "first");
-      if (first.length > 0) await this.removeBatch(first, table, undefined);
-      const rest = last.filter((row) => !isHiding(row));
-      if (rest.length > 0) await this.removeBatch(rest, table, undefined);
-      if (this.options.dryRun) [...first, ...rest].forEach((row) => this.#counted.set(row.seq, row));
+      for (const row of await this.#runSteps(table.findHiding(rows))) this.#exempt.set(row.seq, row);
+      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table, resources);
+      const batch = rows.filter((row) => !this.#exempt.has(row.seq) && !isUnfinished?.(row));
+      if (batch.length > 0) await this.removeBatch(batch, table, undefined);
+      if (this.options.dryRun) batch.forEach((row) => this.#exempt.set(row.seq, row));
       await this.reportStep();
     }
   }
@@ -186,17 +186,17 @@ export abstract class Pruner implements PruneRun {
    */
   *#findExcess(table: EventTable, events: RuleEvents, futureKey: string): Generator<undefined, void> {
     const { rule: { keep = Infinity, maxBytes = Infinity }, quotas, appliesToAll } = events;
-    for (const row of this.#counted.values()) {
+    for (const row of this.#exempt.values()) {
       const quota = events.findQuota(row);
       if (quota !== undefined) { for (const counts of [quota.stored, quota.present]) subtractRow(counts, row); }
     }
     for (const rows of events.read(futureKey, () => true)) {
-      for (const row of rows) if (!this.#counted.has(row.seq)) subtractRow(events.findQuota(row)?.present, row);
+      for (const row of rows) if (!this.#exempt.has(row.seq)) subtractRow(events.findQuota(row)?.present, row);
       yield;
     }
     const skewed = [...quotas.values()].filter(({ stored, present }) => present.events < stored.events);
     yield* this.#markExcess(events, "arrival", new Map(skewed.map((quota) => [quota, { ...quota.stored }])));
-    const shared = appliesToAll && this.#counted.size === 0 ? quotas.get(0) : undefined;
+    const shared = appliesToAll && this.#exempt.size === 0 ? quotas.get(0) : undefined;
     if (shared === undefined || shared.present.bytes > maxBytes) {
       const left = new Map(quotas.values().map((quota) => [quota, { ...quota.present }]));
       return yield* this.#markExcess(events, "date", left);
@@ -214,7 +214,7 @@ export abstract class Pruner implements PruneRun {
     for (const rows of events.read(order === "date" ? "" : 0, isOver)) {
       for (const row of rows) {
         const quota = events.findQuota(row);
-        if (quota === undefined || !isOver(quota) || this.#counted.has(row.seq)) continue;
+        if (quota === undefined || !isOver(quota) || this.#exempt.has(row.seq)) continue;
         subtractRow(left.get(quota), row);
         if (order === "date") quota.lastKey = row.key;
         else quota.lastSeq = row.seq;
@@ -290,10 +290,10 @@ export abstract class Pruner implements PruneRun {
         await this.reportStep();
         continue;
       }
-      if (this.#counted.has(row.seq)) continue;
+      if (this.#exempt.has(row.seq)) continue;
       if (row.isRetained) {
         // An event that clears a topic can be removed only after the earlier ones.
-        if (row.bytes === 0 || hasPassed(row.expires)) await flush();
+        if (row.bytes === 0) await flush();
         if (table.isEffectiveRetained(row)) {
           this.removed.retained++;
           continue;

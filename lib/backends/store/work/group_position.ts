@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { hasPassed } from "../../../core/event/headers.ts";
 import { compileSelector } from "../../../core/work/announcements.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
@@ -83,7 +84,8 @@ export class GroupPosition {
 }
 
 // Work groups and prune. Prune keeps the events that a group has not finished: events that have yet to become jobs,
-// jobs that have not ended, and dead jobs, which an operator may retry.
+// jobs that have not ended, and dead jobs, which an operator may retry. An expired event is needed only until it has
+// become a job, whose row then suffices to end it.
 
 /** Whether a group has finished an event; `NULL` if only the group's position shows that. */
 const IS_FINISHED = `SELECT coalesce((SELECT state IN ('done', 'cancelled') FROM jobs WHERE name = ?1 AND id = ?2),
@@ -95,16 +97,16 @@ const IS_FINISHED = `SELECT coalesce((SELECT state IN ('done', 'cancelled') FROM
  * @param sql the database of the groups, which must stay open
  * @param table the events of their bus
  */
-export function compileUnfinished(sql: Sqlite, table: EventTable): (row: Pick<Row, "id" | "topic">) => boolean {
+export function compileUnfinished(sql: Sqlite, table: EventTable): (row: Row) => boolean {
   // Read the positions first. An event that becomes a job meanwhile is after them.
   const groups = listGroups(sql).map((group) => {
     const position = new GroupPosition(table, group.position, sql === table.database);
     return { name: group.name, isSelected: compileSelector(group), position };
   });
-  return ({ id, topic = "" }) =>
+  return ({ id, topic = "", expires }) =>
     groups.some(({ name, isSelected, position }) => {
       if (!isSelected(topic)) return false;
       const [[isFinished]] = sql.allArrays<[number | null]>(IS_FINISHED, name, id);
-      return isFinished === null ? !position.hasPassed(id) : !isFinished;
+      return isFinished === null ? !position.hasPassed(id) : !isFinished && !hasPassed(expires);
     });
 }

@@ -1,7 +1,7 @@
 /**
  * The work groups of a bus that keeps them in SQLite, for an operator: counts, jobs, and actions on them.
  *
- * An event that no worker has made a job of yet counts as a waiting job.
+ * An event that no worker has made a job of yet counts as a waiting job, or as an expired one.
  *
  * @module
  */
@@ -52,6 +52,7 @@ const STORED_STATES: Readonly<Record<JobState, readonly StoredState[]>> = {
   dead: ["dead"],
   done: ["done"],
   cancelled: ["cancelled"],
+  expired: ["expired"],
 };
 
 /** Selects jobs with the names of their workers. */
@@ -99,30 +100,24 @@ export class StoredGroups implements WorkGroups {
   async #readStatus(client: JobClient, name: string): Promise<GroupStatus> {
     const { group, newest, workers, counts } = client.sql.withSnapshot(() => countJobs(client, name));
     const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
-    let { done } = group;
+    let { done, expired } = group;
     let oldest: string | undefined;
     const count = (state: JobState, number: number, time: string) => {
       if (state === "done") done += number;
-      if (state === "done" || state === "cancelled") return;
+      if (state === "done" || state === "cancelled" || state === "expired") return;
       jobs[state] += number;
       if (state !== "dead" && (oldest === undefined || time < oldest)) oldest = time;
     };
     for (const row of counts) count(toPublicState(row), row.jobs, row.oldest);
     for await (const events of this.#readBacklog(client, group, newest)) {
-      for (const { time } of events) count("waiting", 1, time);
+      for (const { time, expires } of events) {
+        if (hasPassed(expires)) expired++;
+        else count("waiting", 1, time);
+      }
     }
     const { filters, order, paused, settings } = group;
-    return {
-      name,
-      filters,
-      order,
-      paused,
-      ...settings,
-      workers,
-      jobs,
-      done,
-      ...oldest === undefined ? {} : { oldest },
-    };
+    const status = { name, filters, order, paused, ...settings, workers, jobs, done, expired };
+    return oldest === undefined ? status : { ...status, oldest };
   }
 
   /** Returns the events that have not become jobs, or jobs with a number above `newest`, in pages. */
@@ -146,10 +141,10 @@ export class StoredGroups implements WorkGroups {
     return this.#withGroup(name, async (client, group) => {
       // Deduplicate by id: a job that changes its state during the listing may be found twice.
       const jobs = new Map<string, JobStatus>();
-      if (states.includes("waiting")) {
+      if (states.includes("waiting") || states.includes("expired")) {
         await this.#host.update();
         for await (const events of this.#readBacklog(client, group)) {
-          for (const event of events) jobs.set(event.id, toWaitingJob(event));
+          for (const event of events) jobs.set(event.id, toBacklogJob(event));
         }
       }
       for (const state of new Set(states.flatMap((state) => STORED_STATES[state]))) {
@@ -175,7 +170,7 @@ export class StoredGroups implements WorkGroups {
     const row = findJob(client, name, id);
     if (row === undefined) {
       const event = this.#findBacklogEvent(client, name, id);
-      return event && { ...toWaitingJob(event), attempts: [] };
+      return event && { ...toBacklogJob(event), attempts: [] };
     }
     const attempts = client.sql.all<AttemptRow>(
       "SELECT * FROM attempts WHERE job = ? ORDER BY number",
@@ -194,8 +189,7 @@ export class StoredGroups implements WorkGroups {
   #findBacklogEvent(client: JobClient, name: string, id: string): BacklogEvent | undefined {
     const group = client.getGroup(name);
     const event = this.#host.findBacklogEvent(group, id);
-    if (event === undefined || hasPassed(event.expires)) return undefined;
-    return selectNewEvents(client.sql, group, [event]).at(0);
+    return event && selectNewEvents(client.sql, group, [event]).at(0);
   }
 
   async payload(name: string, id: string): Promise<Uint8Array | undefined> {
@@ -277,7 +271,7 @@ export class StoredGroups implements WorkGroups {
       const database = await this.#host.open();
       if (database === undefined) return undefined;
       const client = JobClient.getOrCreate(this.#host, database);
-      await awaitCleanup(client.removeDeadWorkers());
+      await awaitCleanup(client.cleanUp());
       return await use(client);
     } catch (error) {
       throw toGroupError(this.#host, error);
@@ -336,8 +330,15 @@ function findJob({ sql }: JobClient, name: string, id: string): ListedRow | unde
   return sql.get(`${SELECT_JOBS} WHERE name = ? AND id = ?`, name, id);
 }
 
-function toWaitingJob({ id, time, topic, priority }: BacklogEvent): JobStatus {
-  return { id, time, topic, state: "waiting", failures: 0, ...priority ? { priority } : {} };
+function toBacklogJob({ id, time, topic, priority, expires }: BacklogEvent): JobStatus {
+  return {
+    id,
+    time,
+    topic,
+    state: hasPassed(expires) ? "expired" : "waiting",
+    failures: 0,
+    ...priority ? { priority } : {},
+  };
 }
 
 async function* readPages(client: JobClient, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {

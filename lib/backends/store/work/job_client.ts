@@ -11,7 +11,7 @@ import { warn } from "../../../platform/runtime/errors.ts";
 import { isLocked, isOutOfSpaceError, type Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import type { GroupDatabase, GroupHost } from "./group_host.ts";
-import { findGroup, type Group, JobStore } from "./job_store.ts";
+import { EXPIRED_JOBS, findGroup, type Group, JobStore } from "./job_store.ts";
 
 /** Time between two attempts of a transaction on a full disk, in milliseconds. */
 const RETRY_DELAY_MS = 500;
@@ -83,14 +83,18 @@ export class JobClient {
     return this.sql.all<{ number: number }>(sql).map(({ number }) => number);
   }
 
-  /** Removes the workers whose processes have died, and those whose leases have expired. */
-  async removeDeadWorkers(): Promise<void> {
+  /** Removes the workers whose processes have died, and those whose leases have expired. Ends the expired jobs. */
+  async cleanUp(): Promise<void> {
     const processes = this.sql.all<{ process: string }>("SELECT DISTINCT process FROM workers WHERE process NOT NULL");
     for (const { process } of processes) {
       if (!this.#host.isAlive(process)) await this.change((store) => store.removeProcess(process));
     }
     if (this.sql.get("SELECT 1 FROM leases WHERE expires <= ?", Date.now())) {
       await this.change((store) => store.expireLeases());
+    }
+    const findExpiring = `SELECT name FROM groups WHERE EXISTS (SELECT 1 FROM ${EXPIRED_JOBS} AND name = groups.name)`;
+    for (const { name } of this.sql.all<{ name: string }>(findExpiring, Date.now())) {
+      while (await this.change((store) => store.expireJobs(name)) > 0);
     }
   }
 

@@ -12,12 +12,15 @@
  *                                └──┴──→ retrying
  * ```
  *
+ * A job that is blocked, waiting or retrying when its event expires ends as expired, and is then forgotten, too.
+ *
  * @module
  */
 import type { EventHead } from "../../../core/event/event.ts";
 import { MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic } from "../../../core/event/topic.ts";
 import { createAnnouncement } from "../../../core/work/announcements.ts";
+import { hasEnded } from "../../../core/work/format.ts";
 import {
   isAnswer,
   type JobAnswer,
@@ -42,6 +45,7 @@ import {
 import {
   type Attempt,
   DEFAULT_JOB_HISTORY,
+  FINISHED_JOB_STATES,
   type GroupSettings,
   type JobState,
   type JobStatus,
@@ -59,11 +63,15 @@ const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
 
 const MAY_EXPIRE = "expires NOT NULL AND state IN ('blocked', 'waiting', 'retrying')";
 
+/** The jobs that have expired by the time `?1`. Until `at`, a lost attempt may still run, so its lane stays blocked. */
+export const EXPIRED_JOBS = `jobs INDEXED BY expiring_jobs WHERE expires <= ?1 AND at <= ?1 AND ${MAY_EXPIRE}`;
+
 /** The tables. `name` is always that of a group, and times are milliseconds since 1970. */
 export const JOB_SCHEMA: readonly string[] = [
-  // `clock` is about the latest time at which the group has changed. `done` counts the done jobs that it has forgotten.
+  // `clock` is about the latest time at which the group has changed. `done` counts the done jobs that it has forgotten,
+  // and `expired` all expired ones.
   `CREATE TABLE groups (name TEXT PRIMARY KEY, definition TEXT NOT NULL, position TEXT NOT NULL,
-    paused INTEGER NOT NULL, done INTEGER NOT NULL, clock INTEGER NOT NULL) STRICT, WITHOUT ROWID`,
+    paused INTEGER NOT NULL, done INTEGER NOT NULL, clock INTEGER NOT NULL, expired INTEGER NOT NULL) STRICT, WITHOUT ROWID`,
   // `process` is the key of a process's lock. A worker without a process has one job, under a lease.
   `CREATE TABLE workers (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, process TEXT,
     options TEXT NOT NULL, since INTEGER NOT NULL) STRICT`,
@@ -137,11 +145,16 @@ export interface Group extends GroupCursor {
   readonly paused: boolean;
   /** Number of the done jobs that it has forgotten. */
   readonly done: number;
+  /** Number of the jobs that have ended as expired. */
+  readonly expired: number;
   /** About the latest time at which it has changed. */
   readonly clock: number;
 }
 
-type GroupRow = { name: string; definition: string; position: string; paused: number; done: number; clock: number };
+type GroupRow = Pick<Group, "name" | "position" | "done" | "expired" | "clock"> & {
+  definition: string;
+  paused: number;
+};
 
 /** The options of a worker that are stored, since they still apply after its process has died. */
 export type StoredWorkerOptions = Pick<
@@ -354,7 +367,7 @@ export class JobStore {
 
   #createGroup(name: string, filters: readonly string[], order: WorkOrder, position: string): Group {
     const definition = formatFiniteJson({ filters, order, settings: {} });
-    this.#sql.run("INSERT INTO groups VALUES (?, ?, ?, 0, 0, ?)", name, definition, position, this.#now);
+    this.#sql.run("INSERT INTO groups VALUES (?, ?, ?, 0, 0, ?, 0)", name, definition, position, this.#now);
     return this.getGroup(name);
   }
 
@@ -430,7 +443,7 @@ export class JobStore {
 
   /** Begins attempts of the next jobs of a group. Workers prefetch in turn, once all other demand is met. */
   claim(name: string, demands: readonly Demand[]): Claim {
-    if (this.#expireJobs(name) === EXPIRY_BATCH_SIZE) return { jobs: [], until: this.#now };
+    if (this.expireJobs(name) === EXPIRY_BATCH_SIZE) return { jobs: [], until: this.#now };
     const pageSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
     const state: ClaimState = { pageSize, searchedFloor: Infinity, searchSteps: 0 };
     const jobs: JobRow[] = [];
@@ -511,7 +524,7 @@ export class JobStore {
         continue;
       }
       // Events have become jobs.
-      this.#expireJobs(name);
+      if (this.expireJobs(name) === EXPIRY_BATCH_SIZE) return this.#now;
       state.waiting = undefined;
     }
   }
@@ -600,7 +613,7 @@ export class JobStore {
     this.#sql.run(sql, state, lane, at, failures, reason, started, finisher, number);
   }
 
-  #endJob(job: JobRow, state: "done" | "dead" | "cancelled", graceMs = 0): void {
+  #endJob(job: JobRow, state: "done" | "dead" | "cancelled" | "expired", graceMs = 0): void {
     const { name, id } = job;
     const ended = { ...job, state, lane: null, at: this.#now };
     this.#updateJob(ended);
@@ -611,7 +624,7 @@ export class JobStore {
         this.#sql.run("INSERT INTO outbox VALUES (?, ?, ?, 0)", crypto.randomUUID(), event.topic, event.payload);
       }
     }
-    if (state === "done") this.#host.release?.(name, id);
+    if (state === "done" || state === "expired") this.#host.release?.(name, id);
     const count = (this.#endedSinceTrim.get(name) ?? 0) + 1;
     this.#endedSinceTrim.set(name, count);
     if (count > this.#getHistoryLimit(name) / 10) this.#trimHistory(name);
@@ -632,17 +645,14 @@ export class JobStore {
     return Math.min(this.#now + Math.ceil(delayMs), MAX_TIME);
   }
 
-  /** Ends some jobs whose events have expired, and returns their number. A job with attempts stays in the history. */
-  #expireJobs(name: string): number {
-    // Until `at`, a lost attempt may still run, so the lane must stay blocked.
-    const expired = `SELECT * FROM jobs INDEXED BY expiring_jobs
-      WHERE name = ?1 AND expires <= ?2 AND at <= ?2 AND ${MAY_EXPIRE} LIMIT ${EXPIRY_BATCH_SIZE}`;
-    const jobs = this.#sql.all<JobRow>(expired, name, this.#now);
+  /** Ends some jobs whose events have expired, and returns their number. */
+  expireJobs(name: string): number {
+    const sql = `SELECT * FROM ${EXPIRED_JOBS} AND name = ?2 LIMIT ${EXPIRY_BATCH_SIZE}`;
+    const jobs = this.#sql.all<JobRow>(sql, this.#now, name);
     // Blocked jobs come first, since the end of another job would change their state.
-    for (const job of jobs.sort((a, b) => Number(b.state === "blocked") - Number(a.state === "blocked"))) {
-      if (job.attempts === 0) this.#drop(job);
-      else this.#endJob({ ...job, reason: "the event has expired" }, "cancelled");
-    }
+    jobs.sort((a, b) => Number(b.state === "blocked") - Number(a.state === "blocked"));
+    for (const job of jobs) this.#endJob(job, "expired");
+    if (jobs.length > 0) this.#sql.run("UPDATE groups SET expired = expired + ? WHERE name = ?", jobs.length, name);
     return jobs.length;
   }
 
@@ -651,6 +661,7 @@ export class JobStore {
   /** Applies an action to jobs. Returns the number of those to which it applies. */
   applyAction(name: string, action: OperatorAction, { ids, backlog, isDeadOnly }: JobSelection): number {
     this.#backlog.addJobs(this.getGroup(name), backlog);
+    this.expireJobs(name);
     return ids.filter((id) => {
       const job = this.#sql.get<JobRow>("SELECT * FROM jobs WHERE name = ? AND id = ?", name, id);
       if (job === undefined || (isDeadOnly && job.state !== "dead")) return false;
@@ -672,7 +683,7 @@ export class JobStore {
 
   /** Cancels a job that has not ended. */
   #cancel(job: JobRow): boolean {
-    if (job.state === "done" || job.state === "dead" || job.state === "cancelled") return false;
+    if (hasEnded(toPublicState(job))) return false;
     if (job.worker === null) this.#endJob(job, "cancelled");
     else this.#sql.run("UPDATE jobs SET state = 'cancelling' WHERE number = ?", job.number);
     return true;
@@ -700,7 +711,7 @@ export class JobStore {
       ORDER BY at DESC, number DESC LIMIT ? + 0 OFFSET ? + 0`;
     // A step takes a bounded time and disk space, also when the history has just been shortened.
     const batchSize = this.#database.isLowOnSpace ? FULL_DISK_TRIM_SIZE : 1000 + Math.ceil(historyLimit / 10);
-    for (const state of ["done", "cancelled"]) {
+    for (const state of FINISHED_JOB_STATES) {
       this.#purgeJobs(name, olderJobsSql, name, state, batchSize, historyLimit);
     }
     this.#sql.run(`DELETE FROM attempts WHERE job IN (${olderJobsSql})`, name, "dead", batchSize, historyLimit);
@@ -760,9 +771,9 @@ function toMember({ number, options }: WorkerRow): GroupMember {
   return { number, options: JSON.parse(options) };
 }
 
-function toGroup({ name, definition, position, paused, done, clock }: GroupRow): Group {
+function toGroup({ definition, paused, ...columns }: GroupRow): Group {
   const { filters, order, settings } = JSON.parse(definition);
-  return { name, filters, order, settings, position, paused: paused > 0, done, clock };
+  return { ...columns, filters, order, settings, paused: paused > 0 };
 }
 
 /** Returns the state that an operator sees. */

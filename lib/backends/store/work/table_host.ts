@@ -10,7 +10,6 @@
  * @module
  */
 import type { SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
-import { hasPassed } from "../../../core/event/headers.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { openRegularFile } from "../../../platform/files/regular_file.ts";
 import { createFile, createLockFile, inheritPermissions } from "../../../platform/files/writer.ts";
@@ -88,7 +87,7 @@ export abstract class TableHost {
       });
       // An idle group writes nothing, until each read would pass many events of other topics.
       if (rows.length === 0 && floor === undefined && head.seq - seq < ROWS_PER_SKIP) return undefined;
-      const selected = rows.filter(({ id, seq, expires }) => !position.excludes(id, seq) && !hasPassed(expires));
+      const selected = rows.filter(({ id, seq }) => !position.excludes(id, seq));
       const events = selected.filter(({ removed }) => removed === 0).map(this.#toBacklogEvent, this);
       const removed = selected.filter(({ removed }) => removed > 0).map(this.#toBacklogEvent, this);
       return { events, removed, ...createEnd(rows[ROWS_PER_PAGE - 1]?.seq ?? head.seq) };

@@ -135,7 +135,7 @@ export class Workers {
     const released = new AbortController();
     this.#poll(() => this.#pollChanges(client, lock), released.signal);
     // Clean up in a separate loop: waiting for the write lock must not delay the cancelling of a job.
-    this.#poll(() => client.removeDeadWorkers().then(() => this.#announce(client)), released.signal);
+    this.#poll(() => client.cleanUp().then(() => this.#announce(client)), released.signal);
     return { client, lock, released };
   }
 
@@ -344,7 +344,7 @@ export class Workers {
 
   /** Returns the event of a job, or the answer if it cannot be read. */
   #readEvent({ name, id, expires }: JobRow): BusEvent | JobAnswer {
-    // It has expired since the claim. The next claim ends the job.
+    // It has expired since the claim, so prune may have removed its event. The next claim ends the job.
     if (hasPassed(expires)) return { type: "release" };
     try {
       return this.#host.read(name, id) ??

@@ -25,6 +25,7 @@ const GROUP_COLUMNS = {
   RETRYING: "number",
   DEAD: "number",
   DONE: "number",
+  EXPIRED: "number",
   OLDEST: "number",
   LIMITS: "text",
 } as const;
@@ -47,8 +48,8 @@ const JOB_COLUMNS = {
  */
 export function formatGroupTable(groups: readonly GroupStatus[], now: number, isTerminal: boolean): string {
   const rows = groups.map((group) => {
-    const { name, workers, jobs, done, oldest = "" } = group;
-    const counts = [workers, jobs.waiting, jobs.running, jobs.retrying, jobs.dead, done].map(String);
+    const { name, workers, jobs, done, expired, oldest = "" } = group;
+    const counts = [workers, jobs.waiting, jobs.running, jobs.retrying, jobs.dead, done, expired].map(String);
     return [name, ...counts, isTerminal ? formatAge(oldest, now) : oldest, formatGroupLimits(group)];
   });
   return isTerminal ? formatAlignedTable(GROUP_COLUMNS, rows) : formatTsv(rows);

@@ -43,7 +43,7 @@ const CHANGE_LABELS = { cancel: "cancelled", retry: "trying again", drop: "dropp
 /** Why such an action leaves out a job that exists. */
 const SKIP_REASONS = {
   cancel: "they have ended",
-  retry: "they are waiting, running or done",
+  retry: "they are waiting, running, done or expired",
   drop: "a worker has them, or none has tried them yet",
 } as const;
 
@@ -54,6 +54,7 @@ const STATES = {
   dead: "has failed, and waits for an operator",
   done: "has succeeded",
   cancelled: "was cancelled by an operator",
+  expired: "has waited beyond its time to live",
 } as const satisfies Record<JobState, string>;
 
 const FORMAT_OPTIONS = createFormatOptions("an object for each group or job, on a line");

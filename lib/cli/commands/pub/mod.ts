@@ -59,7 +59,7 @@ const options = {
   tz: { value: "ZONE", help: "read the times of --cron in ZONE, such as Europe/Berlin (default: your time zone)" },
   ttl: {
     value: "DURATION",
-    help: "expire DURATION after publication; the event is then not delivered, and starts no job",
+    help: "expire DURATION after the event is due; it is then not delivered, and its waiting jobs end",
   },
   ...NO_SYNC_OPTION,
   verbose: { short: "v", help: "print each event's id" },

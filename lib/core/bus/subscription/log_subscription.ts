@@ -9,7 +9,6 @@ import { Queue } from "../../../platform/async/queue.ts";
 import { INITIAL_RETRY_DELAY_MS, sleep } from "../../../platform/async/timers.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import { BusEvent } from "../../event/event.ts";
-import { isExpired } from "../../event/headers.ts";
 import { enforcePayloadLimit } from "../../event/payload.ts";
 import { compileFilters } from "../../filter/filter.ts";
 import type { SubscribeOptions } from "../bus.ts";
@@ -231,9 +230,7 @@ export class LogSubscription<Offset> extends PullSubscription {
     // A tombstone after the end may stand for earlier events of its topic.
     const isTombstone = !(content instanceof BusEvent) && content.isRemoved;
     if (!isTombstone && this.#query.before !== undefined && content.time >= this.#query.before) return undefined;
-    if (content instanceof BusEvent) {
-      return isExpired(content) ? undefined : enforcePayloadLimit(this.#log?.name ?? "", content);
-    }
+    if (content instanceof BusEvent) return enforcePayloadLimit(this.#log?.name ?? "", content);
     let loaded;
     try {
       loaded = content.isRemoved ? "gone" : this.#log?.load?.(content);
@@ -241,7 +238,6 @@ export class LogSubscription<Offset> extends PullSubscription {
       if (error instanceof UnreadableEventError) return error;
       throw error;
     }
-    if (loaded instanceof BusEvent && isExpired(loaded)) return undefined;
     if (loaded !== "gone") return loaded === "none" ? undefined : loaded;
     // A subscriber without a position begins with the first event that exists.
     if (before === undefined && this.#lastEventId === undefined) return undefined;

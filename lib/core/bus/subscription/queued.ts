@@ -8,7 +8,6 @@ import { Queue } from "../../../platform/async/queue.ts";
 import { SlowConsumerError } from "../../../platform/errors/bus_error.ts";
 import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../../platform/runtime/memory_budget.ts";
 import { BusEvent } from "../../event/event.ts";
-import { isExpired } from "../../event/headers.ts";
 import {
   estimateQueuedBytes,
   EVENT_OVERHEAD_BYTES,
@@ -175,13 +174,6 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
   }
 
   protected take(): BusEvent | undefined {
-    for (;;) {
-      const event = this.#shift();
-      if (event === undefined || !isExpired(event)) return event;
-    }
-  }
-
-  #shift(): BusEvent | undefined {
     const stored = this.#snapshot?.next().value;
     if (stored !== undefined || this.isStoredOnly) return stored;
     const next = this.#queue.shift();

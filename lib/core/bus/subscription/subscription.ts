@@ -1,6 +1,7 @@
 /**
- * The base class of the subscriptions of all backends. It answers calls of `next()` in order, reports gaps and
- * unreadable events, and ends by a call, by a signal, or with an error. A backend only provides the next event.
+ * The base class of the subscriptions of all backends. It answers calls of `next()` in order, skips expired events,
+ * reports gaps and unreadable events, and ends by a call, by a signal, or with an error. A backend only provides the
+ * next event.
  *
  * @module
  */
@@ -9,6 +10,7 @@ import { warn } from "../../../platform/runtime/errors.ts";
 import { formatTime, MAX_TIMER_MS, parseEpochMs, systemClock, type Timer } from "../../../platform/time/clock.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import type { BusEvent, EventKey } from "../../event/event.ts";
+import { isExpired } from "../../event/headers.ts";
 import type { SubscribeOptions } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 
@@ -33,7 +35,7 @@ interface PendingRead<Event> {
 }
 
 /** Options of a subscription that concern all backends. */
-export type ReaderOptions = Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable" | "until">;
+export type ReaderOptions = Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable" | "until" | "includeExpired">;
 
 /** Callbacks that make `next()` reject with each gap and each unreadable event. The next call continues after it. */
 export const REJECT_ON_LOSS: Readonly<Record<"onGap" | "onUnreadable", (error: BusError) => never>> = {
@@ -61,13 +63,15 @@ export abstract class PullSubscription<Event extends EventKey = BusEvent> {
   readonly #signal: AbortSignal | undefined;
   readonly #onAbort: (() => void) | undefined;
   readonly #until: SubscribeOptions["until"];
+  readonly #includeExpired: boolean | undefined;
   #untilTimer: Timer | undefined;
 
   /**
    * @param options `signal` cancels the subscription. If it is aborted already, the backend calls {@linkcode end}
    * itself.
    */
-  constructor({ signal, onGap = warn, onUnreadable = warn, until }: ReaderOptions) {
+  constructor({ signal, onGap = warn, onUnreadable = warn, until, includeExpired }: ReaderOptions) {
+    this.#includeExpired = includeExpired;
     this.#until = until;
     this.#onGap = onGap;
     this.#onUnreadable = onUnreadable;
@@ -124,11 +128,12 @@ export abstract class PullSubscription<Event extends EventKey = BusEvent> {
     return true;
   }
 
-  /** Takes the next event. Gaps and unreadable events go to the callbacks. */
+  /** Takes the next event that has not expired. Gaps and unreadable events go to the callbacks. */
   #takeNext(): Event | undefined {
     for (;;) {
       try {
         const event = this.take();
+        if (event !== undefined && !this.#includeExpired && isExpired(event)) continue;
         const until = this.#until;
         if (until === undefined) return event;
         if (event === undefined && this.#shouldEnd()) this.end();

@@ -208,7 +208,7 @@ export const PUBLISH = {
         expected: "a length of time such as 30s",
         parse: (text) => parseDuration(text)?.milliseconds,
       }),
-      "Lets the event expire after a duration such as `30s`, counted from its publication.",
+      "Lets the event expire after a duration such as `30s`, counted from when it is due.",
     ),
     priority: describeOptional(
       createParsedParameter({ expected: PRIORITY_RANGE, parse: parsePriority }),

@@ -67,6 +67,7 @@ export const GROUP = defineModel(
     workers: describe(COUNT, "Number of its workers."),
     jobs: describe(v.object(v.entriesFromList(OPEN_JOB_STATES, COUNT)), "Number of jobs in each state."),
     done: describe(COUNT, "Number of jobs that workers have acknowledged."),
+    expired: describe(COUNT, "Number of jobs whose events have expired while they waited."),
     oldest: describeOptional(TIME, "Time of the oldest event that is waiting, running or retrying."),
     rate: describeOptional(
       v.nullable(v.object({ jobs: COUNT, periodMs: v.number() })),
@@ -339,7 +340,10 @@ export const LIST_JOBS = {
   method: "GET",
   summary: "List the jobs of a group",
   query: v.strictObject({
-    state: describeOptional(createList(createEnumParameter(JOB_STATES)), "By default, all but `done` and `cancelled`."),
+    state: describeOptional(
+      createList(createEnumParameter(JOB_STATES)),
+      "By default, all but `done`, `cancelled` and `expired`.",
+    ),
     limit: describeOptional(createIntegerParameter("a number of jobs, at least 1", 1), "Maximum number of jobs.", 100),
     order: v.optional(describe(createEnumParameter(["oldest", "newest"]), "The event that comes first."), "oldest"),
     search: describeOptional(

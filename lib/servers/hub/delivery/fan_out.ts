@@ -11,7 +11,6 @@ import type { Position } from "../../../core/bus/position/position.ts";
 import type { BatchEvent, BatchOptions, PublishResult } from "../../../core/bus/publish/batch.ts";
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
-import { isExpired } from "../../../core/event/headers.ts";
 import { SubscriptionIndex } from "../../../core/filter/subscription_index.ts";
 import { isTimeSliceOver, LARGE_MESSAGE_BYTES, queueMacrotask } from "../../../platform/async/event_loop.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
@@ -352,7 +351,7 @@ export class RecentEvents {
   }
 
   /**
-   * Lists the events after a position, without the expired ones.
+   * Lists the events after a position.
    *
    * @param position the position of any subscription to the same bus
    * @param firstIndex index of the oldest event that may be among them
@@ -364,7 +363,7 @@ export class RecentEvents {
     while (position !== this.head) {
       const next = this.#events.get(position);
       if (next === undefined || next.index < firstIndex) return undefined;
-      if (!isExpired(next.event)) events.push(next);
+      events.push(next);
       position = next.position;
     }
     return events;

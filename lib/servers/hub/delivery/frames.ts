@@ -5,10 +5,14 @@
  */
 import type { Position } from "../../../core/bus/position/position.ts";
 import { type BusEvent, needsTextMark, removeTextMark, TEXT_MARK } from "../../../core/event/event.ts";
+import { computeRemainingMs, findExpiry, hasPassed } from "../../../core/event/headers.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { QUOTE, stringifyJson } from "../../../platform/encoding/json.ts";
-import { appendMembers, formatEnvelope, formatJsonEnvelope } from "../../../protocols/hub/envelope.ts";
+import { appendMembers, EXPIRY_NOTICE, formatEnvelope, formatJsonEnvelope } from "../../../protocols/hub/envelope.ts";
+
+/** Milliseconds by which the remaining time in a frame may be too long. Until then, the clients share one text. */
+const REMAINING_TIME_TOLERANCE_MS = 10;
 
 /**
  * A text with its length.
@@ -24,6 +28,8 @@ export interface Frame {
   readonly time: string | undefined;
   /** Number of slow clients that it is queued for. Only `BacklogBudget` changes it. */
   queues: number;
+  /** If the event has a time to live: returns the frame to write at this moment, or `undefined` to write none. */
+  readonly refresh: (() => Frame | undefined) | undefined;
 }
 
 /** Frames that several send queues may share. So none of them may change the list. */
@@ -41,7 +47,31 @@ export interface FrameList {
  * @param time when its event was published
  */
 export function createFrame(text: string, time?: string): Frame {
-  return { text, bytes: measureUtf8(text), time, queues: 0 };
+  return { text, bytes: measureUtf8(text), time, queues: 0, refresh: undefined };
+}
+
+/** Adds to an envelope how long its event has yet to live, if that expires. */
+function addRemainingTime(envelope: string, expires: number | undefined): string {
+  return appendMembers(envelope, JSON.stringify({ expires_in_ms: computeRemainingMs(expires) }));
+}
+
+/**
+ * Lets the frame of an expiring event report the time that remains when it is written, or a notice once none does.
+ *
+ * @param members the details in the frame. A frame of the founding protocol has none, and is dropped without a notice
+ */
+function addRefresh(frame: Frame, expires: number | undefined, topic: string, members?: string): Frame {
+  if (expires === undefined) return frame;
+  if (members === undefined) return { ...frame, refresh: () => hasPassed(expires) ? undefined : frame };
+  const notice = { type: EXPIRY_NOTICE, id: sanitizeTopic(topic), payload: null };
+  let [current, createdAt] = [frame, -Infinity];
+  const refresh = () => {
+    if (hasPassed(expires)) return createFrame(appendMembers(JSON.stringify(notice), members));
+    if (performance.now() - createdAt <= REMAINING_TIME_TOLERANCE_MS) return current;
+    [current, createdAt] = [createFrame(addRemainingTime(frame.text, expires)), performance.now()];
+    return current;
+  };
+  return { ...frame, refresh };
 }
 
 /**
@@ -67,6 +97,7 @@ class EncodedEvent {
   readonly plain: Frame;
   /** When it was published, to measure the delivery latency. `undefined` for a copy, since its link has delayed it. */
   readonly #time: string | undefined;
+  readonly #expires: number | undefined;
   /** Its frame for clients that have asked for no details. */
   #foundingFrame: Frame | undefined;
   /** The last frame with details. Clients that resume together ask for the same one. */
@@ -75,7 +106,8 @@ class EncodedEvent {
   constructor(event: BusEvent) {
     this.event = event;
     this.#time = event.via === undefined ? event.time : undefined;
-    this.plain = createFrame(formatEnvelope(event), this.#time);
+    this.#expires = findExpiry(event);
+    this.plain = addRefresh(createFrame(formatEnvelope(event), this.#time), this.#expires, event.topic);
   }
 
   /**
@@ -87,7 +119,7 @@ class EncodedEvent {
    */
   frame(metadataLevel: MetadataLevel, position?: Position, ref?: unknown): Frame {
     if (metadataLevel === "none") return this.#foundingFrame ??= this.#createStringFrame() ?? this.plain;
-    const { id: at, time, via, originalTime: original_time } = this.event;
+    const { id: at, time, topic, via, originalTime: original_time } = this.event;
     const members = stringifyJson(
       metadataLevel === "via" ? { at, time, position, ref, via, original_time } : { at, time, position, ref },
     );
@@ -95,9 +127,15 @@ class EncodedEvent {
       const text = appendMembers(this.plain.text, members);
       // One comma replaces two braces.
       const bytes = this.plain.bytes + measureUtf8(members) - 1;
-      this.#lastMetadataFrame = { members, frame: { text, bytes, time: this.#time, queues: 0 } };
+      const frame = { text, bytes, time: this.#time, queues: 0, refresh: undefined };
+      this.#lastMetadataFrame = { members, frame: addRefresh(frame, this.#expires, topic, members) };
     }
     return this.#lastMetadataFrame.frame;
+  }
+
+  /** Returns its envelope for a message that nests it, with the time that remains at this moment. */
+  formatNested(metadataLevel: MetadataLevel): string {
+    return addRemainingTime(this.frame(metadataLevel).text, this.#expires);
   }
 
   /**
@@ -111,7 +149,7 @@ class EncodedEvent {
     const value = this.event.value();
     if (!needsTextMark(value)) return undefined;
     const envelope = formatJsonEnvelope(sanitizeTopic(topic), JSON.stringify(value), removeTextMark(headers));
-    return createFrame(envelope, this.#time);
+    return addRefresh(createFrame(envelope, this.#time), this.#expires, topic);
   }
 }
 

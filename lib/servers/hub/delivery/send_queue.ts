@@ -11,7 +11,7 @@ import {
   type WriteBudget,
 } from "../../../platform/runtime/memory_budget.ts";
 import type { SocketAdapter } from "../transports/socket.ts";
-import type { BatchCache, Frame, FrameList } from "./frames.ts";
+import { type BatchCache, createFrameList, type Frame, type FrameList } from "./frames.ts";
 
 /** Options of a {@linkcode SendQueue}. */
 export interface SendQueueOptions {
@@ -173,8 +173,13 @@ export class SendQueue implements BudgetedQueue {
         return false;
       }
       const before = this.#bytes;
-      const frames = this.#dequeueBatch();
+      let frames = this.#dequeueBatch();
       let bytes = before - this.#bytes;
+      if (frames.some(({ refresh }) => refresh !== undefined)) {
+        frames = frames.flatMap((frame) => frame.refresh === undefined ? frame : frame.refresh() ?? []);
+        bytes = createFrameList(frames).bytes;
+        if (frames.length === 0) continue;
+      }
       if (this.#batchCache === undefined) {
         this.#socket.sendAll(frames);
       } else {

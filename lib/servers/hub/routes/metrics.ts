@@ -188,6 +188,7 @@ export class GroupMetrics {
       createMetric("retrying", "gauge", "Jobs that wait for their next attempt.", ({ jobs }) => jobs.retrying),
       createMetric("dead", "gauge", "Jobs that wait for an operator.", ({ jobs }) => jobs.dead),
       createMetric("done_total", "counter", "Jobs that workers have acknowledged.", ({ done }) => done),
+      createMetric("expired_total", "counter", "Jobs that have expired while they waited.", ({ expired }) => expired),
       createMetric("paused", "gauge", "1 while an operator has paused the group.", ({ paused }) => Number(paused)),
       createMetric("workers", "gauge", "Workers.", ({ workers }) => workers),
       createMetric(

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { isExpired } from "../../../core/event/headers.ts";
 import { isAnswer, isLost, type JobAction } from "../../../core/work/job.ts";
 import {
   endExpiredSlice,
@@ -144,9 +145,9 @@ export class SessionJobs {
     for (let wait; (wait = this.#session.waitForCapacity() ?? yieldBeforeEncoding(job.payload.length)) !== undefined;) {
       await wait;
     }
-    // The client may also have left, or lowered its capacity.
+    // The client may also have left, or lowered its capacity, and the job may have expired.
     if (!jobs.has(name)) return;
-    if (jobs.size > worker.capacity) return void await jobs.settle(name, { type: "release" });
+    if (jobs.size > worker.capacity || isExpired(job)) return void await jobs.settle(name, { type: "release" });
     this.#session.deliverJob(name, job);
     this.#reportAbort(worker, name, job.signal);
   }

@@ -121,6 +121,8 @@ export class Replay {
     if (!this.#fanOut.isSelective) this.#firstRecentIndex = this.#fanOut.recent.count;
     const request = { ...this.request, filters: [...this.filters] };
     const subscription: ResumableSubscription = subscribeResumably(this.#context.bus, request, {
+      // A client that goes on with live events may keep a view of state.
+      includeExpired: request.until === undefined,
       onGap: (gap) => {
         const topics = gap.topics?.filter((topic) => !this.#isCancelled({ topic }));
         session.sendGap(gap, topics, { position: subscription.position, topic, ref });

@@ -6,7 +6,9 @@
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { GapError, UnreadableEventError } from "../../../core/event/errors.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
+import { isExpired } from "../../../core/event/headers.ts";
 import type { Job } from "../../../core/work/job.ts";
+import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import type { ErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
@@ -207,7 +209,7 @@ export class ClientSession implements HubConnection {
    * @param name The client answers with this name.
    */
   deliverJob(name: string, job: Job): void {
-    const { text } = this.#context.frameCache.event(job).frame("via");
+    const text = this.#context.frameCache.event(job).formatNested("via");
     const { group, attempt } = job;
     const frame = createFrame(formatHubMessageWithJson("__job", { group, job: name, attempt }, ["event", text]));
     this.sendFrame(this.#countFrame(frame));
@@ -216,9 +218,9 @@ export class ClientSession implements HubConnection {
   /** Answers a `__history`. The caller awaits {@linkcode waitForCapacity} first. */
   deliverPage({ events, hasMore }: HistoryPage, ref: unknown): void {
     if (!this.#isOpen) return;
-    const envelopes = events.map((event) =>
-      this.#countFrame(this.#context.frameCache.event(event).frame("position")).text
-    );
+    const envelopes = events.filter((event) => !isExpired(event))
+      .map((event) => this.#context.frameCache.event(event).formatNested("position"));
+    for (const envelope of envelopes) this.#countDelivered(1, measureUtf8(envelope));
     const page = formatHubMessageWithJson("__page", { ref, has_more: hasMore }, ["events", `[${envelopes.join()}]`]);
     this.#push(createFrame(page));
   }

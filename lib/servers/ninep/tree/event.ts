@@ -10,6 +10,7 @@ import type { Position } from "../../../core/bus/position/position.ts";
 import { REJECT_ON_LOSS } from "../../../core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../../core/event/errors.ts";
 import type { BusEvent, EventHead } from "../../../core/event/event.ts";
+import { findExpiry } from "../../../core/event/headers.ts";
 import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -241,6 +242,7 @@ export class EventStream implements OpenFile {
       throw new NinepError("the bus has closed", Errno.EPIPE);
     }
     this.#counters.delivered++;
+    this.#reads.expires = findExpiry(event);
     return this.#format.formatRecord(event, this.#request, this.#reportedPosition);
   }
 }

@@ -19,11 +19,11 @@
  */
 import type { Bus } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
-import type { Position } from "../../../core/bus/position/position.ts";
 import type { BatchEvent, PublishResult } from "../../../core/bus/publish/batch.ts";
 import type { EventLine } from "../../../core/bus/publish/json_line.ts";
 import { isScheduled } from "../../../core/bus/publish/options.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
+import { computeRemainingMs, findExpiry } from "../../../core/event/headers.ts";
 import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { formatEventText } from "../../../core/event/text.ts";
@@ -80,7 +80,12 @@ const toJson = memoizeFormatter(encodeEventJson);
 const toBase64Json = memoizeFormatter(encodeEventBase64Json);
 
 const JSON_FORMAT: EventFormat = {
-  formatRecord: (event, { base64 }, position) => addPosition(base64 ? toBase64Json(event) : toJson(event), position),
+  formatRecord(event, { base64, reportsPosition }, position) {
+    const line = base64 ? toBase64Json(event) : toJson(event);
+    return reportsPosition
+      ? addMembers(line, { position, expires_in_ms: computeRemainingMs(findExpiry(event)) })
+      : line;
+  },
   checkRequest() {},
 };
 
@@ -97,16 +102,17 @@ function memoizeFormatter(record: (event: BusEvent) => Uint8Array): (event: BusE
   };
 }
 
-/** The last result of {@linkcode addPosition} for each line. Fids that read the same live event share it. */
-const positionedLineCache = new WeakMap<Uint8Array, { readonly position: Position; readonly line: Uint8Array }>();
+/** The last result of {@linkcode addMembers} for each line. Fids that read the same live event share it. */
+const extendedLineCache = new WeakMap<Uint8Array, { readonly json: string; readonly line: Uint8Array }>();
 
-/** Adds a position to a line of JSON. */
-function addPosition(plain: Uint8Array, position: Position | undefined): Uint8Array {
-  if (position === undefined) return plain;
-  const last = positionedLineCache.get(plain);
-  if (last?.position === position) return last.line;
-  const line = concatBytes([plain.subarray(0, -2), utf8.encode(`,"position":${JSON.stringify(position)}}\n`)]);
-  positionedLineCache.set(plain, { position, line });
+/** Adds members to a line of JSON. */
+function addMembers(plain: Uint8Array, members: object): Uint8Array {
+  const json = JSON.stringify(members);
+  if (json === "{}") return plain;
+  const last = extendedLineCache.get(plain);
+  if (last?.json === json) return last.line;
+  const line = concatBytes([plain.subarray(0, -2), utf8.encode(`,${json.slice(1)}\n`)]);
+  extendedLineCache.set(plain, { json, line });
   return line;
 }
 

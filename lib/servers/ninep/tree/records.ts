@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { hasPassed } from "../../../core/event/headers.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import type { MemoryBudget, MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
 import { UNREADABLE_PREFIX } from "../../../protocols/ninep/bus_error.ts";
@@ -58,6 +59,8 @@ const partialRecords = new WeakMap<ArrayBufferLike, PartialRecord>();
 
 /** The reads of one fid. It answers them in the order in which they came. */
 export class RecordReads {
+  /** When the current record expires, in milliseconds since 1970. A record that a client has begun to read does not. */
+  expires: number | undefined;
   readonly #openMode: OpenMode;
   readonly #nextRecord: () => Promise<Uint8Array | undefined>;
   /** The unanswered reads, in order. */
@@ -161,7 +164,9 @@ export class RecordReads {
         request.fail(this.#failure.error);
         this.#failure = undefined;
       } else if (this.#remainder.length > 0) {
-        this.#answer(request);
+        // The record may have waited since a read that the client has cancelled.
+        if (hasPassed(this.expires)) this.#setRemainder(EMPTY_BYTES);
+        else this.#answer(request);
       } else if (this.#isAtEnd) {
         this.#pendingReads.delete(request);
         request.answer(EMPTY_BYTES);
@@ -187,6 +192,7 @@ export class RecordReads {
   /** Requests the next record. If all reads are flushed meanwhile, the record or the error waits for the next read. */
   #fetchRecord(): void {
     this.#isBlocked = true;
+    this.expires = undefined;
     const generation = this.#generation;
     this.#nextRecord().then(
       (record) => {
@@ -207,6 +213,7 @@ export class RecordReads {
 
   #answer(request: ReadRequest): void {
     const { offset, count } = request;
+    this.expires = undefined;
     const isWhole = this.#remainder.length <= count;
     const data = isWhole ? this.#remainder : this.#remainder.subarray(0, count);
     this.#setRemainder(isWhole ? EMPTY_BYTES : this.#remainder.subarray(count));

@@ -104,7 +104,7 @@ export class LatestEvents {
     this.#firstExpiry = Infinity;
     let live: Subscription | undefined;
     try {
-      live = this.#liveSubscription = this.#bus.subscribe(">", { onGap() {}, onUnreadable() {} });
+      live = this.#liveSubscription = this.#bus.subscribe(">", { onGap() {}, onUnreadable() {}, includeExpired: true });
       await live.ready;
       this.#follow(live);
       for await (const event of this.#stored.replayEvents({ from: "latest", until: "now" })) this.#recordEvent(event);

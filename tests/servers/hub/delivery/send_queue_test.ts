@@ -1,8 +1,10 @@
 /** The queue of one client: which frames it passes to the socket, and when. */
 import assert from "node:assert/strict";
+import { BusEvent } from "../../../../lib/core/event/event.ts";
 import { WriteBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
-import { BatchCache, createFrame, createFrameList } from "../../../../lib/servers/hub/delivery/frames.ts";
+import { BatchCache, createFrame, createFrameList, FrameCache } from "../../../../lib/servers/hub/delivery/frames.ts";
 import { BacklogBudget, SendQueue } from "../../../../lib/servers/hub/delivery/send_queue.ts";
+import { secondsLater } from "../../mqtt/packet_client.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
 function createQueue(socket: ManualSocket, batches?: BatchCache, unread = new BacklogBudget(0)): SendQueue {
@@ -136,4 +138,20 @@ Deno.test("many sockets share 8 MiB, and each may hold 24 KiB at least", () => {
     return writeBudget.bytes;
   });
   assert.deepEqual(shares, [65_536, 65_536, 32_768, 24_576]);
+});
+
+Deno.test("a queue writes no expired event, and a notice in its place only for a client that knows positions", () => {
+  const socket = new ManualSocket();
+  const queue = createQueue(socket);
+  const time = new Date().toISOString();
+  for (const [topic, ttl] of [["short", "1000000"], ["long", "3000000"]]) {
+    const event = new BusEvent({ id: topic, time, topic, payload: new Uint8Array(), headers: { "ttl-ms": ttl } });
+    for (const level of ["none", "position"] as const) queue.push(new FrameCache().event(event).frame(level, "p"));
+  }
+  using _ = secondsLater(2000);
+  assert.equal(queue.flush(), true);
+  const [notice, founding, { expires_in_ms: remainingMs }] = socket.frames.map((text) => JSON.parse(text));
+  assert.deepEqual(notice, { type: "__expired", id: "short", payload: null, at: "short", time, position: "p" });
+  assert.deepEqual(founding, { type: "long", id: "", payload: "", headers: { "ttl-ms": "3000000" } });
+  assert(remainingMs > 0 && remainingMs <= 1_000_000, `${remainingMs} ms`);
 });
