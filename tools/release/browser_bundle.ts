@@ -4,6 +4,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
+import { brotliCompressSync } from "node:zlib";
 // These imports download the packages, in the versions of `deno.lock`.
 import "@preact/signals";
 import "uplot";
@@ -55,7 +56,7 @@ export function bundleDashboard(entry: string, ...flags: readonly string[]): Pro
   return bundle(`lib/dashboard/${entry}`, "--jsx=automatic", "--jsx-import-source=preact", ...aliases, ...flags);
 }
 
-/** Returns the text of each file that a hub serves, by its name. */
+/** Returns the text of each file that a hub serves, by its name. `spoke.js.br` is in base64. */
 export async function buildServedFiles(): Promise<Record<string, string>> {
   const readStaticFile = (name: string) => Deno.readTextFile(new URL(`lib/dashboard/static/${name}`, ROOT));
   const files: Record<string, string> = {
@@ -65,6 +66,8 @@ export async function buildServedFiles(): Promise<Record<string, string>> {
     "page.js": PACKAGES.map(readLicenseComment).join("") + await bundleDashboard("page.tsx", "--minify"),
   };
   for (const [name, entry] of Object.entries(CLIENT_SCRIPTS)) files[name] = await bundle(entry, "--minify");
+  // Many pages load this file. Brotli's best quality saves 8 %, but would block a hub for 300 ms.
+  files["spoke.js.br"] = brotliCompressSync(files["spoke.js"]).toString("base64");
   return files;
 }
 

@@ -112,7 +112,7 @@ export interface DelayedEvents {
 /** The comma replaces the point of the time, which would end a part of a NATS subject. */
 const DELAYED_ID_PATTERN = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d),(\d{9}Z)-[0-9a-z]+$/;
 
-const clock = createIncreasingClock(systemClock);
+const clock = /* @__PURE__ */ createIncreasingClock(systemClock);
 
 /**
  * Returns an id that no other delayed event has.

@@ -45,7 +45,8 @@ function scheduleImmediate(callback: () => void): void {
 }
 
 let channel: MessageChannel | undefined;
-const postedCallbacks = new Queue<() => void>();
+// The marks of purity in this module let a bundler leave it out of a page that does not use it.
+const postedCallbacks = /* @__PURE__ */ new Queue<() => void>();
 
 /**
  * A FIFO queue of macrotasks. In a burst of consecutive macrotasks, Deno polls for I/O only after every 61st. It always
@@ -90,7 +91,7 @@ class MacrotaskQueue {
 }
 
 /** Deliveries get long bursts, since each timer delays all clients. */
-const deliveryQueue = new MacrotaskQueue(20);
+const deliveryQueue = /* @__PURE__ */ new MacrotaskQueue(20);
 
 /** Calls a function in a macrotask, ahead of the waiting tasks. Use it for short steps that deliver live events. */
 export function queueMacrotask(callback: () => void): void {
@@ -106,13 +107,13 @@ const LONG_STEP_MS = 10;
 /** Maximum time between two polls for I/O, in milliseconds. */
 const MAX_BURST_MS = 6;
 
-const macrotasks = new MacrotaskQueue(MAX_BURST_MS);
+const macrotasks = /* @__PURE__ */ new MacrotaskQueue(MAX_BURST_MS);
 
 /** Functions that resume waiting work. The work that has waited longest comes first. */
-const waiters = new Queue<() => void>();
+const waiters = /* @__PURE__ */ new Queue<() => void>();
 
 /** Functions that resume the tasks that wait for a long step. */
-const longStepWaiters = new Queue<() => void>();
+const longStepWaiters = /* @__PURE__ */ new Queue<() => void>();
 
 /** When the next long step may begin while other work waits, on the clock of `performance.now()`. */
 let nextLongStepAt = 0;

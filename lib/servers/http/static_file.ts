@@ -15,14 +15,16 @@ const BROTLI_QUALITY = 5;
  * Creates the handler of a file. It compresses the text once, at the first request.
  *
  * @param headers They are sent with the text, and include its `content-type`.
+ * @param brotli the text in Brotli, if it was compressed ahead
  */
 export function createFileHandler(
   text: string,
   headers: Readonly<Record<string, string>>,
+  brotli?: Uint8Array,
 ): (request: Request) => Promise<Response> {
   let encoded: ReturnType<typeof encodeFile> | undefined;
   return async (request) => {
-    const { bodies, tag } = await (encoded ??= encodeFile(text));
+    const { bodies, tag } = await (encoded ??= encodeFile(text, brotli));
     // The tag is weak, since all encodings share it.
     const caching = { "etag": `W/"${tag}"`, "cache-control": "no-cache", "vary": "accept-encoding" };
     if (matchesEntityTag(tag, request.headers.get("if-none-match") ?? undefined)) {
@@ -40,10 +42,10 @@ export function matchesEntityTag(tag: string, ifNoneMatch = ""): boolean {
   return ifNoneMatch.trim() === "*" || ifNoneMatch.matchAll(/"([^"]*)"/g).some(([, named]) => named === tag);
 }
 
-async function encodeFile(text: string) {
+async function encodeFile(text: string, brotli: Uint8Array | undefined) {
   const { brotliCompressSync, constants, gzipSync } = await import("node:zlib");
   const identity = new TextEncoder().encode(text);
-  const br = brotliCompressSync(identity, { params: { [constants.BROTLI_PARAM_QUALITY]: BROTLI_QUALITY } });
+  const br = brotli ?? brotliCompressSync(identity, { params: { [constants.BROTLI_PARAM_QUALITY]: BROTLI_QUALITY } });
   const digest = new DataView(await crypto.subtle.digest("SHA-256", identity));
   return { bodies: { identity, br, gzip: gzipSync(identity) }, tag: digest.getBigUint64(0).toString(36) };
 }

@@ -4,10 +4,13 @@
  *
  * @module
  */
-import FILES from "../../../dashboard/served.json" with { type: "json" };
+import served from "../../../dashboard/served.json" with { type: "json" };
+import { decodeBase64 } from "../../../platform/encoding/base64.ts";
 import { createFileHandler } from "../../http/static_file.ts";
 import { defineClientScript, GET_DASHBOARD_FILE } from "../api/hub.ts";
 import type { Router } from "./router.ts";
+
+const { "spoke.js.br": SPOKE_BROTLI, ...FILES } = served;
 
 /** Content types by file name extension. */
 const CONTENT_TYPES: Readonly<Record<string, string>> = {
@@ -43,7 +46,7 @@ export function addStaticRoutes(router: Router, hasDashboard: boolean): void {
       "content-type": CONTENT_TYPES[name.split(".")[1]],
       "content-security-policy": CONTENT_SECURITY_POLICY,
       "referrer-policy": "no-referrer",
-    });
+    }, name === "spoke.js" ? decodeBase64(SPOKE_BROTLI) : undefined);
     router.addUnauthenticated(GET_DASHBOARD_FILE[name] ?? defineClientScript(name), (context) => {
       // The page names its files relative to itself, so a prefix must end with a slash.
       const { pathname, search } = new URL(context.req.url);
