@@ -86,7 +86,7 @@ export const command: Command = {
     { value: "ID...", optional: true },
   ],
   description: `Look up and change the jobs that the IDs name. Without an ACTION, list the work groups of a bus, or
-with -g the jobs of one that are neither done nor cancelled.
+with -g the jobs of one that are not done, cancelled or expired.
 
 A group remembers its last 1000 done jobs (ollie work --history), 25 attempts of a job, and the last 65,536 characters
 of an attempt's output. NATS keeps no attempts and no output.`,

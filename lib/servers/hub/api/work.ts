@@ -89,7 +89,7 @@ export const JOB = defineModel(
     failures: describe(COUNT, "Number of attempts that have failed."),
     priority: describeOptional(v.pipe(v.number(), v.integer()), "Its priority, unless that is 0."),
     worker: describeOptional(v.string(), "Name of the worker that runs it."),
-    since: describeOptional(TIME, "Since when it has been running, dead, done or cancelled."),
+    since: describeOptional(TIME, "Since when it has been running, dead, done, cancelled or expired."),
     due: describeOptional(TIME, "When the next attempt may begin."),
     reason: describeOptional(v.string(), "Why the last attempt has failed."),
     preview: describeOptional(v.string(), "In a list with `search`: a part of the payload, if that is text."),
