@@ -21,7 +21,7 @@ Deno.test("ollie jobs lists the groups with the number of their jobs", async () 
   await using bus = new DirectoryBus(path);
   await threeJobs(bus);
   const [{ oldest }] = await bus.groups.list();
-  assert.equal(await jobs(path), `g\t1\t1\t1\t0\t1\t0\t${oldest}\t\n`);
+  assert.equal(await jobs(path), `g\t1\t1\t1\t0\t1\t0\t0\t${oldest}\t\n`);
   assert.deepEqual(JSON.parse(await jobs("--json", path)), (await bus.groups.list())[0]);
 });
 

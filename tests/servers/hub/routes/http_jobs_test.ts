@@ -332,7 +332,8 @@ Deno.test("the metrics count the jobs of each group", async () => {
     ([, name, value]) => [name, value],
   );
   const { oldest_seconds: age, workers: _, ...counts } = Object.fromEntries(found);
-  assert.deepEqual(counts, { waiting: "1", running: "1", retrying: "1", dead: "1", done_total: "1", paused: "0" });
+  const open = { waiting: "1", running: "1", retrying: "1", dead: "1" };
+  assert.deepEqual(counts, { ...open, done_total: "1", expired_total: "0", paused: "0" });
   assert(Number(age) > 0 && Number(age) < 300, `the oldest is ${age} s old`);
   assert.match(text, /^# TYPE ollie_group_done_total counter$/m);
 });
