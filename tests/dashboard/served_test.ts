@@ -4,6 +4,7 @@ import { get, type IncomingMessage } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { brotliDecompressSync, gunzipSync } from "node:zlib";
 import { serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
+import type { Spoke } from "../../lib/spoke/mod.ts";
 import { MemoryBus } from "../../mod.ts";
 import served from "../../lib/dashboard/served.json" with { type: "json" };
 
@@ -84,6 +85,21 @@ Deno.test("/spoke.js takes at most 25 KiB on the network", async () => {
   await using hub = await serveHub(bus, { port: 0 });
   const { body: { length } } = await download(`${hub.url}/spoke.js`, { "accept-encoding": "gzip, br" });
   assert(length <= 25 * 1024, `${length} bytes`);
+});
+
+Deno.test("the minified client subscribes, publishes and enters a presence", async () => {
+  const client: { Spoke: typeof Spoke } = await import(
+    `data:text/javascript,${encodeURIComponent(served["spoke.js"])}`
+  );
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using spoke = new client.Spoke(hub.url);
+  await using events = spoke.subscribe("a");
+  using presence = spoke.presence("room");
+  await Promise.all([events.ready, presence.ready]);
+  await spoke.publish("a", "expired", { ttlMs: 0 });
+  await spoke.publish("a", "stays");
+  assert.deepEqual([(await events.next()).value?.detail, presence.members.length], ["stays", 1]);
 });
 
 Deno.test("only /spoke-full.js has the code of jobs", () => {

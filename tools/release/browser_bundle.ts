@@ -22,6 +22,17 @@ const ESBUILD_FLAGS = [
   "--define:globalThis.Deno=undefined",
 ];
 
+/**
+ * Members of the client's internal classes, which the minifier may rename. Add no name that a page, a web API or the
+ * protocol uses, and none that the code writes as a string.
+ */
+const INTERNAL_MEMBERS = `bufferedBytes canResume endReplay endRequest enqueueEnd enqueuePosition envelope getInbox
+  handleDisconnect handleLiveMessage handleOpen hasAnswered hasMissedEvents hasRoomFor hasStarted includeExpired
+  installedListener isConfirmed isDrained isFragment isPastEndTime lacksExtensions largestBatchBytes markReady observers
+  onComplete onDequeued onDisconnect onEvent onFailure onMembers onMessage onPosition onTokenError reconnectNow
+  rejectLargest requestOnce restartsOnReconnect sendEnvelope subscriber subscriptions useBatches waitUntilOpen watchers
+  whenDrained`.split(/\s+/);
+
 /** The packages in the dashboard. */
 export const PACKAGES = ["preact", "@preact/signals", "@preact/signals-core", "uplot"];
 
@@ -65,7 +76,9 @@ export async function buildServedFiles(): Promise<Record<string, string>> {
     "page.css": readLicenseComment("uplot") + await bundleDashboard("static/page.css", "--minify"),
     "page.js": PACKAGES.map(readLicenseComment).join("") + await bundleDashboard("page.tsx", "--minify"),
   };
-  for (const [name, entry] of Object.entries(CLIENT_SCRIPTS)) files[name] = await bundle(entry, "--minify");
+  for (const [name, entry] of Object.entries(CLIENT_SCRIPTS)) {
+    files[name] = await bundle(entry, "--minify", `--mangle-props=^(${INTERNAL_MEMBERS.join("|")})$`);
+  }
   // Many pages load this file. Brotli's best quality saves 8 %, but would block a hub for 300 ms.
   files["spoke.js.br"] = brotliCompressSync(files["spoke.js"]).toString("base64");
   return files;
