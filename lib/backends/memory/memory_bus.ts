@@ -107,7 +107,7 @@ export class MemoryBus extends AbstractBus {
     this.#clock = createIncreasingClock(options.clock ?? systemClock);
     this.later = this.#schedules = new Schedules({
       name: "mem:",
-      clock: systemClock,
+      clock: this.#clock,
       isPrivate: true,
       open: () => Promise.resolve(this.#ledger),
       openForScheduler: () => Promise.resolve(this.#ledger),
@@ -125,7 +125,7 @@ export class MemoryBus extends AbstractBus {
 
   /** Delivers an event to the subscribers of its topic. They share one copy of the payload. */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    const checked = checkEvent({ topic, payload, options });
+    const checked = checkEvent({ topic, payload, options }, this.#clock);
     const event = checked instanceof Promise ? await checked : checked;
     if (options !== undefined) checkCapabilities(topic, options, this.capabilities);
     if (isRetained(event.headers)) this.#checkRetainedLimit(topic, event.payload.length);
@@ -157,7 +157,7 @@ export class MemoryBus extends AbstractBus {
   #record(event: NewEvent): Published {
     const sql = this.#ledger;
     if (sql === undefined || !needsLedger(event)) return this.#deliver(event);
-    return new Ledger(sql, systemClock, () => "").publish(event, () => this.#deliver(event));
+    return new Ledger(sql, this.#clock, () => "").publish(event, () => this.#deliver(event));
   }
 
   #deliver({ topic, payload, headers, via, time: originalTime }: NewEvent): Published {
