@@ -121,12 +121,8 @@ export abstract class Pruner implements PruneRun {
   /** Calls {@linkcode EventTable.deleteTopics} in a transaction. */
   protected abstract deleteTopics(ids: readonly number[], upTo: number, table: EventTable): Promise<void>;
 
-  /**
-   * Returns whether a work group has yet to finish an event.
-   *
-   * @param resources takes the resources that the result needs
-   */
-  protected abstract findUnfinished(table: EventTable, resources: DisposableStack): Promise<(row: Row) => boolean>;
+  /** Returns a test for whether a work group has yet to finish an event. */
+  protected abstract findUnfinished(table: EventTable): Promise<(row: Row) => boolean>;
 
   /** Time spent scanning, in milliseconds. It excludes the removal of events and orphans. */
   get scanMs(): number {
@@ -156,11 +152,10 @@ export abstract class Pruner implements PruneRun {
   /** Removes the expired events, except for those that hide another event, or that a group has yet to make a job of. */
   async #removeExpired(table: EventTable): Promise<void> {
     const now = Date.now();
-    using resources = new DisposableStack();
     let isUnfinished: ((row: Row) => boolean) | undefined;
     for (let rows: Row[] = []; (rows = table.readExpired(now, this.maxBatchRows, rows.at(-1))).length > 0;) {
       for (const row of await this.#runSteps(table.findHiding(rows))) this.#exempt.set(row.seq, row);
-      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table, resources);
+      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table);
       const batch = rows.filter((row) => !this.#exempt.has(row.seq) && !isUnfinished?.(row));
       if (batch.length > 0) await this.removeBatch(batch, table, undefined);
       if (this.options.dryRun) batch.forEach((row) => this.#exempt.set(row.seq, row));
@@ -280,7 +275,6 @@ export abstract class Pruner implements PruneRun {
       : undefined;
     const batch: Row[] = [];
     const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, expectedRemovals) : undefined;
-    using resources = new DisposableStack();
     let isUnfinished: ((row: Row) => boolean) | undefined;
     let latest: Set<number> | undefined;
     const lastReadSeq = this.#findLastReadSeq(table);
@@ -305,7 +299,7 @@ export abstract class Pruner implements PruneRun {
         );
         if (latest.has(row.seq)) continue;
       }
-      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table, resources);
+      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table);
       if (isUnfinished(row)) this.removed.unfinished++;
       else if (row.seq > lastReadSeq) this.hasUnread = true;
       else {
