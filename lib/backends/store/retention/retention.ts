@@ -104,7 +104,7 @@ export class RetentionLoop implements Retention {
   /** Resolves after the last run; it does not reject. */
   readonly #running: Promise<void>;
   /** When each task may run next, on the clock of `performance.now()`. */
-  readonly #nextRunAt = { events: 0, orphans: 0, behindWarning: 0 };
+  readonly #nextRunAt = { orphans: 0, behindWarning: 0 };
   #lastRun: PruneRun & { readonly startedAt: number } | undefined;
   /** Time from the end of that run to the next one, in milliseconds. */
   #delayMs = 0;
@@ -158,18 +158,12 @@ export class RetentionLoop implements Retention {
     }
   }
 
-  /** Removes events and orphans, each at its own pace. Returns the time until the next call, in milliseconds. */
+  /** Removes events if some may be over a limit, and orphans now and then. Returns the next delay in milliseconds. */
   async #runDueTasks(): Promise<number> {
-    const nextRunAt = this.#nextRunAt;
-    let removedEvents = 0;
-    // A timer may fire a fraction of a millisecond early.
-    if (performance.now() + 1 >= nextRunAt.events) {
-      const removesOrphans = performance.now() >= nextRunAt.orphans;
-      if (removesOrphans || this.#mayExceedLimits()) removedEvents = await this.#prune(removesOrphans);
-      if (removesOrphans) nextRunAt.orphans = performance.now() + ORPHAN_SWEEP_INTERVAL_MS;
-      nextRunAt.events = performance.now() + Math.min(MAX_INTERVAL_MS, this.#delayMs);
-    }
-    return Math.max(nextRunAt.events - performance.now(), removedEvents < FULL_RUN_EVENTS ? MIN_INTERVAL_MS : 0);
+    const removesOrphans = performance.now() >= this.#nextRunAt.orphans;
+    const removedEvents = removesOrphans || this.#mayExceedLimits() ? await this.#prune(removesOrphans) : 0;
+    if (removesOrphans) this.#nextRunAt.orphans = performance.now() + ORPHAN_SWEEP_INTERVAL_MS;
+    return Math.max(Math.min(MAX_INTERVAL_MS, this.#delayMs), removedEvents < FULL_RUN_EVENTS ? MIN_INTERVAL_MS : 0);
   }
 
   /** Whether events may be over a limit: new ones, or some that are too old by now. */
