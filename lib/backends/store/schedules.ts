@@ -72,8 +72,10 @@ export class Schedules implements DelayedEvents {
     });
   }
 
-  read(id: string): Promise<EventParts | undefined> {
-    return this.#use("read", (sql) => readEvent(sql, id));
+  async read(id: string): Promise<EventParts | undefined> {
+    // A server may read thousands in a row, and each read is synchronous.
+    if (isTimeSliceOver()) await yieldToEventLoop();
+    return await this.#use("read", (sql) => readEvent(sql, id));
   }
 
   async cancel(id: string): Promise<boolean> {

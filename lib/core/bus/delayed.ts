@@ -3,11 +3,9 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { createIncreasingClock, systemClock } from "../../platform/time/clock.ts";
-import { UnreadableEventError } from "../event/errors.ts";
 import type { EventHead, EventParts } from "../event/event.ts";
 import { PUBLISHED_BY } from "../event/headers.ts";
 
@@ -41,22 +39,11 @@ export async function listWithAuthors(
   return await singleFlight.runShared("", async () => {
     const events: AuthoredEvent[] = [];
     for (const event of await later.list()) {
-      const { headers, payload } = await tryReadDelayed(later, event.id) ?? {};
+      const { headers, payload } = await later.read(event.id) ?? {};
       events.push({ ...event, author: headers?.[PUBLISHED_BY], size: payload?.length });
     }
     return events;
   });
-}
-
-/** Reads one of many delayed events. Returns `undefined` if it is gone, or a file that this user may not read. */
-export async function tryReadDelayed(later: DelayedEvents, id: string): Promise<EventParts | undefined> {
-  if (isTimeSliceOver()) await yieldToEventLoop();
-  try {
-    return await later.read(id);
-  } catch (error) {
-    if (error instanceof UnreadableEventError) return undefined;
-    throw error;
-  }
 }
 
 /** Formats an event as `ollie later --json` and a hub do. */
@@ -81,7 +68,7 @@ export interface DelayedEvents {
   /**
    * Reads one of them with its payload and its headers. Its `time` is when it is due next.
    *
-   * @param id `publish` has returned it for the delayed event.
+   * @param id the id that `publish` has returned
    * @returns `undefined` if there is none with this id
    * @throws {BusError} If it cannot be read.
    */
@@ -90,7 +77,7 @@ export interface DelayedEvents {
   /**
    * Cancels one of them. Once that has succeeded, no further occurrence of a recurring event is published.
    *
-   * @param id `publish` has returned it for the delayed event.
+   * @param id the id that `publish` has returned
    * @returns `false` if there is none with this id: it may have been published, or cancelled before
    * @throws {BusError} If it cannot be removed.
    */

@@ -6,7 +6,6 @@
  * @module
  */
 import type { Bus } from "../../core/bus/bus.ts";
-import { tryReadDelayed } from "../../core/bus/delayed.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
 import { toErrorCode } from "../../platform/errors/bus_error.ts";
@@ -47,7 +46,7 @@ export async function* readScheduledEvents(
 ): AsyncGenerator<EventParts> {
   if (later === undefined) return;
   for (const { id, topic, cron } of await later.list()) {
-    const event = cron === undefined && matchesTopic(topic) ? await tryReadDelayed(later, id) : undefined;
+    const event = cron === undefined && matchesTopic(topic) ? await later.read(id) : undefined;
     if (event !== undefined) yield event;
   }
 }

@@ -10,7 +10,6 @@ import {
   type DelayedEvents,
   formatDelayedJson,
   listWithAuthors,
-  tryReadDelayed,
 } from "../../../core/bus/delayed.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
@@ -120,7 +119,7 @@ async function listVisibleEvents(context: RequestContext): Promise<AuthoredEvent
 }
 
 async function readVisibleEvent(context: RequestContext, id: string): Promise<EventParts | undefined> {
-  const event = await tryReadDelayed(requireDelayedEvents(context), id);
+  const event = await requireDelayedEvents(context).read(id);
   return event && mayReadSchedule(context.access, context.bus, event) ? event : undefined;
 }
 
