@@ -9,7 +9,7 @@
  */
 import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
 import { OversizedEventError, UnreadableEventError } from "../../core/event/errors.ts";
-import { BusEvent, type EventHeaders, type EventParts } from "../../core/event/event.ts";
+import { BusEvent, type EventHeaders } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
 import { wrapError } from "../../platform/errors/bus_error.ts";
@@ -97,8 +97,9 @@ export class EventFiles {
     const head = { id: name, time: parsed.time, topic: parsed.topic };
     try {
       const isShared = this.#isShared();
-      // Read these first, since prune removes them after the event.
-      const { via, headers } = this.readSidecars(name);
+      // Read the sidecar files first, since prune removes them after the event.
+      const via = mayBeCopiedByLink(name) ? this.#readVia(name) : undefined;
+      const headers = this.readHeaders(name);
       const payload = (row && this.#readCached(name, row)) ?? readRegularFile(path, isShared, MAX_PAYLOAD_BYTES);
       return new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
     } catch (error) {
@@ -122,18 +123,6 @@ export class EventFiles {
     const payload = readIfUnchanged(path, file, this.#isShared());
     if (payload !== undefined) this.#onRead?.(name, payload, file);
     return payload;
-  }
-
-  /**
-   * Reads the sidecar files of an event, in `via/` and `headers/`.
-   *
-   * @param name the name of its file
-   */
-  readSidecars(name: string): Pick<EventParts, "via" | "headers"> {
-    return {
-      via: mayBeCopiedByLink(name) ? this.#readVia(name) : undefined,
-      headers: this.readHeaders(name),
-    };
   }
 
   /** Does what {@linkcode read} does, but the event has no payload and no headers. */
@@ -219,11 +208,7 @@ export function* readPayloadChunks(busPath: string, id: string): Generator<Uint8
       yield chunk.subarray(0, bytes);
     }
   } catch (error) {
-    throw new UnreadableEventError(
-      `cannot read the event ${JSON.stringify(id)} in ${busPath}: ${errorReason(error, busPath)}`,
-      {
-        cause: error,
-      },
-    );
+    const message = `cannot read the event ${JSON.stringify(id)} in ${busPath}: ${errorReason(error, busPath)}`;
+    throw new UnreadableEventError(message, { cause: error });
   }
 }

@@ -25,12 +25,6 @@ export type Subdirectory =
   | "work/workers";
 
 /**
- * Size of a directory that {@linkcode readSmallDirectory} reads, in bytes: some thousand files, which depends on the
- * file system.
- */
-const MAX_DIRECTORY_BYTES = 256 * 1024;
-
-/**
  * Time after a change, in milliseconds, in which another change may leave the modification time the same. Some file
  * systems count in steps of two seconds.
  */
@@ -65,18 +59,6 @@ export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): 
     checkedDirectories.add(key);
   }
   return info;
-}
-
-/**
- * Lists a directory that should be small, but that another user may have flooded. Reading a hundred thousand files
- * would block the event loop for seconds.
- *
- * @param path a directory of a bus, which has been checked
- * @returns its files; none if there are far too many
- */
-export function readSmallDirectory(path: string): Deno.DirEntry[] {
-  // The size of a directory grows with the number of its files.
-  return Deno.statSync(path).size > MAX_DIRECTORY_BYTES ? [] : [...Deno.readDirSync(path)];
 }
 
 /**

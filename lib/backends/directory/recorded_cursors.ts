@@ -13,13 +13,19 @@ import { readRegularTextFile } from "../../platform/files/regular_file.ts";
 import { createFile, hasDenoPermission, inheritPermissions } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { formatEpochMs } from "../../platform/time/clock.ts";
-import { checkSubdirectory, ensureSubdirectory, readSmallDirectory } from "./layout.ts";
+import { checkSubdirectory, ensureSubdirectory } from "./layout.ts";
 
 /** Maximum bytes of a file: the length of the longest path that Linux takes. */
 const MAX_PATH_BYTES = 4096;
 
 /** Maximum number of files that are read. Another user may have created any number. */
 const MAX_CURSORS = 1000;
+
+/**
+ * Size of `cursors/` beyond which it is not listed, in bytes: some thousand files. Listing a hundred thousand would
+ * block the event loop for seconds.
+ */
+const MAX_DIRECTORY_BYTES = 256 * 1024;
 
 /** Time after which the file of a missing cursor is removed, in milliseconds. The cursor may be on another machine. */
 const MISSING_CURSOR_TTL_MS = 30 * 86_400_000;
@@ -77,7 +83,9 @@ function removeExpiredRecords(busPath: string): void {
 
 function listRecordFiles(busPath: string): string[] {
   if (ignoreNotFound(() => checkSubdirectory(busPath, "cursors")) === undefined) return [];
-  return readSmallDirectory(`${busPath}/cursors`).slice(0, MAX_CURSORS).map(({ name }) => `${busPath}/cursors/${name}`);
+  const directory = `${busPath}/cursors`;
+  if (Deno.statSync(directory).size > MAX_DIRECTORY_BYTES) return [];
+  return [...Deno.readDirSync(directory)].slice(0, MAX_CURSORS).map(({ name }) => `${directory}/${name}`);
 }
 
 /** Returns the path that is written in a file; `undefined` if there is none, or the file cannot be read. */

@@ -15,7 +15,7 @@
  * @module
  */
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
-import { compareByDueTime, type DelayedEvent, type DelayedEvents, parseDueTime } from "../../core/bus/delayed.ts";
+import { type DelayedEvent, type DelayedEvents, parseDueTime } from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
   createRecurrenceError,
@@ -316,4 +316,9 @@ async function addSource({ manager, name }: Stream, source: string, filter: stri
   if (sources.some(({ name }) => name === source)) return config;
   const added = { name: source, subject_transforms: [{ src: filter, dest: ">" }] };
   return (await manager.streams.update(name, { sources: [...sources, added] })).config;
+}
+
+/** Compares events by the time when they are due, and then by id. */
+function compareByDueTime(a: DelayedEvent, b: DelayedEvent): number {
+  return (a.time === b.time ? a.id < b.id : a.time < b.time) ? -1 : 1;
 }

@@ -11,7 +11,7 @@
  * @module
  */
 import { computeHashPair } from "../../platform/encoding/hash.ts";
-import { formatFileId, openRegularFile } from "../../platform/files/regular_file.ts";
+import { openRegularFile } from "../../platform/files/regular_file.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { FRAME_HEADER, readAt, readUint32, WAL_HEADER } from "../../platform/sqlite/durable_sqlite.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
@@ -43,9 +43,10 @@ interface FileState extends Pick<Stamp, "id" | "schemaCookie"> {
   readonly usesWal: boolean;
 }
 
-/** Identifies the files of a database. */
+/** Identifies the files of a database. Their birth times count, since a file system reuses the number of an inode. */
 export function identifyFiles(path: string): Inodes {
-  const [file, wal] = [path, `${path}-wal`].map((path) => formatFileId(Deno.lstatSync(path)));
+  const [file, wal] = [Deno.lstatSync(path), Deno.lstatSync(`${path}-wal`)]
+    .map(({ ino, birthtime }) => `${ino} ${birthtime?.getTime()}`);
   return { file, wal: `${wal} ${computeHashPair(path, 0)[0]}` };
 }
 

@@ -6,14 +6,14 @@
  */
 import type { Published } from "../../core/bus/bus.ts";
 import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
-import { createUnreadableScheduleError, loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
+import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import { deductLateness } from "../../core/bus/publish/options.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { Wakeup } from "../../platform/async/timers.ts";
-import { type BusError, toErrorCode } from "../../platform/errors/bus_error.ts";
-import { errorMessage, warn } from "../../platform/runtime/errors.ts";
+import { BusError, toErrorCode } from "../../platform/errors/bus_error.ts";
+import { errorMessage, errorReason, warn } from "../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs } from "../../platform/time/clock.ts";
 import type { CronSchedule } from "../../platform/time/cron.ts";
@@ -240,4 +240,13 @@ function findLastOccurrence(times: CronSchedule, known: number, now: number): nu
     else end = middle;
   }
   return last;
+}
+
+/** Returns the error for a stored recurring event that this process cannot read. */
+function createUnreadableScheduleError(id: string, busName: string, cause: unknown): BusError {
+  const code = toErrorCode(cause);
+  // If the program lacks `croner`, the event is sound.
+  const remedy = code === "unsupported" ? "" : "; to remove it, run ollie later cancel";
+  const message = `cannot read the recurring event ${id} in ${busName}: ${errorReason(cause, busName)}${remedy}`;
+  return new BusError(code, message, { cause });
 }

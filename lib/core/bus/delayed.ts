@@ -51,11 +51,6 @@ export function formatDelayedJson({ id, time, topic, cron, timeZone: tz, author 
   return formatPortableJson({ id, time, topic, cron, tz, author });
 }
 
-/** Compares events by the time when they are due, and then by id. */
-export function compareByDueTime(a: DelayedEvent, b: DelayedEvent): number {
-  return (a.time === b.time ? a.id < b.id : a.time < b.time) ? -1 : 1;
-}
-
 /** The delayed events of a bus that have not been published yet, and its recurring events. */
 export interface DelayedEvents {
   /**

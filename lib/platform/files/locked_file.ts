@@ -30,15 +30,11 @@ export async function openLocked(path: string, timeoutMs = LOCK_TIMEOUT_MS): Pro
       file.close();
       throw createBusyError();
     }
-    if (isAtPath(file, path)) return file;
+    // The process that held the lock may have replaced or removed the file.
+    const current = ignoreNotFound(() => Deno.lstatSync(path));
+    if (current !== undefined && isSameInode(file.statSync(), current)) return file;
     file.close();
   }
-}
-
-/** Whether no other process has replaced or removed a file since it was opened. */
-function isAtPath(file: Deno.FsFile, path: string): boolean {
-  const current = ignoreNotFound(() => Deno.lstatSync(path));
-  return current !== undefined && isSameInode(file.statSync(), current);
 }
 
 /** Reads a file that this process has locked. */
@@ -60,7 +56,7 @@ export function readLocked(file: Deno.FsFile): string {
  * @returns the file, which closing unlocks
  * @throws {Deno.errors.Busy} If another process has locked it.
  */
-export async function openLockFile(path: string, timeoutMs = LOCK_TIMEOUT_MS): Promise<Deno.FsFile> {
+export async function openLockFile(path: string, timeoutMs: number): Promise<Deno.FsFile> {
   for (;;) {
     const file = await openLocked(path, timeoutMs);
     if (file !== undefined) return file;

@@ -103,11 +103,6 @@ export function isSameInode(info: Deno.FileInfo, other: Deno.FileInfo): boolean 
   return info.ino === other.ino && info.dev === other.dev;
 }
 
-/** Identifies a file across a rename. A file system reuses the number of an inode. */
-export function formatFileId({ ino, birthtime }: Deno.FileInfo): string {
-  return `${ino} ${birthtime?.getTime()}`;
-}
-
 /** A file is larger than allowed. */
 export class FileTooLargeError extends Error {
   /** `"FileTooLargeError"`. */

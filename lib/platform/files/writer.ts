@@ -141,16 +141,6 @@ export function createFile(path: string, content: Uint8Array | string, permissio
   }
 }
 
-/** Creates a file under its final name, and syncs its content. */
-export async function createSyncedFile(
-  path: string,
-  content: Uint8Array | string,
-  permissions: Permissions,
-): Promise<void> {
-  using file = createFile(path, content, permissions);
-  await file.sync();
-}
-
 /**
  * Creates or replaces a small file atomically and durably. It blocks while it syncs.
  *

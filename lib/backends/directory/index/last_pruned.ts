@@ -10,7 +10,7 @@
  */
 import { readRegularTextFile } from "../../../platform/files/regular_file.ts";
 import {
-  createSyncedFile,
+  createFile,
   generateTemporaryPath,
   inheritPermissions,
   removeQuietly,
@@ -116,7 +116,8 @@ export async function recordPruned(
   const temporary = generateTemporaryPath(`${busPath}/tmp/pruned`);
   try {
     const text = `${JSON.stringify([...records.values()])}\n`;
-    await createSyncedFile(temporary, text, inheritPermissions(Deno.statSync(busPath), "file"));
+    using file = createFile(temporary, text, inheritPermissions(Deno.statSync(busPath), "file"));
+    await file.sync();
     Deno.renameSync(temporary, `${busPath}/pruned`);
   } catch (error) {
     removeQuietly(temporary);

@@ -3,8 +3,6 @@
  *
  * @module
  */
-import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
-import { errorReason } from "../../../platform/runtime/errors.ts";
 import { CronSchedule } from "../../../platform/time/cron.ts";
 import { cronerLoader } from "../../../platform/time/croner_loader.ts";
 import { createRecurrenceError, type Recurrence } from "./recurrence.ts";
@@ -22,13 +20,4 @@ export async function loadCronSchedule(topic: string, { cron, timeZone }: Recurr
   } catch (error) {
     throw error instanceof RangeError ? createRecurrenceError(topic, error.message) : error;
   }
-}
-
-/** Returns the error for a stored recurring event that this process cannot read. */
-export function createUnreadableScheduleError(id: string, busName: string, cause: unknown): BusError {
-  const code = toErrorCode(cause);
-  // If the program lacks `croner`, the event is sound.
-  const remedy = code === "unsupported" ? "" : "; to remove it, run ollie later cancel";
-  const message = `cannot read the recurring event ${id} in ${busName}: ${errorReason(cause, busName)}${remedy}`;
-  return new BusError(code, message, { cause });
 }
