@@ -34,7 +34,7 @@ export class DirectoryPublisher implements Publisher {
   /** The directory. */
   protected readonly path: string;
   /** Returns a time that no other event of this publisher has. */
-  protected readonly nextTimeNs: Clock;
+  readonly #nextTimeNs: Clock;
   readonly #sync: boolean;
   protected readonly writer: EventWriter;
   readonly #onRenamed: DirectoryPublisherOptions["onRenamed"];
@@ -43,7 +43,7 @@ export class DirectoryPublisher implements Publisher {
   constructor(path: string, options: DirectoryPublisherOptions = {}, ledger?: BatchLedger) {
     const { clock = systemClock, sync = true, onRenamed } = options;
     this.path = path;
-    this.nextTimeNs = createIncreasingClock(clock);
+    this.#nextTimeNs = createIncreasingClock(clock);
     this.#sync = sync;
     this.writer = new EventWriter(path, ledger);
     this.#onRenamed = onRenamed;
@@ -80,7 +80,10 @@ export class DirectoryPublisher implements Publisher {
     try {
       return await writing;
     } catch (error) {
-      throw this.wrapError(error);
+      if (error instanceof BusError) throw error;
+      const isDenied = error instanceof Deno.errors.PermissionDenied;
+      const remedy = isDenied ? "; ollie doctor checks the permissions of a bus" : "";
+      throw wrapError(error, `cannot publish to ${this.path}: ${errorReason(error, this.path)}${remedy}`);
     } finally {
       this.#pendingWrites.delete(writing);
     }
@@ -88,7 +91,7 @@ export class DirectoryPublisher implements Publisher {
 
   /** Yields names with the current time. */
   protected *generateNames(topic: string, options: PublishOptions): Generator<string, never> {
-    for (;;) yield formatName(this.nextTimeNs(), topic, findOrigin(options));
+    for (;;) yield formatName(this.#nextTimeNs(), topic, findOrigin(options));
   }
 
   /** Writes an event whose options have been checked. */
@@ -101,15 +104,6 @@ export class DirectoryPublisher implements Publisher {
     const onRenamed = (id: string, stored: Promise<unknown>) =>
       this.#onRenamed?.({ id, time: parseNameTime(id), topic, payload, via, headers }, stored);
     return this.writer.write({ payload, sync, via, headers, isChained, onRenamed, names, entry });
-  }
-
-  /** Converts a system error to a `BusError` that names the bus. */
-  protected wrapError(error: unknown): BusError {
-    if (error instanceof BusError) return error;
-    const remedy = error instanceof Deno.errors.PermissionDenied
-      ? "; ollie doctor checks the permissions of a bus"
-      : "";
-    return wrapError(error, `cannot publish to ${this.path}: ${errorReason(error, this.path)}${remedy}`);
   }
 
   /** Waits for the events that are being written. */
