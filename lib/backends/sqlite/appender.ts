@@ -53,14 +53,14 @@ export class Appender {
   #maxKey = "";
   /** Whether a producer has a result that is not in a row of the log: that of a schedule, or of a duplicate. */
   #hasUnloggedProgress = false;
-  readonly #producers: LoggedProducers;
+  readonly producers: LoggedProducers;
   readonly #ledger: Ledger;
 
   constructor(table: DatabaseTable) {
     this.#table = table;
     this.#sql = table.database;
-    this.#producers = new LoggedProducers(this.#sql);
-    this.#ledger = new Ledger(this.#sql, systemClock, DATABASE_ID_FORMAT.parseTime, this.#producers);
+    this.producers = new LoggedProducers(this.#sql);
+    this.#ledger = new Ledger(this.#sql, systemClock, DATABASE_ID_FORMAT.parseTime, this.producers);
   }
 
   /** Stores the events that a function adds, in the caller's transaction. */
@@ -83,7 +83,8 @@ export class Appender {
       // The first transaction of a connection always allocates a sequence number, to begin the epoch.
       return this.#seq > after || hasEpoch ? this.#seq : after + 1;
     });
-    if (this.#hasUnloggedProgress || this.#seq - after > this.#seq % MAX_UNSAVED_EVENTS) this.saveProducers(this.#seq);
+    const isSaveDue = this.#hasUnloggedProgress || this.#seq - after > this.#seq % MAX_UNSAVED_EVENTS;
+    if (isSaveDue) this.producers.saveUpTo(this.#seq);
     this.#events = [];
     return { after: hasEpoch ? after : undefined, events };
   }
@@ -149,11 +150,6 @@ export class Appender {
     } else this.#runs.push({ ...producer, firstSeq: this.#seq, events: 1 });
   }
 
-  /** Saves the progress of the producers, in the caller's transaction. Call it before events are removed. */
-  saveProducers(end: number): void {
-    this.#producers.saveUpTo(end);
-  }
-
   #insertRows(): void {
     const rows = this.#rows.splice(0);
     for (const { id, sequence, oldest, events, firstSeq } of this.#runs.splice(0)) {
@@ -181,7 +177,7 @@ class LoggedProducers extends Producers {
     return super.find(producer);
   }
 
-  /** Writes the progress up to the end of the log into the table. */
+  /** Writes the progress up to the end of the log into the table. Call it before events are removed, too. */
   saveUpTo(end: number): void {
     this.#catchUp();
     this.save(Date.now());

@@ -239,7 +239,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   removeEvents(rows: readonly Row[]): Promise<number[]> {
     return this.remove((table) => {
       const { seq } = table.head();
-      this.#appender.saveProducers(seq);
+      this.#appender.producers.saveUpTo(seq);
       table.allocateSeqs(() => seq + 1);
       const ids = rows.map(({ id }) => id);
       releaseKeys(this.sql, ids);
