@@ -19,7 +19,7 @@ import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { notifyInBatches, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { BusError, RefusedEventError, wrapError } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
-import { hasSqlite, Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import { checkEvent, Ledger, LEDGER_SCHEMA, needsLedger, type NewEvent } from "../store/ledger.ts";
 import { Schedules } from "../store/schedules.ts";
@@ -262,13 +262,18 @@ export class MemoryBus extends AbstractBus {
   }
 }
 
-/** @param action completes "cannot" in the error of a runtime without SQLite */
+/**
+ * Creates the database of the schedules.
+ *
+ * @param action completes "cannot" in the error
+ * @throws {RefusedEventError} If this runtime has no SQLite.
+ */
 function createLedgerDatabase(action: string): Sqlite {
-  if (!hasSqlite()) {
-    const reason = "this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later";
-    throw new RefusedEventError(`cannot ${action}: ${reason}`, { code: "unsupported" });
+  try {
+    const sql = new Sqlite(":memory:");
+    sql.exec(`PRAGMA page_size = 1024; ${LEDGER_SCHEMA.join(";")}`);
+    return sql;
+  } catch (cause) {
+    throw new RefusedEventError(`cannot ${action}: ${errorReason(cause)}`, { code: "unsupported", cause });
   }
-  const sql = new Sqlite(":memory:");
-  sql.exec(`PRAGMA page_size = 1024; ${LEDGER_SCHEMA.join(";")}`);
-  return sql;
 }

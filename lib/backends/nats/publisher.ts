@@ -63,7 +63,7 @@ const STEPPING_DOWN_PATTERN = /store is closed|stream closed|^raft:/;
 const MESSAGE_TOO_LARGE = 10_054;
 
 /** JetStream's error codes for a subject whose last sequence is not the expected one. */
-const WRONG_LAST_SEQUENCE = [10_071, 10_164];
+export const WRONG_LAST_SEQUENCE = [10_071, 10_164];
 
 /** A queued event. */
 interface PendingEvent {

@@ -100,15 +100,6 @@ export function provideSqlite(module: typeof sqlite): void {
   sqlite = module;
 }
 
-/** Whether this runtime has SQLite. A browser has none. */
-export function hasSqlite(): boolean {
-  return loadSqlite() !== undefined;
-}
-
-function loadSqlite(): typeof sqlite {
-  return sqlite ??= globalThis.process?.getBuiltinModule?.("node:sqlite");
-}
-
 /** An open database. Each statement is prepared once. No method waits for a lock: see {@linkcode isLocked}. */
 export class Sqlite {
   /** Number of transactions that have failed. */
@@ -125,7 +116,7 @@ export class Sqlite {
    * @throws {Error} If this runtime has no SQLite.
    */
   constructor(location: string, { readOnly = false } = {}) {
-    const sqlite = loadSqlite();
+    sqlite ??= globalThis.process?.getBuiltinModule?.("node:sqlite");
     if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later");
     this.#connection = new sqlite.DatabaseSync(location, { readOnly });
   }

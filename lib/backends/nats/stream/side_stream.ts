@@ -6,14 +6,11 @@
  */
 import { EXPECTED_SEQUENCE_HEADER, toMsgHdrs } from "../headers.ts";
 import type { StreamConfig } from "../library.ts";
-import { NatsPublisher } from "../publisher.ts";
+import { NatsPublisher, WRONG_LAST_SEQUENCE } from "../publisher.ts";
 import { isStreamNotFound, Stream } from "./stream.ts";
 
 /** Maximum bytes of messages that the server has not answered. */
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
-
-/** JetStream's error codes for a subject that another process has written to meanwhile. */
-const WRONG_LAST_SEQUENCE_CODES = [10_071, 10_164];
 
 /** Maximum time for an answer, in milliseconds. */
 const REQUEST_TIMEOUT_MS = 5000;
@@ -104,5 +101,5 @@ export async function compareAndSwapMessage(
   const response = await nats.request(subject, payload, { headers, timeout: REQUEST_TIMEOUT_MS });
   const { seq, error }: { seq?: number; error?: { err_code: number; description: string } } = response.json();
   if (error === undefined) return seq;
-  if (!WRONG_LAST_SEQUENCE_CODES.includes(error.err_code)) throw new Error(error.description);
+  if (!WRONG_LAST_SEQUENCE.includes(error.err_code)) throw new Error(error.description);
 }
