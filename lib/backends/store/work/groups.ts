@@ -331,14 +331,8 @@ function findJob({ sql }: JobClient, name: string, id: string): ListedRow | unde
 }
 
 function toBacklogJob({ id, time, topic, priority, expires }: BacklogEvent): JobStatus {
-  return {
-    id,
-    time,
-    topic,
-    state: hasPassed(expires) ? "expired" : "waiting",
-    failures: 0,
-    ...priority ? { priority } : {},
-  };
+  const state = hasPassed(expires) ? "expired" : "waiting";
+  return { id, time, topic, state, failures: 0, ...priority ? { priority } : {} };
 }
 
 async function* readPages(client: JobClient, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {

@@ -335,10 +335,8 @@ export class ClientSession implements HubConnection {
 
   /** Acknowledges published events. */
   sendReceipts(receipts: readonly Receipt[]): void {
-    if (this.#joinsReceipts && receipts.length > 1) this.sendControl("__published_batch", { receipts });
-    else {for (const [ref, at, time, duplicate] of receipts) {
-        this.sendControl("__published", { ref, at, time, duplicate });
-      }}
+    if (this.#joinsReceipts && receipts.length > 1) return this.sendControl("__published_batch", { receipts });
+    for (const [ref, at, time, duplicate] of receipts) this.sendControl("__published", { ref, at, time, duplicate });
   }
 
   /** Sends the queued answers ahead of the deliveries of their events, unless those may share this client's write. */
