@@ -49,7 +49,7 @@ export const showsHistory = computed(() =>
 export const notice = signal("");
 /** The time, set once a second. */
 export const currentTime = signal(new Date());
-/** The same for the table of topics, which is drawn in another frame. */
+/** The time for the table of topics, which is drawn in another frame. */
 const topicsClock = signal(new Date());
 
 /** The counts for the chart. */

@@ -308,7 +308,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   /**
    * Removes a listener, and unsubscribes if it was the last for its name or filter.
    *
-   * @param type It must be the type that was given to {@linkcode Spoke.addEventListener}.
+   * @param type the type that was passed to {@linkcode Spoke.addEventListener}
    * @param options Only `capture` counts.
    */
   override removeEventListener<EventType extends Event>(

@@ -80,7 +80,7 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
   // A user who can open a database can lock it for ever.
   const kind = subdirectory === "index" || subdirectory === "work" ? "writers' directory" : "directory";
   const permissions = inheritPermissions(Deno.statSync(getParentDirectory(path)), kind);
-  // A user who may not enter `events/` must not find headers and schedules either.
+  // A user who may not enter `events/` must not read headers or the ledger either.
   const eventsMode = ignoreNotFound(() => Deno.lstatSync(`${busPath}/events`))?.mode ?? 0o777;
   const deniedBits = (~eventsMode & 0o011) * 0o7;
   createDirectory(path, { ...permissions, mode: permissions.mode & ~deniedBits });

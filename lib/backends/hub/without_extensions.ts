@@ -62,7 +62,7 @@ export function findFilterRefusal(filter: string, isFromNow: boolean): string | 
  * Rewrites the envelope of an event for a server without extensions.
  *
  * @param server name of the server in errors
- * @param envelope It has the form that a hub takes.
+ * @param envelope the envelope as a hub would take it
  * @returns the frame, or the error if the server cannot carry the event
  */
 export function toFoundingFrame(server: string, topic: string, envelope: string): string | RefusedEventError {

@@ -45,8 +45,8 @@ const EMPTY_LEDGER_BYTES = 16 * 1024;
 export interface MemoryBusOptions {
   /**
    * Maximum bytes queued for one subscriber, of all delayed events, and of all retained ones. An event counts as its
-   * payload and about 256 bytes. All subscribers and work groups together may have 16 times as many. Beyond that, those with
-   * the most bytes lose their events, and get a {@linkcode SlowConsumerError}.
+   * payload and about 256 bytes. All subscribers and work groups together may have 16 times as many. Beyond that, those
+   * with the most bytes lose their events, and get a {@linkcode SlowConsumerError}.
    *
    * @default {16_777_216}
    */

@@ -26,8 +26,8 @@ import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
 import { Backlog } from "../../core/bus/subscription/queued.ts";
 import type { PullSubscription } from "../../core/bus/subscription/subscription.ts";
-import { validatePayload } from "../../core/event/payload.ts";
 import { isRetained } from "../../core/event/headers.ts";
+import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
@@ -156,7 +156,7 @@ export class NatsBus extends AbstractBus {
    * Opens a bus, as `openBus` does. If the options name no stream, it connects and searches the one that stores the
    * prefix. The bus does not use a stream that is created later.
    *
-   * @param address It has the form that the constructor takes.
+   * @param address an address, as the constructor takes it
    * @throws {BusError} If the text is not an address, or if the search gets no answer.
    */
   static async open(address: string, options: NatsOptions = {}): Promise<NatsBus> {

@@ -245,7 +245,7 @@ export class NinepBus extends AbstractBus {
   }
 
   #publishLine(line: string, producer: ProducerSequence): Promise<Published> {
-    // It is set while the bus may have the event.
+    // `firstSentAt` is set while the bus may have the event.
     let { firstSentAt } = producer;
     return this.#runWithReconnect<Published>(async (connection) => {
       const readController = new AbortController();

@@ -238,7 +238,7 @@ export class BusModel {
   }
 }
 
-/** What a subscriber did with a delivery. */
+/** A delivered event with whether the subscriber acknowledged it, or a gap. */
 export type Receipt = { readonly event: ModelEvent; readonly isAcknowledged: boolean } | GapError;
 
 /** A subscriber that resumes. It receives each event until it acknowledges it, or a gap if the event was removed. */

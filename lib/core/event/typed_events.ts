@@ -50,7 +50,7 @@ export type PayloadByName<Events, Name> = {
 /** The names that need no declaration: those of answers, or every name for {@linkcode AnyEvents}. */
 export type UndeclaredName<Events> = string extends keyof Events ? string | TypeAndId : `reply.${string}`;
 
-/** The same, and the filters that match several types. */
+/** The names that need no declaration, and the filters that match several types. */
 export type UndeclaredFilter<Events> =
   | UndeclaredName<Events>
   | `${"" | `${string}.`}${"*" | ">"}`

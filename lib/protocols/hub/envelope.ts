@@ -238,7 +238,7 @@ export function decodeEnvelopePayload({ payload, payload_base64, headers }: Part
  * {@linkcode decodeEnvelopeContent} would not return the same bytes, `payload_base64` has them as well. That is so for
  * bytes that are not UTF-8, and for JSON with white space, which the hub removes.
  *
- * @param encoding It applies to the payload. `@default {"auto"}`
+ * @param encoding the encoding of the payload `@default {"auto"}`
  * @returns the text of a frame
  */
 export function formatEnvelope(

@@ -361,7 +361,7 @@ export class ClientLimiter {
   #sweep(): void {
     if (performance.now() - this.#sweptAt < SWEEP_INTERVAL_MS) return;
     this.#sweptAt = performance.now();
-    // It lacks the newer schedules of the names that are removed.
+    // The last listing lacks the newer schedules of the names that are removed.
     this.#lastListing = undefined;
     for (const [name, usage] of this.#usageByName) if (usage.isIdle) this.#usageByName.delete(name);
   }

@@ -14,7 +14,7 @@ const BROTLI_QUALITY = 5;
 /**
  * Creates the handler of a file. It compresses the text once, at the first request.
  *
- * @param headers They are sent with the text, and include its `content-type`.
+ * @param headers the headers of each response, including its `content-type`
  * @param brotli the text in Brotli, if it was compressed ahead
  */
 export function createFileHandler(

@@ -232,7 +232,7 @@ export class Hub {
    * @param socket one that has been added; others are ignored
    * @param access the new permissions; `undefined` if it may do nothing, so that its connection is
    * closed
-   * @param reason It explains the closing, if the client may do nothing.
+   * @param reason the reason for closing the connection, if the client may do nothing
    * @returns a promise that resolves once the connection is closed, if it has to be. Until then, the client's
    * subscriptions return only events that it may still read
    */
@@ -283,7 +283,6 @@ export class Hub {
    * Publishes an event on the bus, from which the hub receives it. Waits while the hub has yet to deliver much of what
    * was published before.
    *
-   * @param options They mean the same as on any bus.
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {BusError} If the payload is longer than 10 MiB, or the bus did not take the event in time.

@@ -245,7 +245,7 @@ class DirectoryPruning extends Pruner {
       const path = findSharedIndexPath(this.#busPath);
       return path !== undefined && Deno.lstatSync(path).isDirectory ? path : undefined;
     } catch {
-      // It is missing.
+      // The directory is missing.
       return undefined;
     }
   }

@@ -1,6 +1,6 @@
 /**
- * The SQLite database of a directory's work groups and its ledger, in `DIR/work/`. Unlike the index, it cannot be rebuilt. So it is
- * never replaced, and all users who may write to `work/` share it.
+ * The SQLite database of a directory's work groups and its ledger, in `DIR/work/`. Unlike the index, it cannot be
+ * rebuilt. So it is never replaced, and all users who may write to `work/` share it.
  *
  * @module
  */

@@ -344,7 +344,7 @@ export class Workers {
 
   /** Returns the event of a job, or the answer if it cannot be read. */
   #readEvent({ name, id, expires }: JobRow): BusEvent | JobAnswer {
-    // It has expired since the claim, so prune may have removed its event. The next claim ends the job.
+    // The job has expired since the claim, so prune may have removed its event. The next claim ends the job.
     if (hasPassed(expires)) return { type: "release" };
     try {
       return this.#host.read(name, id) ??

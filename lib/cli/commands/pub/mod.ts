@@ -206,7 +206,6 @@ export function printStdinHint(commandName: string): void {
  * there, so the errors show the command line that such a user means.
  *
  * @param commandName the program and subcommand
- * @param operands They are as the user has written them.
  * @param values the options that name the topic and the payload
  * @throws {UsageError} If an operand is a payload, or the first one is not a bus.
  */

@@ -39,7 +39,7 @@ export async function publishEach(
     return toError(error);
   };
   for (const { topic, payload, options } of events) {
-    // A delayed event is stored apart from the others, so its failure would not stop them.
+    // A backend may store a delayed event apart from the others, so its failure would not stop them.
     const enqueue = stopOnFailure && (options?.due ?? options?.cron) === undefined ? publisher.enqueue : undefined;
     const mustWait = stopOnFailure && enqueue === undefined;
     if (mustWait) await results.at(-1);

@@ -82,7 +82,7 @@ export function parseEventLine(line: string): EventLine {
  *
  * @param line the JSON of an object
  * @param members the parsed line
- * @param headers They may declare the payload's type.
+ * @param headers the event's headers, which may declare the payload's type
  * @returns the payload, and the headers with the text mark if `payload` needs it
  * @throws {EventLineError} If the payload is missing or malformed.
  */

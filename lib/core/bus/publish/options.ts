@@ -112,7 +112,7 @@ function resolveDueTime(topic: string, { due, time }: PublishOptions): string | 
  * Refuses the options of an event that a bus cannot honour.
  *
  * @param topic the event's topic, for the error
- * @param options They must not have a `due` that has passed.
+ * @param options the options, without a `due` that has passed
  * @throws {RefusedEventError} If an option needs a capability that the bus lacks. Its code is `unsupported`.
  *
  * @example

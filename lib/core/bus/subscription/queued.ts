@@ -102,7 +102,6 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
 
   /**
    * @param backlog the queued events of the bus, with their limits
-   * @param options They apply to all subscriptions.
    * @param detach stops the delivery of events; it may be called more than once
    */
   constructor(backlog: Backlog, options: ReaderOptions, detach: () => void) {

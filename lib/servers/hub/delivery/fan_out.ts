@@ -52,7 +52,7 @@ export class FanOut {
   readonly #context: HubContext;
   #index = new SubscriptionIndex<ClientSession>(MAX_CACHED_RECEIVERS);
   #subscription: Subscription | undefined;
-  /** The same, if the hub reads only what its clients want. */
+  /** The subscription as a selection, if the hub reads only the events that match its clients' filters. */
   #selection: Selection | undefined;
   /** The call of `next()` that waits for the bus, if there is one. */
   #pendingRead: Promise<unknown> | undefined;

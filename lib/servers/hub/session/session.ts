@@ -45,7 +45,7 @@ export interface ClientSessionOptions {
   readonly id: number;
   /** The socket as the caller knows it. */
   readonly socket: HubSocket;
-  /** The same socket, to send to. */
+  /** The adapter that sends to the socket. */
   readonly adapter: SocketAdapter;
   /** The permissions of the client. Without them, the client may do everything. */
   readonly access: Access | undefined;
@@ -294,8 +294,8 @@ export class ClientSession implements HubConnection {
   /**
    * Closes the session, and drops what is queued.
    *
-   * @param code With this close code of RFC 6455, the call closes the socket as well.
-   * @param reason It is meant for a person.
+   * @param code a close code of RFC 6455, with which the call closes the socket as well
+   * @param reason a text for a person
    */
   close(code?: number, reason = ""): void {
     if (!this.#isOpen) return;
@@ -400,7 +400,7 @@ export class ClientSession implements HubConnection {
    * Answers a `__subscribe`.
    *
    * @param request what the answer repeats
-   * @param position This is the position of the live events, if the request begins now.
+   * @param position the position of the live events, if the request begins now.
    */
   sendSubscribed({ topic, ref, until }: SubscribeRequest, position?: Position): void {
     this.sendControl("__subscribed", { topic, ref, position, until: typeof until === "object" ? until.before : until });
