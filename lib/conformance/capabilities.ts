@@ -67,6 +67,7 @@ export function testCapabilities(backend: Backend): void {
   });
 
   testOn(backend, "a bus with producers keeps the results from the oldest awaited event on", async (bus) => {
+    await bus.ping();
     if (!bus.capabilities.producers) return;
     const publish = (sequence: number, oldest: number) =>
       bus.publish("n", "", { producer: { id: "p", sequence, oldest } });

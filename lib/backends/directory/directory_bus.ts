@@ -342,10 +342,9 @@ export class DirectoryBus extends AbstractBus {
     const privateReader = this.#privateReaders.get(query);
     this.#privateReaders.delete(query);
     for (const reader of [this.#reader, this.#fallbackReader, privateReader]) reader?.delete(query);
-    const closing: unknown[] = privateReader === undefined
-      ? [this.#pendingCleanup]
-      : [this.#pendingCleanup, privateReader.follower.close()];
-    if (this.#subscriptions.size === 0 && !this.#isServed) closing.push(this.#publisher.schedules.stop());
-    if (closing.length > 1) this.#pendingCleanup = Promise.all(closing).then(() => {});
+    if (privateReader !== undefined) {
+      this.#pendingCleanup = Promise.all([this.#pendingCleanup, privateReader.follower.close()]).then(() => {});
+    }
+    if (this.#subscriptions.size === 0 && !this.#isServed) this.#publisher.schedules.stop();
   }
 }

@@ -13,16 +13,7 @@ import { caller, checkPath, createCheckedDirectories } from "../../platform/file
 import { createDirectory, inheritPermissions } from "../../platform/files/writer.ts";
 
 /** A subdirectory of a bus, or `.` for the bus itself. Check a parent before its children. */
-export type Subdirectory =
-  | "."
-  | "events"
-  | "tmp"
-  | "via"
-  | "headers"
-  | "cursors"
-  | "index"
-  | "work"
-  | "work/workers";
+export type Subdirectory = "." | "events" | "tmp" | "via" | "headers" | "cursors" | "index" | "work" | "work/workers";
 
 /**
  * Time after a change, in milliseconds, in which another change may leave the modification time the same. Some file

@@ -21,7 +21,7 @@ import { BusError, RefusedEventError, wrapError } from "../../platform/errors/bu
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
-import { checkEvent, Ledger, LEDGER_SCHEMA, needsLedger, type NewEvent } from "../store/ledger.ts";
+import { checkEvent, Ledger, LEDGER_SCHEMA, needsLedger, type NewEvent, storeInOrder } from "../store/ledger.ts";
 import { Schedules } from "../store/schedules.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
@@ -111,8 +111,7 @@ export class MemoryBus extends AbstractBus {
       isPrivate: true,
       open: () => Promise.resolve(this.#ledger),
       openForScheduler: () => Promise.resolve(this.#ledger),
-      change: (change) =>
-        Promise.resolve().then(() => change(this.#ledger ??= createLedgerDatabase("change a schedule"))),
+      change: (change) => Promise.resolve(change(this.#openLedger())),
       publish: (event) => Promise.resolve().then(() => this.#record(event)),
       toBusError: (action, error) => wrapError(error, `cannot ${action}: ${errorReason(error)}`),
     });
@@ -125,22 +124,21 @@ export class MemoryBus extends AbstractBus {
 
   /** Delivers an event to the subscribers of its topic. They share one copy of the payload. */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    const checked = checkEvent({ topic, payload, options }, this.#clock);
-    const event = checked instanceof Promise ? await checked : checked;
-    if (options !== undefined) checkCapabilities(topic, options, this.capabilities);
-    if (isRetained(event.headers)) this.#checkRetainedLimit(topic, event.payload.length);
-    if (event.schedule !== undefined) return this.#schedule(event);
-    const published = this.#record(event);
-    // If a publisher never paused, the subscribers would have no time to read, and lose what they cannot queue.
-    if (this.#backlog.isCongested) await yieldToEventLoop();
-    return published;
+    return await storeInOrder(checkEvent({ topic, payload, options }, this.#clock), async (event) => {
+      if (options !== undefined) checkCapabilities(topic, options, this.capabilities);
+      if (isRetained(event.headers)) this.#checkRetainedLimit(topic, event.payload.length);
+      const published = event.schedule === undefined ? this.#record(event) : this.#schedule(event);
+      // If a publisher never paused, the subscribers would have no time to read, and lose what they cannot queue.
+      if (this.#backlog.isCongested) await yieldToEventLoop();
+      return published;
+    });
   }
 
   #schedule(event: NewEvent): Published {
     const action = `publish ${JSON.stringify(event.topic)} later`;
     // The bus may have closed while `croner` loaded. A timer would then keep the process alive for ever.
     if (this.#isClosed) throw new RefusedEventError(`cannot ${action}: the bus was closed`, { code: "closed" });
-    const sql = this.#ledger ??= createLedgerDatabase(action);
+    const sql = this.#openLedger();
     const published = sql.transaction(() => {
       const published = this.#record(event);
       const bytes = sql.readPragma("page_size") * (sql.readPragma("page_count") - sql.readPragma("freelist_count"));
@@ -153,11 +151,22 @@ export class MemoryBus extends AbstractBus {
     return published;
   }
 
+  /** @throws {RefusedEventError} If this runtime has no SQLite. */
+  #openLedger(): Sqlite {
+    if (this.#ledger !== undefined) return this.#ledger;
+    try {
+      const sql = new Sqlite(":memory:");
+      sql.exec(`PRAGMA page_size = 1024; ${LEDGER_SCHEMA.join(";")}`);
+      return this.#ledger = sql;
+    } catch (cause) {
+      throw new RefusedEventError(`cannot schedule an event: ${errorReason(cause)}`, { code: "unsupported", cause });
+    }
+  }
+
   /** Passes an event through the ledger. Its ids have no times, since this bus has no keys of events or producers. */
   #record(event: NewEvent): Published {
-    const sql = this.#ledger;
-    if (sql === undefined || !needsLedger(event)) return this.#deliver(event);
-    return new Ledger(sql, this.#clock, () => "").publish(event, () => this.#deliver(event));
+    if (this.#ledger === undefined || !needsLedger(event)) return this.#deliver(event);
+    return new Ledger(this.#ledger, this.#clock, () => "").publish(event, () => this.#deliver(event));
   }
 
   #deliver({ topic, payload, headers, via, time: originalTime }: NewEvent): Published {
@@ -259,21 +268,5 @@ export class MemoryBus extends AbstractBus {
     await this.#workers.close();
     this.#host.close();
     for (const subscription of this.#subscriptions) subscription.end();
-  }
-}
-
-/**
- * Creates the database of the schedules.
- *
- * @param action completes "cannot" in the error
- * @throws {RefusedEventError} If this runtime has no SQLite.
- */
-function createLedgerDatabase(action: string): Sqlite {
-  try {
-    const sql = new Sqlite(":memory:");
-    sql.exec(`PRAGMA page_size = 1024; ${LEDGER_SCHEMA.join(";")}`);
-    return sql;
-  } catch (cause) {
-    throw new RefusedEventError(`cannot ${action}: ${errorReason(cause)}`, { code: "unsupported", cause });
   }
 }

@@ -18,6 +18,7 @@ import { isCorrupt, isFailedSync, isOutOfSpaceError, retryWhileLocked, Sqlite } 
 import type { Row } from "../store/event_table.ts";
 import { releaseKeys } from "../store/ledger.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
+import { addExpiredJobs } from "../store/work/group_position.ts";
 import { releaseForgotten } from "../store/work/job_store.ts";
 import { type AppendedEvents, Appender } from "./appender.ts";
 import { CommitSignal } from "./commit_signal.ts";
@@ -238,6 +239,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   /** Removes events. Returns the bytes of each one that was still stored. */
   removeEvents(rows: readonly Row[]): Promise<number[]> {
     return this.remove((table) => {
+      addExpiredJobs(this.sql, table, rows);
       const { seq } = table.head();
       this.#appender.producers.saveUpTo(seq);
       table.allocateSeqs(() => seq + 1);

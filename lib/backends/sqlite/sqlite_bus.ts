@@ -26,7 +26,7 @@ import { catchRefusal, ROW_OVERHEAD_BYTES } from "../../platform/sqlite/group_co
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import { systemClock, type Timer } from "../../platform/time/clock.ts";
 import "../../platform/time/register_croner.ts";
-import { checkEvent, type NewEvent } from "../store/ledger.ts";
+import { checkEvent, type NewEvent, storeInOrder } from "../store/ledger.ts";
 import { type Offset, parsePosition, TableLog } from "../store/log.ts";
 import { type Retention, RetentionLoop, type RetentionOptions } from "../store/retention/retention.ts";
 import { Schedules } from "../store/schedules.ts";
@@ -81,8 +81,6 @@ export class SqliteBus extends AbstractBus {
   readonly #workers: Workers;
   readonly #subscriptions = new Set<LogSubscription<Offset>>();
   readonly #retentions: Retention[] = [];
-  /** The tasks that closing waits for. */
-  readonly #tasks = new Set<Promise<unknown>>();
   #connection: Promise<Connection> | undefined;
   #reader: DatabaseReader | undefined;
   /** Is set while the bus is served. */
@@ -141,24 +139,26 @@ export class SqliteBus extends AbstractBus {
 
   /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
   enqueue(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    const event = checkEvent({ topic, payload, options });
-    return event instanceof Promise ? this.#track(event.then(this.#storeOne)) : this.#storeOne(event);
+    return storeInOrder(checkEvent({ topic, payload, options }), this.#storeOne);
   }
 
   readonly #storeOne = async (event: NewEvent): Promise<Published> => unwrapResult((await this.#store([event]))[0]);
 
   /** Publishes events in one transaction. */
   override async publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]> {
-    const batch: (NewEvent | Error)[] = [];
-    for (const raw of events) {
+    const checks = events.map((raw) => {
       try {
         const event = checkEvent(raw);
-        batch.push(event instanceof Promise ? await this.#track(event) : event);
+        return event instanceof Promise ? event.catch(toError) : event;
       } catch (error) {
-        batch.push(toError(error));
+        return toError(error);
       }
-    }
-    return await this.#store(batch, options).catch((error) => batch.map((it) => it instanceof Error ? it : error));
+    });
+    const isChecked = (check: unknown): check is NewEvent | Error => !(check instanceof Promise);
+    return await storeInOrder(
+      checks.every(isChecked) ? checks : Promise.all(checks),
+      (batch) => this.#store(batch, options).catch((error) => batch.map((it) => it instanceof Error ? it : error)),
+    );
   }
 
   /** Stores the checked events of a batch in one transaction. Returns the result or the refusal of each. */
@@ -263,12 +263,7 @@ export class SqliteBus extends AbstractBus {
 
   #updateScheduler(): void {
     if (this.#checkTimer !== undefined || this.#subscriptions.size > 0) this.#schedules.start();
-    else this.#track(this.#schedules.stop());
-  }
-
-  #track<Result>(task: Promise<Result>): Promise<Result> {
-    this.#tasks.add(task);
-    return task.finally(() => this.#tasks.delete(task));
+    else this.#schedules.stop();
   }
 
   /** Adds a worker to a work group. */
@@ -309,8 +304,8 @@ export class SqliteBus extends AbstractBus {
     clearInterval(this.#checkTimer);
     this.#checkTimer = undefined;
     for (const subscription of this.#subscriptions) subscription.end();
-    this.#updateScheduler();
-    await Promise.allSettled(this.#tasks);
+    // A recurring event may still wait for `croner`.
+    await storeInOrder(undefined, () => this.#schedules.stop());
     const connection = this.#connection;
     this.#connection = this.#reader = undefined;
     await (await connection?.catch(() => undefined))?.[Symbol.asyncDispose]();

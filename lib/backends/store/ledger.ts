@@ -11,6 +11,7 @@
 import type { BatchEvent, Published, PublishOptions } from "../../core/bus/bus.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
+  checkRetryAge,
   deductLateness,
   DEDUPLICATION_WINDOW_SECONDS,
   normalizePublishOptions,
@@ -71,9 +72,27 @@ export interface NewEvent extends Omit<PublishOptions, "due" | "cron" | "timeZon
   readonly advance?: Advance;
 }
 
+/** Settles when the last events that wait for `croner`, or behind one that does, have been passed to their store. */
+let lastWaiting: Promise<unknown> | undefined;
+
+/** Passes checked events to their store in the order of the calls, so that none overtakes a recurring one. */
+export function storeInOrder<Events, Result>(
+  checked: Events | Promise<Events>,
+  store: (events: Events) => Promise<Result>,
+): Promise<Result> {
+  if (lastWaiting === undefined && !(checked instanceof Promise)) return store(checked);
+  const started = Promise.allSettled([checked, lastWaiting]).then(([check]) => {
+    if (lastWaiting === started) lastWaiting = undefined;
+    if (check.status === "rejected") throw check.reason;
+    // The next call waits only for this one to begin.
+    return { storing: store(check.value) };
+  });
+  lastWaiting = started;
+  return started.then(({ storing }) => storing);
+}
+
 /**
- * Checks an event, and returns it as a store takes it. Only a recurring event needs a promise, to load `croner`. So all
- * other events keep the order of their calls.
+ * Checks an event, and returns it as a store takes it. Only a recurring event needs a promise, to load `croner`.
  *
  * @throws {TopicError} If the topic breaks a rule.
  * @throws {RefusedEventError} If the payload is too long, or an option is invalid.
@@ -131,13 +150,14 @@ export class Ledger {
    * Takes an event. The caller saves the producers afterwards.
    *
    * @param append is called if the event is to be stored now, in the same transaction
-   * @throws {BusError} A `conflict`, which changes nothing: for a stale retry, or if another process has changed the
-   * schedule of an occurrence.
+   * @throws {BusError} If it refuses the event, which changes nothing: a retry that is stale or cannot be recognized, or
+   * an occurrence whose schedule another process has changed.
    */
   publish(event: NewEvent, append: () => Published): Published {
     const { producer } = event;
     const first = producer && this.#producers.find(producer);
     if (first !== undefined) return typeof first === "string" ? { id: first, time: this.#parseTime(first) } : first;
+    if (producer !== undefined && this.#producers.mayHaveEvicted(producer)) checkRetryAge(event.topic, producer, 0);
     const result = this.#publishNew(event, append);
     if (producer !== undefined) this.#producers.add(producer, event.schedule || result.duplicate ? result : result.id);
     return result;
@@ -152,10 +172,9 @@ export class Ledger {
     if (replaces !== undefined) cancelSchedule(this.#sql, replaces);
     if (key === undefined || replaces !== undefined) return append();
 
-    const select = "SELECT id FROM keys WHERE topic = ? AND name = ? AND ? - added BETWEEN ? AND iif(long, ?, ?)";
-    const [shortMs, longMs] = WINDOWS_MS;
+    const select = "SELECT id FROM keys WHERE topic = ? AND name = ? AND ? - added BETWEEN ? AND iif(NOT long, ?, ?)";
     const now = readEpochMs(this.#clock);
-    const first = this.#sql.get<{ id: string }>(select, topic, key, now, -MAX_SKEW_MS, longMs, shortMs);
+    const first = this.#sql.get<{ id: string }>(select, topic, key, now, -MAX_SKEW_MS, ...WINDOWS_MS);
     if (first !== undefined) return { id: first.id, time: this.#parseTime(first.id), duplicate: true };
     const published = append();
     const long = Number(event.deduplicationWindow === "days");

@@ -8,6 +8,7 @@ import type { ProducerSequence, Published } from "../../core/bus/bus.ts";
 import { PRODUCER_MEMORY_MS } from "../../core/bus/publish/options.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { MAX_SKEW_MS } from "../../platform/time/clock.ts";
 
 /** The table, whose rows are in the order in which they were `saved`. That is in milliseconds since 1970. */
 export const PRODUCER_SCHEMA =
@@ -52,6 +53,18 @@ export class Producers {
     );
   }
 
+  /** Whether an event is a retry, and the count may have pushed out the result of its first attempt. */
+  mayHaveEvicted({ firstSentAt }: ProducerSequence): boolean {
+    if (firstSentAt === undefined) return false;
+    const oldest = this.sql.getNumber("SELECT saved AS number FROM producers ORDER BY rowid LIMIT 1") ?? 0;
+    // The client has measured the age of its retry, which has then taken some time to arrive.
+    return oldest >= firstSentAt - MAX_SKEW_MS && this.#count() >= MAX_PRODUCERS;
+  }
+
+  #count(): number {
+    return this.sql.getNumber("SELECT count(*) AS number FROM producers") ?? 0;
+  }
+
   /** Records the result of an event, in memory. */
   add({ id, sequence, oldest }: ProducerSequence, receipt: Receipt): void {
     const progress = this.#load(id);
@@ -75,9 +88,7 @@ export class Producers {
     for (const [id, { oldest, receipts }] of this.recent) {
       const progress = JSON.stringify([oldest, ...receipts.entries().filter(([sequence]) => sequence >= oldest)]);
       const row = this.sql.insert("INSERT OR REPLACE INTO producers VALUES (?, ?, ?)", id, now, progress);
-      if (row % COUNT_INTERVAL_ROWS > 0) continue;
-      const count = this.sql.getNumber("SELECT count(*) AS number FROM producers") ?? 0;
-      if (count > MAX_PRODUCERS) this.#removeOldest(count - MAX_PRODUCERS, now, 0);
+      if (row % COUNT_INTERVAL_ROWS === 0) this.#removeOldest(Math.max(0, this.#count() - MAX_PRODUCERS), now, 0);
     }
     this.#removeOldest(2 * this.recent.size, now, PRODUCER_MEMORY_MS);
     this.recent.clear();

@@ -104,22 +104,22 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   let status = 0;
   for (const id of ids) {
-    if (await bus.later.cancel(id)) continue;
-    const keyedIds = findIdsByKey(await list(), id);
-    if (keyedIds.length === 1 && await bus.later.cancel(keyedIds[0])) continue;
-    const reason = keyedIds.length > 1
-      ? "several events have this key; add --topic or --author"
-      : `it is not a delayed event, or not any more; ollie later ${address} lists the ids`;
+    if ((values.topic ?? values.author) === undefined && await bus.later.cancel(id)) continue;
+    const foundIds = findIds(await list(), id);
+    if (foundIds.length === 1 && await bus.later.cancel(foundIds[0])) continue;
+    const reason = foundIds.length > 1
+      ? `several events have this key; add --topic or --author, or name one of ${foundIds.join(", ")}`
+      : `it is not a delayed event, not any more, or not of this topic or author; ollie later ${address} lists the ids`;
     logLine("ollie later", `cannot cancel ${id}: ${reason}`);
     status = 1;
   }
   return status;
 }
 
-/** Finds the events with a key. A bus keeps only a hash of it, and a hub with tokens adds the author to the key. */
-function findIdsByKey(events: readonly AuthoredEvent[], key: string): string[] {
+/** Finds the events with an id or a key. A bus keeps only a hash of a key, to which a hub with tokens adds the author. */
+function findIds(events: readonly AuthoredEvent[], key: string): string[] {
   return events.filter(({ id, topic, author }) =>
-    id === hashScheduleKey(topic, key) || id === hashScheduleKey(topic, scopeDeduplicationId({ name: author }, key))
+    [key, hashScheduleKey(topic, key), hashScheduleKey(topic, scopeDeduplicationId({ name: author }, key))].includes(id)
   ).map(({ id }) => id);
 }
 

@@ -42,7 +42,8 @@ export const command: Command = {
   name: "prune",
   operands: [{ value: "BUS", backends: PRUNABLE_BACKENDS }],
   description: `Remove old events from a directory, a database or NATS: those beyond any of the limits. Except on NATS,
-expired events are always removed. So are the files that killed writers left in a directory's tmp/ over an hour ago.
+expired events are removed, too, unless they replace a stored event. So are the files that killed writers left in a
+directory's tmp/ over an hour ago.
 
 A subscriber that had yet to receive a removed event gets a gap error, also if it resumes later by --cursor. Events
 dated in the future push out no others. The retained event of each topic stays: see ollie pub --retain.

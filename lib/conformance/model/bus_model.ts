@@ -192,27 +192,24 @@ export class BusModel {
     return this.log.findLastIndex((event) => event.id === id);
   }
 
-  /**
-   * Removes the expired events, then all but the newest events, as far as no state and no job needs them.
-   *
-   * @param remainingIds the events that the bus still has. It keeps an expired one until its groups have reached it
-   */
-  prune(keep: number, keepLatest: boolean, remainingIds: readonly string[]): void {
-    const { stored } = this;
-    const unfinished = [...this.groups.values()].flatMap((group) => group.list("waiting", "dead", "expired"));
-    const hiding = stored.filter(isExpired)
-      .filter((event) => this.#hidesOther(event, stored) || this.#holdsRetainedState(event));
-    for (const event of stored.filter(isExpired)) {
-      event.isRemoved = !hiding.includes(event) && !(unfinished.includes(event) && remainingIds.includes(event.id));
-    }
+  /** Removes all but the newest events, and the expired ones, as far as no state and no job needs them. */
+  prune(keep: number, keepLatest: boolean): void {
+    this.#removeExpired();
+    const unfinished = [...this.groups.values()].flatMap((group) => group.list("waiting", "dead"));
     const latest = keepLatest ? selectLatest(this.sortByDate(this.stored)) : [];
-    const byDate = this.sortByDate(this.stored).filter((event) => !hiding.includes(event));
+    const byDate = this.sortByDate(this.stored).filter((event) => !isExpired(event));
     for (const event of byDate.slice(0, Math.max(0, byDate.length - keep))) {
       if (this.capabilities.tombstones) {
         if (latest.includes(event) || unfinished.includes(event) || this.#holdsRetainedState(event)) continue;
       } else if (unfinished.includes(event)) break;
       event.isRemoved = true;
     }
+    this.#removeExpired();
+  }
+
+  #removeExpired(): void {
+    const isHiding = (event: ModelEvent) => this.#hidesOther(event, this.stored) || this.#holdsRetainedState(event);
+    for (const event of this.stored.filter((event) => isExpired(event) && !isHiding(event))) event.isRemoved = true;
   }
 
   /** Without `backdating`, the bus dates events as they arrive. */

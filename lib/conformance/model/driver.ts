@@ -258,9 +258,8 @@ class Driver implements AsyncDisposable {
     if ("subscribe" in source || ids.length <= step.keep) return;
     const keepLatest = step.keepLatest && this.#model.capabilities.tombstones;
     await source.remove(ids, ids.length - step.keep, { keepLatest });
-    const remainingIds = await this.#listStoredIds();
-    this.#model.prune(step.keep, keepLatest, remainingIds);
-    assert.deepEqual(remainingIds, this.#model.stored.map(({ id }) => id));
+    this.#model.prune(step.keep, keepLatest);
+    assert.deepEqual(await this.#listStoredIds(), this.#model.stored.map(({ id }) => id));
   }
 
   async #restart(): Promise<void> {

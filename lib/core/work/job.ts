@@ -160,7 +160,7 @@ export interface JobOwner {
  * import assert from "node:assert/strict";
  *
  * await using bus = new MemoryBus();
- * await using jobs = bus.work("resize", "image.*");
+ * await using jobs = bus.work("resize", "image.>");
  * await bus.publish("image.new", "cat.png");
  * const { value: job } = await jobs.next();
  * assert.equal(job?.text(), "cat.png");

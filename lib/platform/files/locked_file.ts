@@ -5,7 +5,7 @@
  * @module
  */
 import { ignoreNotFound } from "./paths.ts";
-import { isSameInode, openRegularFile } from "./regular_file.ts";
+import { isSameInode, openRegularFile, readExactly } from "./regular_file.ts";
 import { copyPermissions, createLockFile, type Permissions, writeFileAtomically } from "./writer.ts";
 
 /** Default time to wait for another process to unlock a file, in milliseconds. */
@@ -40,12 +40,7 @@ export async function openLocked(path: string, timeoutMs = LOCK_TIMEOUT_MS): Pro
 /** Reads a file that this process has locked. */
 export function readLocked(file: Deno.FsFile): string {
   file.seekSync(0, Deno.SeekMode.Start);
-  const bytes = new Uint8Array(file.statSync().size);
-  let bytesRead = 0;
-  for (let count; bytesRead < bytes.length && (count = file.readSync(bytes.subarray(bytesRead))) !== null;) {
-    bytesRead += count;
-  }
-  return new TextDecoder().decode(bytes.subarray(0, bytesRead));
+  return new TextDecoder().decode(readExactly(file.statSync().size, (bytes) => file.readSync(bytes)));
 }
 
 /**

@@ -145,7 +145,10 @@ function readBlocking(path: string, expected: Deno.FileInfo): Uint8Array<ArrayBu
 }
 
 /** Reads a number of bytes; returns `undefined` if there are fewer. */
-function readExactly(size: number, read: (bytes: Uint8Array) => number | null): Uint8Array<ArrayBuffer> | undefined {
+export function readExactly(
+  size: number,
+  read: (bytes: Uint8Array) => number | null,
+): Uint8Array<ArrayBuffer> | undefined {
   const bytes = new Uint8Array(size);
   for (let bytesRead = 0; bytesRead < size;) {
     const count = read(bytes.subarray(bytesRead));

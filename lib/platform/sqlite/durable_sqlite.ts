@@ -39,12 +39,15 @@ export interface DurableSqliteOptions {
 
 /** An open database. Its methods block while they sync, but never wait for a lock. */
 export class DurableSqlite extends Sqlite {
+  /**
+   * Whether an I/O error of this connection may have left a commit in the WAL, which the next process recovers. It also
+   * stands in for the marker, which a full disk may refuse.
+   */
+  hasFailed = false;
   readonly #walPath: string;
   readonly #options: DurableSqliteOptions;
   /** The current setting; `undefined` before the first write. */
   #sync: boolean | undefined;
-  /** Stands in for the marker, which a full disk may refuse. */
-  #hasFailed = false;
   #isClosed = false;
   /** The marker and the WAL stay open, since each commit reads them and Deno takes long to resolve a path. */
   #marker: { readonly file: Deno.FsFile; readonly expiresAt: number } | undefined;
@@ -58,11 +61,6 @@ export class DurableSqlite extends Sqlite {
     this.#options = options;
   }
 
-  /** Whether an I/O error of this connection may have left a commit in the WAL, which the next process recovers. */
-  get hasFailed(): boolean {
-    return this.#hasFailed;
-  }
-
   /**
    * Runs a transaction that writes.
    *
@@ -70,7 +68,7 @@ export class DurableSqlite extends Sqlite {
    */
   commit<Result>(change: () => Result, sync = true): Result {
     this.#configure(sync);
-    if (this.#hasFailed || this.#isMarked) {
+    if (this.hasFailed || this.#isMarked) {
       if (!this.checkpoint("TRUNCATE")) throw new Deno.errors.Busy();
     }
     return this.#recordIoError(() => this.transaction(change));
@@ -85,7 +83,7 @@ export class DurableSqlite extends Sqlite {
     this.#configure(this.#sync ?? true);
     if (this.#recordIoError(() => this.get<{ busy: number }>(`PRAGMA wal_checkpoint(${mode})`))?.busy) return false;
     if (mode === "TRUNCATE") {
-      this.#hasFailed = false;
+      this.hasFailed = false;
       if (this.#isMarked) tryOrUndefined(() => this.#setMarker(false));
     }
     return true;
@@ -165,7 +163,7 @@ export class DurableSqlite extends Sqlite {
       return write();
     } catch (error) {
       if (isIoError(error)) {
-        this.#hasFailed = true;
+        this.hasFailed = true;
         tryOrUndefined(() => this.#setMarker(true));
       }
       throw error;

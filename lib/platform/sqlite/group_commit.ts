@@ -38,12 +38,15 @@ interface PendingChange<Kind> extends Change<Kind> {
   reject(error: unknown): void;
 }
 
+/** The codes of the errors that a change throws before it has changed anything. */
+const REFUSALS = ["invalid", "not-found", "conflict", "unknown-outcome"];
+
 /** Runs a change that may refuse before it has changed anything. Any other error must undo the transaction. */
 export function catchRefusal<Result>(change: () => Result): Result | BusError {
   try {
     return change();
   } catch (error) {
-    if (error instanceof BusError && ["invalid", "not-found", "conflict"].includes(error.code)) return error;
+    if (error instanceof BusError && REFUSALS.includes(error.code)) return error;
     throw error;
   }
 }

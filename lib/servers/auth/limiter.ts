@@ -305,7 +305,9 @@ export class ClientLimiter {
       const payload = toPayloadBytes(event.topic, event.payload);
       await this.#checkSchedules(usage, bus, { ...event, payload }, requestedAt);
       const [result] = await publish();
-      if (!(result instanceof Error)) usage.schedules?.set(result.id, payload.length);
+      if (result instanceof Error) return [result];
+      // A retry gets the id of its first attempt, whatever its payload is. The listing at a limit corrects the size.
+      usage.schedules?.set(result.id, Math.max(payload.length, usage.schedules.get(result.id) ?? 0));
       return [result];
     }).catch((error) => [toError(error)]).finally(() => usage.scheduling--);
   }

@@ -67,8 +67,9 @@ Deno.test("a subscription reports a gap in place of events that were removed bef
   const common = [d, e, gap(e, names[6]), names[7], names[8], gap(names[8], names[9])];
   assert.deepEqual(await told(past, 7), [gap(a, c), ...common]);
   assert.deepEqual(await told(all, 6), common);
-  // The same applies to live events.
-  const { id } = await bus.publish("n", "1");
+  // The same applies to live events. A bus has its own ones in memory for a moment, so another one publishes this.
+  await using other = new DirectoryBus(directory.path);
+  const { id } = await other.publish("n", "1");
   // The event gets its number.
   await bus.summary();
   remove(id);

@@ -1,6 +1,6 @@
 /** Keys, producers and schedules mean the same on each embedded store, also as time passes and clocks jump. */
 import assert from "node:assert/strict";
-import { prune as pruneDirectory } from "../../../lib/backends/directory/mod.ts";
+import { prune as pruneDirectory, type PruneOptions } from "../../../lib/backends/directory/mod.ts";
 import { prune as pruneDatabase } from "../../../lib/backends/sqlite/mod.ts";
 import { type Bus, openBus, type PublishOptions } from "../../../mod.ts";
 import { take, takeTexts } from "../../support/reading.ts";
@@ -31,7 +31,7 @@ interface Store {
   readonly bus: Bus;
   /** Opens the store again, as another process would. */
   open(): Promise<Bus>;
-  prune(keep: number): Promise<unknown>;
+  prune(limits: PruneOptions): Promise<{ readonly bytes: number }>;
 }
 
 /** Registers a test for a directory and a database, and for `mem:` if it needs no stored events. */
@@ -42,7 +42,7 @@ function test(name: string, run: (store: Store) => Promise<void>, schemes = ["di
       const path = `${directory.path}/bus`;
       const open = () => openBus(scheme === "mem:" ? scheme : scheme + path);
       await using bus = await open();
-      await run({ bus, open, prune: (keep) => (scheme === "dir:" ? pruneDirectory : pruneDatabase)(path, { keep }) });
+      await run({ bus, open, prune: (limits) => (scheme === "dir:" ? pruneDirectory : pruneDatabase)(path, limits) });
     });
   }
 }
@@ -64,7 +64,7 @@ test("stores events with keys once and in order, when two processes publish them
 
 test("keeps a key for minutes although its event is removed", async ({ bus, prune }) => {
   const first = await bus.publish("a", "1", { deduplicationId: "k" });
-  await prune(0);
+  await prune({ keep: 0 });
   assert.deepEqual(await bus.publish("a", "2", { deduplicationId: "k" }), { ...first, duplicate: true });
 });
 
@@ -72,7 +72,7 @@ test("keeps a key for four days, but not longer than its event", async ({ bus, p
   const publish = async (key: string) =>
     (await bus.publish("a", key, { deduplicationId: key, deduplicationWindow: "days" })).duplicate;
   for (const key of "abc") await publish(key);
-  await prune(2);
+  await prune({ keep: 2 });
   assert.deepEqual([await publish("a"), await withClock(3.9 * DAY_MS, () => publish("b"))], [undefined, true]);
   assert.equal(await withClock(4.1 * DAY_MS, () => publish("c")), undefined);
 });
@@ -109,7 +109,7 @@ test("answers a retry after 23 hours with the first result, whatever the event's
     assert.equal(await publishDue(bus), 1);
     // Another producer's progress makes the store look for expired ones.
     await bus.publish("a", "", { producer: { id: "other", sequence: 0, oldest: 0 } });
-    await prune(0);
+    await prune({ keep: 0 });
     await using restarted = await open();
     assert.deepEqual(await publishAll(restarted), first);
     assert.deepEqual([await readTexts(restarted), await listSchedules(restarted)], [[], [moved]]);
@@ -130,10 +130,10 @@ test("knows the schedule that a producer has added through another process", asy
 test("forgets a producer after a day", async ({ bus, prune }) => {
   const publish = (id: string) => bus.publish("a", id, { producer: { id, sequence: 0, oldest: 0 } });
   const first = await publish("p");
-  await prune(0);
+  await prune({ keep: 0 });
   await withClock(25 * HOUR_MS, async () => {
     await publish("other");
-    await prune(0);
+    await prune({ keep: 0 });
     assert.notEqual((await publish("p")).id, first.id);
   });
 });
@@ -144,6 +144,12 @@ test("lets the last of the calls with one key win, although none was awaited", a
   const dues = [inMs(HOUR_MS), inMs(-HOUR_MS), inMs(3 * HOUR_MS), inMs(2 * HOUR_MS)];
   const results = await Promise.all(dues.map((due) => bus.publish("a", due, { due, deduplicationId: "k" })));
   assert.deepEqual(await listSchedules(bus), results.slice(-1));
+}, ALL);
+
+test("lets a delayed event replace a recurring one whose call has just begun", async ({ bus }) => {
+  const publish = (options: PublishOptions) => bus.publish("a", "", { ...options, deduplicationId: "k" });
+  const [, last] = await Promise.all([publish(YEARLY), publish({ due: inMs(HOUR_MS) })]);
+  assert.deepEqual(await listSchedules(bus), [last]);
 }, ALL);
 
 test("publishes at once an overdue event that replaces a schedule, each time", async ({ bus }) => {
@@ -216,4 +222,27 @@ test("counts the time to live of missed occurrences from the last one", async ({
     await publishDue(bus);
     assert.deepEqual(await readTexts(bus), ["50"]);
   });
+});
+
+// Expired events and the limits.
+
+test("removes the expired events of a group without a worker, and lists their jobs", async ({ bus, prune }) => {
+  for (const group of ["idle", "ahead"]) await bus.work(group, "job").return();
+  await bus.publish("other", "live");
+  const { id } = await bus.publish("job", "x".repeat(1000), { ttlMs: 0 });
+  await bus.publish("job", "x".repeat(1000), { ttlMs: 0 });
+  await bus.groups?.cancel("ahead", [id]);
+  assert.equal((await prune({ maxBytes: 100 })).bytes, 2000);
+  assert.deepEqual(await readTexts(bus), ["live"]);
+  assert.deepEqual((await bus.groups?.list())?.map(({ expired }) => expired), [2, 2]);
+  assert.equal((await bus.groups?.job("idle", id))?.state, "expired");
+});
+
+test("counts the bytes of an expired event that replaces another", async ({ bus, prune }) => {
+  await bus.publish("valve", "open");
+  await bus.publish("valve", "x".repeat(1000), { ttlMs: 0 });
+  await bus.publish("other", "newest");
+  assert.equal((await prune({ keep: 2 })).bytes, 0);
+  assert.equal((await prune({ maxBytes: 100 })).bytes, 1004);
+  assert.deepEqual(await readTexts(bus), ["newest"]);
 });

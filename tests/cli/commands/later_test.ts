@@ -58,6 +58,7 @@ Deno.test("a cancelled event is not published", async () => {
   const { path } = directory;
   const id = (await callOllie(["pub", "-v", "--at", "2999-12-24T18:00", "--header", "a=b", "-d", "1", path])).stdout
     .trimEnd();
+  assert.deepEqual((await callOllie(["later", "cancel", "--topic", "other", path, id])).code, 1);
   assert.deepEqual((await callOllie(["later", "cancel", path, id])).code, 0);
   assert.equal((await callOllie(["later", path])).stdout, "");
   const { code, stderr } = await callOllie(["later", "cancel", path, id, "../../events"]);

@@ -195,6 +195,16 @@ Deno.test("by default, the pending schedules of a name have one megabyte", async
   await assert.rejects(schedule(), { code: "overloaded", message: /--limit scheduled-bytes=N/ });
 });
 
+Deno.test("a retry with an empty payload does not free the bytes of its schedule", async () => {
+  using directory = temporaryDirectory();
+  await using served = await serve({}, `sqlite:${directory.path}/bus`);
+  const eve = served.connect("eve");
+  const schedule = (sequence: number, bytes: number) =>
+    eve.publish("chat", "x".repeat(bytes), { ...LATER, producer: { id: "p", sequence, oldest: 0 } });
+  assert.deepEqual(await schedule(0, 600_000), await schedule(0, 0));
+  await assert.rejects(schedule(1, 600_000), { code: "overloaded" });
+});
+
 Deno.test("ollie hub takes --limit for all names and for one, and no name gets all connections", async () => {
   using directory = temporaryDirectory();
   const tokens = `${directory.path}/tokens`;

@@ -25,7 +25,7 @@ import {
   type RunOptions,
 } from "../../store/retention/pruning.ts";
 import { listRules, type Rule } from "../../store/retention/rules.ts";
-import { compileUnfinished } from "../../store/work/group_position.ts";
+import { addExpiredJobs, compileUnfinished } from "../../store/work/group_position.ts";
 import { releaseForgotten } from "../../store/work/job_store.ts";
 import {
   INDEX_LOCK_TIMEOUT_MS,
@@ -330,6 +330,10 @@ class DirectoryPruning extends Pruner {
       }
       if (this.#sharedIndex !== undefined) this.#discardIndex();
     }
+    if (!this.options.dryRun && slice.some(({ expires }) => hasPassed(expires))) {
+      // On a full disk, or for a user who may not write the groups, the space matters more than the record.
+      await this.#addExpiredJobs(slice, this.#sharedIndex ?? index).catch(() => {});
+    }
     const workedMsBefore = this.timeSlice.busyMs;
     const removals = this.options.dryRun ? [] : slice.flatMap(({ id: name, seq, expires }) => {
       const info = hasPassed(expires) ? undefined : statEvent(this.#busPath, name);
@@ -357,6 +361,11 @@ class DirectoryPruning extends Pruner {
       if (this.#sharedIndex !== undefined) await this.#tryUpdateSharedIndex((sharedIndex) => sharedIndex.remove(names));
       this.removalMs += this.timeSlice.busyMs - workedMsBefore;
     }
+  }
+
+  async #addExpiredJobs(rows: readonly Row[], index: EventTable): Promise<void> {
+    const database = await this.#database.open();
+    await database?.changeJobs(() => addExpiredJobs(database.sql, index, rows), false);
   }
 
   /** Records removals in `DIR/pruned`. Returns the reason if the disk is full, or this user may not write the file. */

@@ -14,7 +14,7 @@ import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import { type Clock, systemClock } from "../../../platform/time/clock.ts";
 import { parseEpochNs } from "../../../platform/time/parse.ts";
-import { checkEvent, needsLedger, type NewEvent } from "../../store/ledger.ts";
+import { checkEvent, needsLedger, type NewEvent, storeInOrder } from "../../store/ledger.ts";
 import { Schedules } from "../../store/schedules.ts";
 import { statEvent } from "../layout.ts";
 import { formatName, ORIGINS } from "../name.ts";
@@ -71,9 +71,7 @@ export class CompletePublisher extends DirectoryPublisher {
     payload: Uint8Array | string,
     options: WriteOptions = {},
   ): Promise<Published> {
-    const event = checkEvent({ topic, payload, options }, this.#clock);
-    if (event instanceof Promise) return event.then((recurring) => this.#store(recurring, options));
-    return this.#store(event, options);
+    return storeInOrder(checkEvent({ topic, payload, options }, this.#clock), (event) => this.#store(event, options));
   }
 
   #store(event: NewEvent, { isChained }: WriteOptions = {}): Promise<Published> {

@@ -189,7 +189,6 @@ export class EventWriter {
       syncing.then(() => undefined, (error) => ({ error })),
       staged.some(({ event }) => event.entry) ? this.#ledger?.decide(staged, syncing) : undefined,
     ]);
-    if (decisions !== undefined) batch.expireChecks();
     batch.close(decisions === undefined);
     const stored: StoredWrite[] = [];
     let chainFailure: typeof syncFailure;
@@ -209,20 +208,16 @@ export class EventWriter {
         if (decision?.isStaged) this.#ledger?.recordFailedRename();
         else if (file !== undefined) batch.unstage(name, event);
         if (breaksChain(event, error)) chainFailure = { error };
+        // Any process may still rename a file that the ledger has accepted.
         const isCommitted = decision !== undefined && !(published instanceof Error);
-        this.#fail(write, isCommitted ? this.#toUnknownOutcome(error) : error);
+        const message = `cannot publish to ${this.#busPath}: ${errorReason(error, this.#busPath)}`;
+        this.#fail(write, isCommitted ? toUnacknowledgedError(new Error(message, { cause: error })) : error);
       }
     }
     for (const { published, isNew, event, result } of stored) {
       if (isNew) event.onRenamed?.(published.id, result.promise);
     }
     return stored;
-  }
-
-  /** Returns the error of an event that the ledger has accepted. Any process may still do its rename. */
-  #toUnknownOutcome(cause: unknown): BusError {
-    const message = `cannot publish to ${this.#busPath}: ${errorReason(cause, this.#busPath)}`;
-    return toUnacknowledgedError(new Error(message, { cause }));
   }
 
   /** Rejects a write, and those in the queue that are chained to it. */
@@ -377,7 +372,6 @@ class Batch {
   async sync(): Promise<void> {
     const files = [...this.#files].filter(([, sync]) => sync).map(([file]) => file.sync());
     const results = await Promise.allSettled([...files, ...this.#sidecarDirectories.values().map(syncPath)]);
-    if (results.length > 0) this.expireChecks();
     for (const result of results) if (result.status === "rejected") throw result.reason;
   }
 
@@ -387,6 +381,7 @@ class Batch {
    * @param renews whether to date old files anew. They would count as abandoned, unless the ledger lists them
    */
   close(renews: boolean): void {
+    this.expireChecks();
     const isOld = performance.now() - this.#startedAt > ABANDONED_FILE_AGE_MS / 2;
     for (const file of this.#files.keys()) {
       if (renews && isOld) tryOrUndefined(() => file.utimeSync(new Date(), new Date()));

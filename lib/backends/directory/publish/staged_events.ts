@@ -35,14 +35,12 @@ interface StagedRow {
 /** The staged events of one directory. */
 export class StagedEvents implements BatchLedger {
   readonly #database: SharedDatabase;
-  readonly #busPath: string;
   readonly #clock: Clock;
   /** The files of a batch that needs no check: this process has seen them renamed, or is about to rename them. */
   #finishedFiles: string | undefined;
 
   constructor(database: SharedDatabase, clock: Clock = systemClock) {
     this.#database = database;
-    this.#busPath = database.busPath;
     this.#clock = clock;
   }
 
@@ -72,7 +70,7 @@ export class StagedEvents implements BatchLedger {
     } catch (error) {
       // The next process may recover a commit whose sync has failed, so its files must stay.
       const mayBeCommitted = decisions.length > 0 && database?.sql.hasFailed === true;
-      const failure = this.#database.toBusError(`publish to ${this.#busPath}`, error);
+      const failure = this.#database.toBusError(`publish to ${this.#database.busPath}`, error);
       const result = mayBeCommitted ? toUnacknowledgedError(failure) : failure;
       return writes.map(({ event }) => event.entry && { result, isStaged: mayBeCommitted });
     }
@@ -139,15 +137,16 @@ export class StagedEvents implements BatchLedger {
 
   /** Publishes a staged file. Returns `false` if it is gone. Another user may have written the row. */
   #rename(name: string, version: string): boolean {
-    const temporary = `${this.#busPath}/tmp/${name}`;
+    const { busPath } = this.#database;
+    const temporary = `${busPath}/tmp/${name}`;
     const info = statLikelyMissing(temporary);
-    if (!info?.isFile || formatVersion(info) !== version || statEvent(this.#busPath, name)) return false;
-    for (const subdirectory of ["tmp", "events"] as const) checkSubdirectory(this.#busPath, subdirectory);
-    return ignoreNotFound(() => Deno.renameSync(temporary, `${this.#busPath}/events/${name}`) ?? true) ?? false;
+    if (!info?.isFile || formatVersion(info) !== version || statEvent(busPath, name)) return false;
+    for (const subdirectory of ["tmp", "events"] as const) checkSubdirectory(busPath, subdirectory);
+    return ignoreNotFound(() => Deno.renameSync(temporary, `${busPath}/events/${name}`) ?? true) ?? false;
   }
 
   #sync(subdirectory: "events" | "tmp"): Promise<void> {
-    return syncPath(`${this.#busPath}/${subdirectory}`);
+    return syncPath(`${this.#database.busPath}/${subdirectory}`);
   }
 }
 

@@ -104,8 +104,11 @@ export abstract class Pruner implements PruneRun {
   /** Maximum number of events that are removed at once. */
   protected maxBatchRows: number = PRUNE_BATCH_SIZE;
   #steps = 0;
-  /** The expired events to which no limit applies: those that hide another event, and those that a dry run has counted. */
-  readonly #exempt = new Map<number, Row>();
+  /**
+   * The expired events that no limit removes or counts, each with the bytes that do not count either. A dry run has
+   * reported such an event already. One that hides another event stays, so its bytes count, and push out that event.
+   */
+  readonly #exempt = new Map<number, { readonly row: Row; readonly bytes: number }>();
 
   constructor(options: RunOptions) {
     this.options = options;
@@ -132,8 +135,13 @@ export abstract class Pruner implements PruneRun {
   /** Removes expired events, and those beyond the limits. It holds a snapshot, so it needs its own connection. */
   protected async applyRules(table: EventTable, rules: readonly Rule[]): Promise<void> {
     await this.#removeExpired(table);
+    const { events: expiredCount } = this.removed;
     for (const [index, rule] of rules.entries()) {
       if (hasLimit(rule)) await this.#applyRule(table, rule, rules.slice(0, index));
+    }
+    // The limits may have removed the events that an expired one has hidden.
+    if (this.removed.events > expiredCount && this.#exempt.size > 0 && !this.options.dryRun) {
+      await this.#removeExpired(table);
     }
     if (!this.options.dryRun && (!this.options.isQuick || table.hasTooManyEmptyTopics)) {
       await this.#removeUnusedTopics(table);
@@ -149,16 +157,15 @@ export abstract class Pruner implements PruneRun {
     while (ids.length > 0) await this.deleteTopics(ids.splice(-PRUNE_BATCH_SIZE), upTo, table);
   }
 
-  /** Removes the expired events, except for those that hide another event, or that a group has yet to make a job of. */
+  /** Removes the expired events, except for those that hide another event. */
   async #removeExpired(table: EventTable): Promise<void> {
     const now = Date.now();
-    let isUnfinished: ((row: Row) => boolean) | undefined;
     for (let rows: Row[] = []; (rows = table.readExpired(now, this.maxBatchRows, rows.at(-1))).length > 0;) {
-      for (const row of await this.#runSteps(table.findHiding(rows))) this.#exempt.set(row.seq, row);
-      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table);
-      const batch = rows.filter((row) => !this.#exempt.has(row.seq) && !isUnfinished?.(row));
+      const hiding = new Set(await this.#runSteps(table.findHiding(rows)));
+      const batch = rows.filter((row) => !hiding.has(row));
       if (batch.length > 0) await this.removeBatch(batch, table, undefined);
-      if (this.options.dryRun) batch.forEach((row) => this.#exempt.set(row.seq, row));
+      for (const row of hiding) this.#exempt.set(row.seq, { row, bytes: 0 });
+      if (this.options.dryRun) batch.forEach((row) => this.#exempt.set(row.seq, { row, bytes: row.bytes }));
       await this.reportStep();
     }
   }
@@ -181,9 +188,9 @@ export abstract class Pruner implements PruneRun {
    */
   *#findExcess(table: EventTable, events: RuleEvents, futureKey: string): Generator<undefined, void> {
     const { rule: { keep = Infinity, maxBytes = Infinity }, quotas, appliesToAll } = events;
-    for (const row of this.#exempt.values()) {
+    for (const { row, bytes } of this.#exempt.values()) {
       const quota = events.findQuota(row);
-      if (quota !== undefined) { for (const counts of [quota.stored, quota.present]) subtractRow(counts, row); }
+      if (quota !== undefined) { for (const counts of [quota.stored, quota.present]) subtractRow(counts, { bytes }); }
     }
     for (const rows of events.read(futureKey, () => true)) {
       for (const row of rows) if (!this.#exempt.has(row.seq)) subtractRow(events.findQuota(row)?.present, row);
@@ -209,8 +216,9 @@ export abstract class Pruner implements PruneRun {
     for (const rows of events.read(order === "date" ? "" : 0, isOver)) {
       for (const row of rows) {
         const quota = events.findQuota(row);
-        if (quota === undefined || !isOver(quota) || this.#exempt.has(row.seq)) continue;
-        subtractRow(left.get(quota), row);
+        if (quota === undefined || !isOver(quota)) continue;
+        const exempt = this.#exempt.get(row.seq);
+        subtractRow(left.get(quota), { bytes: row.bytes - (exempt?.bytes ?? 0) }, exempt ? 0 : 1);
         if (order === "date") quota.lastKey = row.key;
         else quota.lastSeq = row.seq;
       }
@@ -350,8 +358,8 @@ function readAge(table: EventTable, { id }: Row): { readonly ageMs: number; read
   return { ageMs: Date.now() - written, storedMs: Date.now() - arrived };
 }
 
-function subtractRow(counts: Counts | undefined, { bytes }: Row): void {
+function subtractRow(counts: Counts | undefined, { bytes }: Pick<Row, "bytes">, events = 1): void {
   if (counts === undefined) return;
-  counts.events--;
+  counts.events -= events;
   counts.bytes -= bytes;
 }

@@ -36,7 +36,7 @@ export class Backlog {
     const { name } = group;
     const page = this.#host.readNextPage(group);
     if (page === undefined) return undefined;
-    this.addJobs(group, page.events);
+    addJobs(this.#sql, group, page.events);
     this.#sql.run("UPDATE groups SET position = ? WHERE name = ?", page.position, name);
     // After a search, a removed event may be that of a finished job.
     const hasSearched = this.#sql.get("SELECT 1 FROM searches WHERE name = ?", name) !== undefined;
@@ -56,7 +56,7 @@ export class Backlog {
     if (page === undefined) return false;
     this.#sql.run("INSERT OR REPLACE INTO searches VALUES (?, ?, ?)", name, floor, page.position);
     const found = page.events.filter(({ priority = 0 }) => priority > floor);
-    if (order === "none") this.addJobs(group, found);
+    if (order === "none") addJobs(this.#sql, group, found);
     else {
       const sql = `INSERT INTO lanes VALUES (?1, ?2, ?3, NULL)
         ON CONFLICT DO UPDATE SET priority = max(ifnull(priority, ?3), ?3)`;
@@ -80,7 +80,7 @@ export class Backlog {
     const isId = lane.startsWith(ID_LANE_PREFIX);
     const topics = isId ? { suffix: decodeTopic(lane.slice(ID_LANE_PREFIX.length)) } : { topic: decodeTopic(lane) };
     const page = this.#host.readNextPage(group, { after: position ?? undefined, ...topics });
-    this.addJobs(group, page?.events.filter(({ topic }) => toLane(order, topic) === lane) ?? []);
+    addJobs(this.#sql, group, page?.events.filter(({ topic }) => toLane(order, topic) === lane) ?? []);
     const isLast = page?.isLast ?? true;
     // A long lane keeps its position for its next mark.
     if (isLast && position === null) this.#sql.run("DELETE FROM lanes WHERE name = ? AND lane = ?", name, lane);
@@ -90,25 +90,25 @@ export class Backlog {
     }
     return true;
   }
+}
 
-  /** Makes jobs of the events that match a group and have never been its jobs. */
-  addJobs(group: OrderedGroup, events: readonly BacklogEvent[]): void {
-    const sql = `INSERT INTO jobs (name, id, time, topic, state, lane, bytes, expires, priority, at)
-      VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`;
-    for (const event of selectNewEvents(this.#sql, group, events)) {
-      const { id, time, topic, bytes = null, expires = null, priority = 0 } = event;
-      const { state, lane } = this.chooseQueueState(group, topic);
-      const rank = toQueueRank(priority);
-      this.#sql.run(sql, group.name, id, time, encodeTopic(topic), state, lane, bytes, expires, priority, rank);
-    }
+/** Makes jobs of the events that match a group and have never been its jobs. */
+export function addJobs(sql: Sqlite, group: OrderedGroup, events: readonly BacklogEvent[]): void {
+  const insert = `INSERT INTO jobs (name, id, time, topic, state, lane, bytes, expires, priority, at)
+    VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`;
+  for (const event of selectNewEvents(sql, group, events)) {
+    const { id, time, topic, bytes = null, expires = null, priority = 0 } = event;
+    const { state, lane } = chooseQueueState(sql, group, topic);
+    const rank = toQueueRank(priority);
+    sql.run(insert, group.name, id, time, encodeTopic(topic), state, lane, bytes, expires, priority, rank);
   }
+}
 
-  /** Returns the state and the lane with which the job of a topic enters the queue. */
-  chooseQueueState({ name, order }: OrderedGroup, topic: string) {
-    const lane = toLane(order, topic);
-    const isBusy = lane !== null && this.#sql.get("SELECT 1 FROM jobs WHERE name = ? AND lane = ?", name, lane);
-    return { state: isBusy ? "blocked" : "waiting", lane } as const;
-  }
+/** Returns the state and the lane with which the job of a topic enters the queue. */
+export function chooseQueueState(sql: Sqlite, { name, order }: OrderedGroup, topic: string) {
+  const lane = toLane(order, topic);
+  const isBusy = lane !== null && sql.get("SELECT 1 FROM jobs WHERE name = ? AND lane = ?", name, lane);
+  return { state: isBusy ? "blocked" : "waiting", lane } as const;
 }
 
 function toLane(order: WorkOrder, decodedTopic: string): string | null {

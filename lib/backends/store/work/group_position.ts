@@ -14,6 +14,7 @@ import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { EventTable, Row } from "../event_table.ts";
 import { formatPosition, locatePosition, type Offset, parsePosition } from "../log.ts";
+import { addJobs } from "./backlog.ts";
 import { listGroups } from "./job_store.ts";
 
 /** Maximum number of indexes. While the shared one has stalled, each process has its own. */
@@ -84,11 +85,12 @@ export class GroupPosition {
 }
 
 // Work groups and prune. Prune keeps the events that a group has not finished: events that have yet to become jobs,
-// jobs that have not ended, and dead jobs, which an operator may retry. An expired event is needed only until it has
-// become a job, whose row then suffices to end it.
+// jobs that have not ended, and dead jobs, which an operator may retry. It removes an expired event, whose job needs
+// only its row to end.
 
 /** Whether a group has finished an event; `NULL` if only the group's position shows that. */
-const IS_FINISHED = `SELECT coalesce((SELECT state IN ('done', 'cancelled') FROM jobs WHERE name = ?1 AND id = ?2),
+const IS_FINISHED =
+  `SELECT coalesce((SELECT state IN ('done', 'cancelled', 'expired') FROM jobs WHERE name = ?1 AND id = ?2),
   (SELECT true FROM forgotten WHERE name = ?1 AND id = ?2))`;
 
 /**
@@ -103,10 +105,20 @@ export function compileUnfinished(sql: Sqlite, table: EventTable): (row: Row) =>
     const position = new GroupPosition(table, group.position, sql === table.database);
     return { name: group.name, isSelected: compileSelector(group), position };
   });
-  return ({ id, topic = "", expires }) =>
+  return ({ id, topic = "" }) =>
     groups.some(({ name, isSelected, position }) => {
       if (!isSelected(topic)) return false;
       const [[isFinished]] = sql.allArrays<[number | null]>(IS_FINISHED, name, id);
-      return isFinished === null ? !position.hasPassed(id) : !isFinished && !hasPassed(expires);
+      return isFinished === null ? !position.hasPassed(id) : !isFinished;
     });
+}
+
+/** Makes jobs of the expired ones among some events that prune is about to remove. Call it in a transaction. */
+export function addExpiredJobs(sql: Sqlite, table: EventTable, rows: readonly Row[]): void {
+  const events = rows.filter(({ expires }) => hasPassed(expires))
+    .map((row) => ({ ...row, topic: row.topic ?? "", time: table.ids.parseTime(row.id) }));
+  for (const group of events.length > 0 ? listGroups(sql) : []) {
+    const position = new GroupPosition(table, group.position, sql === table.database);
+    addJobs(sql, group, events.filter(({ id }) => !position.hasPassed(id)));
+  }
 }

@@ -56,7 +56,7 @@ import {
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
-import { Backlog, toQueueRank } from "./backlog.ts";
+import { addJobs, Backlog, chooseQueueState, toQueueRank } from "./backlog.ts";
 import type { BacklogEvent, GroupCursor, GroupDatabase, GroupHost } from "./group_host.ts";
 
 const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
@@ -660,7 +660,7 @@ export class JobStore {
 
   /** Applies an action to jobs. Returns the number of those to which it applies. */
   applyAction(name: string, action: OperatorAction, { ids, backlog, isDeadOnly }: JobSelection): number {
-    this.#backlog.addJobs(this.getGroup(name), backlog);
+    addJobs(this.#sql, this.getGroup(name), backlog);
     this.expireJobs(name);
     return ids.filter((id) => {
       const job = this.#sql.get<JobRow>("SELECT * FROM jobs WHERE name = ? AND id = ?", name, id);
@@ -675,7 +675,7 @@ export class JobStore {
     const isEnded = job.state === "dead" || job.state === "cancelled";
     if (!isEnded && job.state !== "retrying") return false;
     const queueState = isEnded
-      ? this.#backlog.chooseQueueState(this.getGroup(job.name), decodeTopic(job.topic))
+      ? chooseQueueState(this.#sql, this.getGroup(job.name), decodeTopic(job.topic))
       : { state: "waiting" as const };
     this.#updateJob({ ...job, ...queueState, at: toQueueRank(job.priority), failures: 0, reason: "" });
     return true;

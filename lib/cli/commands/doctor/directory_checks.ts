@@ -227,7 +227,7 @@ function checkFileSystem(path: string, { fileSystem }: SystemFacts): Finding | u
     if (ignoreNotFound(() => Deno.lstatSync(marker))) return ok("disk", `${marker} declares ${fileSystem} local`);
     return note(
       "disk",
-      `on ${fileSystem}, a bus has no keys, schedules or work groups, and events arrive up to a second late`,
+      `on ${fileSystem}, events arrive up to a second late, and machines cannot share keys, schedules or work groups`,
       `run ollie hub where the disk is; if only this machine uses the files, create ${marker}`,
     );
   }

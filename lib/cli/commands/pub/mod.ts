@@ -50,8 +50,7 @@ const options = {
   priority: { value: "N", help: "run its job before those with a lower N; from -100 to 100 (default: 0)" },
   id: {
     value: "KEY",
-    help: "publish once, even if repeated with the same TOPIC and KEY within two minutes; " +
-      "with --in, --at or --cron, replace the waiting event instead",
+    help: "publish once per TOPIC and KEY in two minutes, or with --in, --at or --cron replace the waiting event",
   },
   in: { value: "DURATION", help: "publish later, after DURATION, such as 10m or 2h" },
   at: { value: "TIME", help: "publish at TIME, such as 2026-12-24T18:00 (local)" },

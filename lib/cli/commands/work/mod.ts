@@ -59,7 +59,7 @@ export const command: Command = {
 others are failures. Each event goes to one worker of each group.`,
   options,
   examples: [
-    ["ollie work -g resize -e 'image.*' -j 4 /tmp/a -- ./resize.sh", "handle images, four at a time"],
+    ["ollie work -g resize -e 'image.>' -j 4 /tmp/a -- ./resize.sh", "handle images, four at a time"],
     ["ollie work -g mail --rate 10/m --drain /tmp/a -- ./send.sh", "handle ten jobs a minute, until none is left"],
     ["ollie work --handlers ~/handlers /tmp/a", "run the files in ~/handlers"],
   ],

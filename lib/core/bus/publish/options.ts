@@ -141,7 +141,7 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
     }
   }
   if (!capabilities.deduplication && deduplicationId !== undefined && !isScheduled(options)) {
-    refuse("deduplication", "leave out the id, or use a bus that stores events");
+    refuse("deduplication", "leave out the key, or use a bus that stores events");
   }
   if (!capabilities.longDeduplication && deduplicationWindow === "days") {
     refuse("deduplication window of days", "leave it out, or use a directory, a database or a stream on Redis");

@@ -219,7 +219,7 @@ export const PUBLISH = {
     "Idempotency-Key": describeOptional(
       v.pipe(v.string(), v.nonEmpty(KEY_EXPECTED), v.maxLength(MAX_DEDUPLICATION_CHARACTERS, KEY_EXPECTED)),
       "A request that repeats a topic and key within two minutes publishes nothing, on a bus that remembers keys. " +
-        "With `due` or `cron`, it replaces the waiting schedule.",
+        "With `due` or `cron`, it replaces the waiting schedule, or adds another once that has fired.",
       "order-5",
     ),
   }),

@@ -63,7 +63,10 @@ async function readDelayed(context: RequestContext, id: string): Promise<Respons
 }
 
 function createNotFoundError(verb: string, id: string): HttpError {
-  return new HttpError(404, `cannot ${verb} ${JSON.stringify(id)}: it is not a delayed event; see GET /later`);
+  return new HttpError(
+    404,
+    `cannot ${verb} ${JSON.stringify(id)}: no delayed event has this id; GET /later lists the ids`,
+  );
 }
 
 async function cancelDelayed(context: RequestContext, id: string): Promise<Response> {
