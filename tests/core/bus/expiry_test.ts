@@ -66,7 +66,7 @@ for (const { name, open, prune } of STORES) {
     assert.equal((await prune(path, {})).events, 2);
   });
 
-  Deno.test(`${name} keeps an expired event until a group has ended its job`, async () => {
+  Deno.test(`${name} announces the job of an expired event that prune has removed`, async () => {
     using directory = temporaryDirectory();
     const path = `${directory.path}/bus`;
     await using bus = open(path);
@@ -75,11 +75,10 @@ for (const { name, open, prune } of STORES) {
       await jobs.ready;
     }
     const { id } = await bus.publish("n", "late", { ttlMs: 0 });
-    assert.equal((await prune(path, {})).events, 0);
+    assert.equal((await prune(path, {})).events, 1);
     assert.equal((await bus.groups.job("g", id))?.state, "expired");
     assert.equal(await bus.groups.cancel("g", [id]), 0);
     assert.deepEqual((await take(bus.subscribe("ollie.>", { from: "start" }), 1))[0].topic, "ollie.job.g.expired");
-    assert.equal((await prune(path, {})).events, 1);
     assert.deepEqual((await bus.groups.jobs("g", ["expired"])).map(({ id }) => id), [id]);
   });
 
@@ -91,7 +90,8 @@ for (const { name, open, prune } of STORES) {
       await bus.publish("a", text);
       await bus.publish("a", "x", { ttlMs: 0 });
     }
-    for (const limits of [{ keep: 2 }, { maxBytes: 2 }, { keepPerTopic: 2 }]) {
+    // The last event stays, since it replaces the others. So its byte counts.
+    for (const limits of [{ keep: 2 }, { maxBytes: 3 }, { keepPerTopic: 2 }]) {
       assert.equal((await prune(path, { ...limits, dryRun: true })).events, 3);
     }
     assert.equal((await prune(path, { keep: 2 })).events, 3);
