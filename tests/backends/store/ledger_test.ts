@@ -143,7 +143,7 @@ test("forgets a producer after a day", async ({ bus, prune }) => {
 test("lets the last of the calls with one key win, although none was awaited", async ({ bus }) => {
   const dues = [inMs(HOUR_MS), inMs(-HOUR_MS), inMs(3 * HOUR_MS), inMs(2 * HOUR_MS)];
   const results = await Promise.all(dues.map((due) => bus.publish("a", due, { due, deduplicationId: "k" })));
-  assert.deepEqual(await listSchedules(bus), results.slice(-1));
+  assert.deepEqual(await listSchedules(bus), [{ id: results[3].id, time: dues[3].replace("Z", "000000Z") }]);
 }, ALL);
 
 test("lets a delayed event replace a recurring one whose call has just begun", async ({ bus }) => {
