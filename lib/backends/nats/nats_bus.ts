@@ -287,7 +287,8 @@ export class NatsBus extends AbstractBus {
         throw new RefusedEventError(message, { code: "unsupported" });
       }
       const event = { topic, payload: bytes, options: { ...checkedOptions } };
-      if (!hasPassed) return this.#track(session.delayed.add(event, dueOrRecurrence));
+      // `add` refuses a server without schedules.
+      if (!hasPassed || !session.delayed.isSupported) return this.#track(session.delayed.add(event, dueOrRecurrence));
       const withoutKey = normalizePublishOptions(topic, { ...options, deduplicationId: undefined });
       return this.#track(session.delayed.supersede(event, append(session, withoutKey)));
     };

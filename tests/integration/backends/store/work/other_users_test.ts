@@ -61,5 +61,8 @@ Deno.test("a user who may not open the database of the groups learns whose it is
   Deno.chownSync(databasePath(directory.path), 65_533, 65_533);
   const withoutOverride = ["setpriv", "--bounding-set", "-dac_override,-dac_read_search"];
   await using jobs = new Running([...withoutOverride, ...OLLIE, "jobs", directory.path]);
-  assert.match(await jobs.stderr.next() ?? "", /their database belongs to the user 65533; run this as that user/);
+  assert.match(
+    await jobs.stderr.next() ?? "",
+    /the database in work\/ belongs to the user 65533; run this as that user/,
+  );
 });
