@@ -28,6 +28,7 @@ interface NodeProcess {
   env: object;
   getBuiltinModule(name: "node:stream"): { Duplex: new (options: DuplexOptions) => Duplex };
   getBuiltinModule(name: "node:buffer"): { Buffer: BufferConstructor };
+  getBuiltinModule(name: "node:crypto"): { hash(algorithm: string, text: string, encoding: "hex"): string };
 }
 
 /** Returns the global `process`. A browser has none. */

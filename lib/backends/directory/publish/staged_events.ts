@@ -45,6 +45,7 @@ export class StagedEvents implements BatchLedger {
   }
 
   async decide(writes: readonly StagedWrite[], filesSynced: Promise<void>): Promise<(Decision | undefined)[]> {
+    const { busPath } = this.#database;
     const sync = writes.some(({ event }) => event.sync !== false);
     let database: DirectoryDatabase | undefined;
     let decisions: Decision[] = [];
@@ -52,9 +53,9 @@ export class StagedEvents implements BatchLedger {
       const { sql } = database = await this.#database.create();
       const { finished } = this.#renameAll(sql);
       // The rows of earlier batches may go once their renames are on the disk.
-      const syncsEvents = finished.some((row) => sync || row.sync);
-      const syncsTmp = sync && writes.some(({ file }) => file !== undefined);
-      await Promise.all([filesSynced, syncsEvents && this.#sync("events"), syncsTmp && this.#sync("tmp")]);
+      const eventsSynced = finished.some((row) => sync || row.sync) && syncPath(`${busPath}/events`);
+      const tmpSynced = sync && writes.some(({ file }) => file !== undefined) && syncPath(`${busPath}/tmp`);
+      await Promise.all([filesSynced, eventsSynced, tmpSynced]);
       const { id, files } = await database.changeLedger(() => {
         for (const { id } of finished) sql.run("DELETE FROM staged WHERE id = ?", id);
         const staged: StagedFile[] = [];
@@ -70,7 +71,7 @@ export class StagedEvents implements BatchLedger {
     } catch (error) {
       // The next process may recover a commit whose sync has failed, so its files must stay.
       const mayBeCommitted = decisions.length > 0 && database?.sql.hasFailed === true;
-      const failure = this.#database.toBusError(`publish to ${this.#database.busPath}`, error);
+      const failure = this.#database.toBusError(`publish to ${busPath}`, error);
       const result = mayBeCommitted ? toUnacknowledgedError(failure) : failure;
       return writes.map(({ event }) => event.entry && { result, isStaged: mayBeCommitted });
     }
@@ -109,7 +110,7 @@ export class StagedEvents implements BatchLedger {
     const database = await this.#database.open();
     if (database === undefined) return new Set();
     const { hasRenamed, remaining } = this.#renameAll(database.sql);
-    if (hasRenamed) await this.#sync("events");
+    if (hasRenamed) await syncPath(`${this.#database.busPath}/events`);
     return remaining;
   }
 
@@ -143,10 +144,6 @@ export class StagedEvents implements BatchLedger {
     if (!info?.isFile || formatVersion(info) !== version || statEvent(busPath, name)) return false;
     for (const subdirectory of ["tmp", "events"] as const) checkSubdirectory(busPath, subdirectory);
     return ignoreNotFound(() => Deno.renameSync(temporary, `${busPath}/events/${name}`) ?? true) ?? false;
-  }
-
-  #sync(subdirectory: "events" | "tmp"): Promise<void> {
-    return syncPath(`${this.#database.busPath}/${subdirectory}`);
   }
 }
 

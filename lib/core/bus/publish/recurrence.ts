@@ -6,6 +6,7 @@
  */
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { type ErrorCode, RefusedEventError } from "../../../platform/errors/bus_error.ts";
+import { getNodeProcess } from "../../../platform/runtime/node.ts";
 import { getLocalTimeZone } from "../../../platform/time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
 import { generateDelayedId } from "../delayed.ts";
@@ -75,8 +76,8 @@ export function deriveScheduleId(
  */
 export function hashScheduleKey(topic: string, key: string | readonly unknown[]): string {
   // The hash of Web Crypto is asynchronous, so an earlier schedule could overtake the one that replaces it.
-  const { createHash } = globalThis.process.getBuiltinModule("node:crypto");
-  return `key-${createHash("sha256").update(JSON.stringify([topic, key])).digest("hex").slice(0, 20)}`;
+  const { hash } = getNodeProcess().getBuiltinModule("node:crypto");
+  return `key-${hash("sha256", JSON.stringify([topic, key]), "hex").slice(0, 20)}`;
 }
 
 /** Whether a text is a result of {@linkcode hashScheduleKey}. */
