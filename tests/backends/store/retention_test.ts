@@ -22,8 +22,6 @@ Deno.test("retention is behind, and logs that once, after events take a store ab
         hasUnread: false,
       };
     },
-    // The events do not wait for the keys.
-    pruneKeys: (signal) => new Promise((resolve) => signal.addEventListener("abort", () => resolve())),
     close() {},
   }, { keep: 1000, log: (message) => log.push(message) });
   await until("six runs", () => states.length >= 6).finally(() => retention.close());
