@@ -53,8 +53,9 @@ export function parseJson(text: string): unknown {
   const { rawJSON } = JSON;
   if (rawJSON === undefined || canRoundTripNumbers(text)) return plain;
   return JSON.parse(text, (_name, value, context?: { readonly source?: string }) => {
-    const { source = "" } = context ?? {};
-    return typeof value !== "number" || String(value) === source ? value : rawJSON(source);
+    // V8 15.0 can misread a name that has an escape. The member then has no source.
+    const source = typeof value === "number" ? context?.source : undefined;
+    return source === undefined || source === String(value) ? value : rawJSON(source);
   });
 }
 

@@ -21,6 +21,8 @@ const number = fc.oneof(
 const text = fc.oneof(fc.string({ unit: "binary" }), fc.constantFrom("1.0", '"', '\\"1.0', "__proto__")).map((
   it,
 ) => JSON.stringify(it));
+/** Once V8 15.0 has parsed a name with a backslash, it may return that in place of another name with an escape. */
+const memberName = text.filter((it) => !it.includes("\\"));
 const { json } = fc.letrec((tie) => ({
   json: fc.oneof(
     { maxDepth: 4 },
@@ -28,7 +30,7 @@ const { json } = fc.letrec((tie) => ({
     text,
     fc.constantFrom("true", "false", "null"),
     fc.array(tie("json")).map((items) => `[${items.join(",")}]`),
-    fc.uniqueArray(fc.tuple(text, tie("json")), { selector: ([name]) => name }).map((members) =>
+    fc.uniqueArray(fc.tuple(memberName, tie("json")), { selector: ([name]) => name }).map((members) =>
       `{${members.map((it) => it.join(":")).join(",")}}`
     ),
   ),
@@ -72,4 +74,9 @@ Deno.test("parsed JSON has plain numbers if JavaScript writes them with the same
     '{"1":-0,"__proto__":1.0,"a":"1.0"}',
   );
   assert.throws(() => parseJson("[1.0"), SyntaxError);
+});
+
+Deno.test("JSON is parsed although V8 confuses its names, and reports no source for their numbers", () => {
+  JSON.parse(String.raw`{"confused":1,"\\":1}`);
+  assert.doesNotThrow(() => parseJson(String.raw`{"confused":1,"\"":1.0}`));
 });
