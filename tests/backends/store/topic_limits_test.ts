@@ -82,7 +82,7 @@ for (
     const { stdout: token } = await callOllie(["token", "add", tokens, "bob", "--topics", "chat:garden"]);
     await using bus = await openBus(address);
     await bus.publish("chat:hr", "minutes");
-    const rules = ["topic=chat:*,keep-per-topic=1000,max-bytes-per-topic=20M", "max-bytes=20M"];
+    const rules = ["topic=chat:*,keep-per-topic=1000,max-bytes-per-topic=2M", "max-bytes=2M"];
     await using hub = await HubProcess.start(
       "--tokens",
       tokens,
@@ -90,7 +90,7 @@ for (
       address,
     );
     const headers = { authorization: `Bearer ${token.trim()}`, "content-encoding": "gzip" };
-    const body = new Uint8Array(gzipSync("x".repeat(1_000_000)));
+    const body = new Uint8Array(gzipSync("x".repeat(100_000)));
     for (let posts = 0; posts < 25; posts++) {
       await until("an accepted post", async () => {
         const response = await fetch(`http://127.0.0.1:${hub.port}/pub/chat:garden`, {
