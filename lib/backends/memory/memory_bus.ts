@@ -21,7 +21,7 @@ import { BusError, RefusedEventError, wrapError } from "../../platform/errors/bu
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
-import { checkEvent, Ledger, LEDGER_SCHEMA, needsLedger, type NewEvent, storeInOrder } from "../store/ledger.ts";
+import { checkEvent, Ledger, LEDGER_SCHEMA, needsLedger, type NewEvent } from "../store/ledger.ts";
 import { Schedules } from "../store/schedules.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
@@ -124,7 +124,7 @@ export class MemoryBus extends AbstractBus {
 
   /** Delivers an event to the subscribers of its topic. They share one copy of the payload. */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    return await storeInOrder(checkEvent({ topic, payload, options }, this.#clock), async (event) => {
+    return await this.#schedules.storeInOrder(checkEvent({ topic, payload, options }, this.#clock), async (event) => {
       if (options !== undefined) checkCapabilities(topic, options, this.capabilities);
       if (isRetained(event.headers)) this.#checkRetainedLimit(topic, event.payload.length);
       const published = event.schedule === undefined ? this.#record(event) : this.#schedule(event);

@@ -26,7 +26,7 @@ import { catchRefusal, ROW_OVERHEAD_BYTES } from "../../platform/sqlite/group_co
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import { systemClock, type Timer } from "../../platform/time/clock.ts";
 import "../../platform/time/register_croner.ts";
-import { checkEvent, type NewEvent, storeInOrder } from "../store/ledger.ts";
+import { checkEvent, type NewEvent } from "../store/ledger.ts";
 import { type Offset, parsePosition, TableLog } from "../store/log.ts";
 import { type Retention, RetentionLoop, type RetentionOptions } from "../store/retention/retention.ts";
 import { Schedules } from "../store/schedules.ts";
@@ -139,7 +139,7 @@ export class SqliteBus extends AbstractBus {
 
   /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
   enqueue(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    return storeInOrder(checkEvent({ topic, payload, options }), this.#storeOne);
+    return this.#schedules.storeInOrder(checkEvent({ topic, payload, options }), this.#storeOne);
   }
 
   readonly #storeOne = async (event: NewEvent): Promise<Published> => unwrapResult((await this.#store([event]))[0]);
@@ -155,7 +155,7 @@ export class SqliteBus extends AbstractBus {
       }
     });
     const isChecked = (check: unknown): check is NewEvent | Error => !(check instanceof Promise);
-    return await storeInOrder(
+    return await this.#schedules.storeInOrder(
       checks.every(isChecked) ? checks : Promise.all(checks),
       (batch) => this.#store(batch, options).catch((error) => batch.map((it) => it instanceof Error ? it : error)),
     );
@@ -305,7 +305,7 @@ export class SqliteBus extends AbstractBus {
     this.#checkTimer = undefined;
     for (const subscription of this.#subscriptions) subscription.end();
     // A recurring event may still wait for `croner`.
-    await storeInOrder(undefined, () => this.#schedules.stop());
+    await this.#schedules.storeInOrder(undefined, () => this.#schedules.stop());
     const connection = this.#connection;
     this.#connection = this.#reader = undefined;
     await (await connection?.catch(() => undefined))?.[Symbol.asyncDispose]();

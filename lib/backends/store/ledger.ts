@@ -21,7 +21,14 @@ import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
-import { type Clock, formatEpochMs, MAX_SKEW_MS, parseEpochMs, systemClock } from "../../platform/time/clock.ts";
+import {
+  type Clock,
+  formatEpochMs,
+  MAX_SKEW_MS,
+  parseEpochMs,
+  systemClock,
+  toEpochMs,
+} from "../../platform/time/clock.ts";
 import { formatMetadata } from "./event_table.ts";
 import { PRODUCER_SCHEMA, Producers } from "./producers.ts";
 
@@ -72,25 +79,6 @@ export interface NewEvent extends Omit<PublishOptions, "due" | "cron" | "timeZon
   readonly advance?: Advance;
 }
 
-/** Settles when the last events that wait for `croner`, or behind one that does, have been passed to their store. */
-let lastWaiting: Promise<unknown> | undefined;
-
-/** Passes checked events to their store in the order of the calls, so that none overtakes a recurring one. */
-export function storeInOrder<Events, Result>(
-  checked: Events | Promise<Events>,
-  store: (events: Events) => Promise<Result>,
-): Promise<Result> {
-  if (lastWaiting === undefined && !(checked instanceof Promise)) return store(checked);
-  const started = Promise.allSettled([checked, lastWaiting]).then(([check]) => {
-    if (lastWaiting === started) lastWaiting = undefined;
-    if (check.status === "rejected") throw check.reason;
-    // The next call waits only for this one to begin.
-    return { storing: store(check.value) };
-  });
-  lastWaiting = started;
-  return started.then(({ storing }) => storing);
-}
-
 /**
  * Checks an event, and returns it as a store takes it. Only a recurring event needs a promise, to load `croner`.
  *
@@ -110,13 +98,13 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   if (recurrence !== undefined) {
     const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
     return loadCronSchedule(topic, recurrence).then((times) => {
-      const now = readEpochMs(clock);
+      const now = toEpochMs(clock());
       return { ...event, schedule: { id, ...recurrence, due: formatEpochMs(times.next(now)), last: now, since: now } };
     });
   }
   if (due === undefined) return event;
   const id = deriveScheduleId(topic, payload, options);
-  const lateMs = readEpochMs(clock) - parseEpochMs(due);
+  const lateMs = toEpochMs(clock()) - parseEpochMs(due);
   if (lateMs < 0) return { ...event, schedule: { id, due } };
   return { ...event, headers: deductLateness(headers, lateMs), replaces: id };
 }
@@ -124,11 +112,6 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
 /** Whether only the ledger can decide about an event. */
 export function needsLedger({ producer, deduplicationId, schedule, advance }: NewEvent): boolean {
   return (producer ?? deduplicationId ?? schedule ?? advance) !== undefined;
-}
-
-/** Returns the time of a clock in whole milliseconds since 1970. */
-export function readEpochMs(clock: Clock): number {
-  return Number(clock() / 1_000_000n);
 }
 
 /** The ledger of one database. Call it in a transaction. */
@@ -173,7 +156,7 @@ export class Ledger {
     if (key === undefined || replaces !== undefined) return append();
 
     const select = "SELECT id FROM keys WHERE topic = ? AND name = ? AND ? - added BETWEEN ? AND iif(NOT long, ?, ?)";
-    const now = readEpochMs(this.#clock);
+    const now = toEpochMs(this.#clock());
     const first = this.#sql.get<{ id: string }>(select, topic, key, now, -MAX_SKEW_MS, ...WINDOWS_MS);
     if (first !== undefined) return { id: first.id, time: this.#parseTime(first.id), duplicate: true };
     const published = append();
@@ -188,7 +171,7 @@ export class Ledger {
     const { id, cron = null, timeZone: zone = null } = schedule;
     // A deployment that runs during a downtime must not drop the occurrence that was missed.
     const select = "SELECT due, last, since FROM schedules WHERE id = ? AND cron = ? AND zone = ? AND since <= ?";
-    const existing = this.#sql.get<ScheduleTimes>(select, id, cron, zone, readEpochMs(this.#clock) + MAX_SKEW_MS);
+    const existing = this.#sql.get<ScheduleTimes>(select, id, cron, zone, toEpochMs(this.#clock()) + MAX_SKEW_MS);
     const { due, last = null, since = null } = existing ?? schedule;
     const values = [id, due, event.topic, cron, zone, last, since, formatMetadata(event), event.payload];
     this.#sql.run("INSERT OR REPLACE INTO schedules VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)", ...values);

@@ -15,10 +15,17 @@ import { Wakeup } from "../../platform/async/timers.ts";
 import { BusError, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { errorMessage, errorReason, warn } from "../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
-import { type Clock, formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs } from "../../platform/time/clock.ts";
+import {
+  type Clock,
+  formatEpochMs,
+  formatTime,
+  MAX_SKEW_MS,
+  parseEpochMs,
+  toEpochMs,
+} from "../../platform/time/clock.ts";
 import type { CronSchedule } from "../../platform/time/cron.ts";
 import { parseMetadata } from "./event_table.ts";
-import { type Advance, advanceSchedule, cancelSchedule, type NewEvent, readEpochMs } from "./ledger.ts";
+import { type Advance, advanceSchedule, cancelSchedule, type NewEvent } from "./ledger.ts";
 
 /** Time between two polls, in milliseconds. Other processes add schedules, and a timer does not follow the clock. */
 const POLL_INTERVAL_MS = 1000;
@@ -59,9 +66,24 @@ export class Schedules implements DelayedEvents {
   #scheduler: { readonly stop: AbortController; readonly wakeup: Wakeup } | undefined;
   /** Resolves when all schedulers so far have ended. */
   #running: Promise<unknown> | undefined;
+  /** Settles when the last events that wait for `croner`, or behind one that does, have been passed to the store. */
+  #lastWaiting: Promise<unknown> | undefined;
 
   constructor(host: ScheduleHost) {
     this.#host = host;
+  }
+
+  /** Passes checked events to the store in the order of the calls, so that none overtakes a recurring one. */
+  storeInOrder<Events, Result>(checked: Events | Promise<Events>, store: (events: Events) => Promise<Result>) {
+    if (this.#lastWaiting === undefined && !(checked instanceof Promise)) return store(checked);
+    const started = Promise.allSettled([checked, this.#lastWaiting]).then(([check]) => {
+      if (this.#lastWaiting === started) this.#lastWaiting = undefined;
+      if (check.status === "rejected") throw check.reason;
+      // The next call waits only for this one to begin.
+      return { storing: store(check.value) };
+    });
+    this.#lastWaiting = started;
+    return started.then(({ storing }) => storing);
   }
 
   async list(): Promise<readonly DelayedEvent[]> {
@@ -85,9 +107,11 @@ export class Schedules implements DelayedEvents {
   async publishDue(): Promise<readonly string[]> {
     const ids: string[] = [];
     const unreadable = new Map<string, BusError>();
+    // Schedules go on falling due while it publishes. To follow the clock, it might never end.
+    const dueBy = this.#host.clock();
     await this.#use("publish", async (sql) => {
       await this.#host.openForScheduler();
-      while (await this.#publishBatch(sql, unreadable, (id) => ids.push(id)));
+      while (await this.#publishBatch(sql, unreadable, dueBy, ids));
     });
     for (const error of unreadable.values()) throw error;
     return ids;
@@ -132,7 +156,7 @@ export class Schedules implements DelayedEvents {
         const unreadable = new Map<string, BusError>();
         while (sql !== undefined && !signal.aborted && await this.#publishBatch(sql, unreadable));
         const next = sql && selectReadable(sql, unreadable, "ORDER BY due LIMIT 1").at(0);
-        if (next !== undefined) waitMs = Math.min(waitMs, parseEpochMs(next.due) + 1 - readEpochMs(host.clock));
+        if (next !== undefined) waitMs = Math.min(waitMs, parseEpochMs(next.due) + 1 - toEpochMs(host.clock()));
         else if (host.isPrivate) waitMs = Infinity;
         for (const error of unreadable.values()) throw error;
         lastWarning = undefined;
@@ -150,16 +174,20 @@ export class Schedules implements DelayedEvents {
    * Publishes some of the events that are due. Returns whether there were any.
    *
    * @param unreadable collects the schedules that this process cannot read, by id. They stay, and delay no other event
+   * @param dueBy leaves out the events that are due after this time of the host's clock
+   * @param ids collects the ids of the published events
    */
-  async #publishBatch(sql: Sqlite, unreadable: Map<string, BusError>, onPublished?: (id: string) => void) {
+  async #publishBatch(sql: Sqlite, unreadable: Map<string, BusError>, dueBy?: bigint, ids?: string[]) {
     const host = this.#host;
     if (isTimeSliceOver()) await yieldToEventLoop();
     const now = host.clock();
-    const nowMs = readEpochMs(() => now);
+    const nowMs = toEpochMs(now);
+    // The clock may have been set back since `dueBy`.
+    const latestDue = formatTime(dueBy !== undefined && dueBy < now ? dueBy : now);
     const misdated = selectReadable(sql, unreadable, `AND since > ? LIMIT ${DUE_BATCH.events}`, nowMs + MAX_SKEW_MS);
     const rows = misdated.length > 0
       ? misdated
-      : selectReadable(sql, unreadable, `AND due <= ? ORDER BY due LIMIT ${DUE_BATCH.events}`, formatTime(now));
+      : selectReadable(sql, unreadable, `AND due <= ? ORDER BY due LIMIT ${DUE_BATCH.events}`, latestDue);
     const plans = new Map<string, Plan>();
     for (const row of rows) {
       try {
@@ -178,8 +206,8 @@ export class Schedules implements DelayedEvents {
       const event = readEvent(sql, id);
       if (event === undefined) continue;
       const { topic, payload, via } = event;
-      const headers = deductLateness(event.headers, readEpochMs(host.clock) - dueAt);
-      changes.push(host.publish({ topic, payload, headers, via, advance }).then(({ id }) => onPublished?.(id)));
+      const headers = deductLateness(event.headers, toEpochMs(host.clock()) - dueAt);
+      changes.push(host.publish({ topic, payload, headers, via, advance }).then(({ id }) => ids?.push(id)));
       if ((bytes += payload.length) > DUE_BATCH.bytes) break;
     }
     for (const result of await Promise.allSettled(changes)) {

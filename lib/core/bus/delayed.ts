@@ -79,7 +79,7 @@ export interface DelayedEvents {
   cancel(id: string): Promise<boolean>;
 
   /**
-   * Publishes the events that are due. Only a directory, a database and `mem:` have this method.
+   * Publishes the events that are due at the call. Only a directory, a database and `mem:` have this method.
    *
    * @returns the ids of the published events
    * @throws {BusError} If one of them cannot be published.

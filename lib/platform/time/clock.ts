@@ -109,6 +109,11 @@ export function formatEpochMs(milliseconds: number): string {
   return formatTime(BigInt(Math.floor(milliseconds)) * 1_000_000n);
 }
 
+/** Converts the time of a {@linkcode Clock} to whole milliseconds since 1970-01-01T00:00:00Z. */
+export function toEpochMs(epochNs: bigint): number {
+  return Number(epochNs / 1_000_000n);
+}
+
 /** Whether a time is more than {@linkcode MAX_SKEW_MS} ahead of the system's clock. */
 export function isInFuture(time: string): boolean {
   return parseEpochMs(time) > Date.now() + MAX_SKEW_MS;

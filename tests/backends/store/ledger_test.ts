@@ -187,6 +187,17 @@ test("goes on with a recurring event after a clock that was ahead", async ({ bus
   assert.equal(await publishDue(bus), 1);
 });
 
+test("publishes only the events that were due at the call, however long that takes", async ({ bus }) => {
+  await bus.publish("a", "", { cron: "* * * * *", timeZone: "UTC" });
+  await withClock(HOUR_MS, async () => {
+    // As on a slow disk, minutes pass during each step.
+    const { now } = Date;
+    let readings = 0;
+    Date.now = () => now() + Math.min(readings++, 100) * MINUTE_MS;
+    assert.equal(await publishDue(bus), 1);
+  });
+});
+
 test("does not repeat a recurring event after a clock that was behind", async ({ bus }) => {
   const first = await bus.publish("a", "", YEARLY);
   await withClock(-1000 * DAY_MS, () => publishDue(bus));

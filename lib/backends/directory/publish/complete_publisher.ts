@@ -5,6 +5,7 @@
  * @module
  */
 import type { Published, PublishOptions } from "../../../core/bus/bus.ts";
+import type { QueueOptions } from "../../../core/bus/publish/batch.ts";
 import { isTimeSliceOver } from "../../../platform/async/event_loop.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { describeNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
@@ -14,13 +15,13 @@ import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import { type Clock, systemClock } from "../../../platform/time/clock.ts";
 import { parseEpochNs } from "../../../platform/time/parse.ts";
-import { checkEvent, needsLedger, type NewEvent, storeInOrder } from "../../store/ledger.ts";
+import { checkEvent, needsLedger, type NewEvent } from "../../store/ledger.ts";
 import { Schedules } from "../../store/schedules.ts";
 import { statEvent } from "../layout.ts";
 import { formatName, ORIGINS } from "../name.ts";
 import { SharedDatabase } from "../work/database.ts";
 import { ABANDONED_FILE_AGE_MS, type EventFile, findOrigin } from "./event_writer.ts";
-import { DirectoryPublisher, type DirectoryPublisherOptions, type WriteOptions } from "./publisher.ts";
+import { DirectoryPublisher, type DirectoryPublisherOptions } from "./publisher.ts";
 import { StagedEvents } from "./staged_events.ts";
 
 /** Maximum time to wait for a process that is alive and writes the same event, in milliseconds. It may be stopped. */
@@ -69,12 +70,13 @@ export class CompletePublisher extends DirectoryPublisher {
   protected override startPublish(
     topic: string,
     payload: Uint8Array | string,
-    options: WriteOptions = {},
+    options: QueueOptions = {},
   ): Promise<Published> {
-    return storeInOrder(checkEvent({ topic, payload, options }, this.#clock), (event) => this.#store(event, options));
+    const checked = checkEvent({ topic, payload, options }, this.#clock);
+    return this.schedules.storeInOrder(checked, (event) => this.#store(event, options));
   }
 
-  #store(event: NewEvent, { isChained }: WriteOptions = {}): Promise<Published> {
+  #store(event: NewEvent, { isChained }: QueueOptions = {}): Promise<Published> {
     const { topic, payload, sync, via, headers, schedule } = event;
     const entry = needsLedger(event) ? event : undefined;
     if (entry !== undefined && this.database.isOnNetwork) {

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
+import type { QueueOptions } from "../../../core/bus/publish/batch.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
@@ -22,9 +23,6 @@ export interface DirectoryPublisherOptions {
   /** Receives each new event once it is in `events/`, in order. `stored` settles with its acknowledgement. */
   readonly onRenamed?: (event: EventParts, stored: Promise<unknown>) => void;
 }
-
-/** The options of an event, and how it was submitted. */
-export type WriteOptions = PublishOptions & Pick<EventFile, "isChained">;
 
 /**
  * Publishes new events into one directory. Missing directories are created. {@linkcode CompletePublisher} takes the
@@ -70,7 +68,7 @@ export class DirectoryPublisher implements Publisher {
    *
    * @param options Only `sync`, `via` and `headers` apply. The caller has checked the headers.
    */
-  protected startPublish(topic: string, payload: Uint8Array | string, options: WriteOptions = {}): Promise<Published> {
+  protected startPublish(topic: string, payload: Uint8Array | string, options: QueueOptions = {}): Promise<Published> {
     checkTopic(topic);
     return this.write(topic, toPayloadBytes(topic, payload), options, { names: this.generateNames(topic, options) });
   }
@@ -98,7 +96,7 @@ export class DirectoryPublisher implements Publisher {
   protected write(
     topic: string,
     payload: Uint8Array,
-    { sync = this.#sync, via, headers, isChained }: WriteOptions,
+    { sync = this.#sync, via, headers, isChained }: QueueOptions,
     { names, entry }: Pick<EventFile, "names" | "entry">,
   ): Promise<Published> {
     const onRenamed = (id: string, stored: Promise<unknown>) =>

@@ -14,8 +14,8 @@ import { syncPath } from "../../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { catchRefusal } from "../../../platform/sqlite/group_commit.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
-import { type Clock, systemClock } from "../../../platform/time/clock.ts";
-import { Ledger, readEpochMs } from "../../store/ledger.ts";
+import { type Clock, systemClock, toEpochMs } from "../../../platform/time/clock.ts";
+import { Ledger } from "../../store/ledger.ts";
 import { Producers } from "../../store/producers.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
 import { isEventName, parseNameTime } from "../name.ts";
@@ -93,7 +93,7 @@ export class StagedEvents implements BatchLedger {
       const result: PublishResult = entry ? catchRefusal(() => ledger.publish(entry, append)) : append();
       return { result, isStaged: staged.length > count };
     });
-    producers.save(readEpochMs(this.#clock));
+    producers.save(toEpochMs(this.#clock()));
     return decisions;
   }
 
