@@ -158,6 +158,17 @@ for (const { name, open } of [...STORES, { name: "memory", open: () => new Memor
     assert.deepEqual([state, failures, reason], ["expired", 1, "busy"]);
   });
 
+  Deno.test(`${name} does not retry a dead job whose event has expired`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = open(`${directory.path}/bus`);
+    await using jobs = bus.work("g", "n");
+    await jobs.ready;
+    const { id } = await bus.publish("n", "", { ttlMs });
+    await (await takeJob(jobs)).fail();
+    using _ = secondsLater(1000);
+    assert.deepEqual([await bus.groups.retry("g", [id]), (await bus.groups.job("g", id))?.state], [0, "dead"]);
+  });
+
   Deno.test(`${name} starts no expired job of a long queue`, async () => {
     using directory = temporaryDirectory();
     await using bus = open(`${directory.path}/bus`);

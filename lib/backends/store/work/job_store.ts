@@ -17,7 +17,7 @@
  * @module
  */
 import type { EventHead } from "../../../core/event/event.ts";
-import { MAX_PRIORITY } from "../../../core/event/headers.ts";
+import { hasPassed, MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic } from "../../../core/event/topic.ts";
 import { createAnnouncement } from "../../../core/work/announcements.ts";
 import { hasEnded } from "../../../core/work/format.ts";
@@ -670,10 +670,10 @@ export class JobStore {
     }).length;
   }
 
-  /** Lets workers try a job again at once. */
+  /** Lets workers try a job again at once, unless its event has expired. */
   #retry(job: JobRow): boolean {
     const isEnded = job.state === "dead" || job.state === "cancelled";
-    if (!isEnded && job.state !== "retrying") return false;
+    if (!(isEnded || job.state === "retrying") || hasPassed(job.expires)) return false;
     const queueState = isEnded
       ? chooseQueueState(this.#sql, this.getGroup(job.name), decodeTopic(job.topic))
       : { state: "waiting" as const };

@@ -43,7 +43,7 @@ const CHANGE_LABELS = { cancel: "cancelled", retry: "trying again", drop: "dropp
 /** Why such an action leaves out a job that exists. */
 const SKIP_REASONS = {
   cancel: "they have ended",
-  retry: "they are waiting, running, done or expired",
+  retry: "they are waiting, running or done, or their events have expired",
   drop: "a worker has them, or none has tried them yet",
 } as const;
 
