@@ -5,6 +5,8 @@ import { SqliteBus } from "../../lib/backends/sqlite/mod.ts";
 import { hub as hubAccess, ninep as ninepAccess } from "../../lib/conformance/backend.ts";
 import { within } from "../../lib/conformance/support/deadline.ts";
 import { take, takeJob, takeTexts } from "../../lib/conformance/support/reading.ts";
+import type { Bus } from "../../lib/core/bus/bus.ts";
+import { link } from "../../lib/core/link/link.ts";
 import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../lib/servers/ninep/mod.ts";
 import { Spoke, type SpokeEvent, type SpokeState } from "../../lib/spoke/mod.ts";
@@ -22,7 +24,43 @@ function waitForDelete(state: SpokeState): Promise<SpokeEvent> {
   return within(new Promise((resolve) => state.addEventListener("delete", resolve, { once: true })), "a delete");
 }
 
+/** Links two buses after a value was replaced by one that has expired since. */
+async function checkLinkedState(stack: AsyncDisposableStack, store: Bus, source: Bus): Promise<void> {
+  const target = openBus(stack);
+  const headers = { retain: "true" };
+  await store.publish("valve", "open", { headers });
+  await store.publish("valve", "closed", { headers, ttlMs });
+  // This event must not return to the target, although it has expired.
+  await store.publish("pump", "off", { ttlMs, via: [await target.identity()] });
+  await store.publish("end", "end");
+  using _ = secondsLater(1000);
+  await using ends = target.subscribe("end");
+  await ends.ready;
+  await using _link = await link(source, target, { cursor: `${stack.use(temporaryDirectory()).path}/cursor` });
+  await take(ends, 1);
+  const read = (from: "start" | "latest" | "retained") => target.subscribe(">", { from, until: "now" });
+  assert.deepEqual(await takeTexts(read("start"), Infinity), ["open", "end"]);
+  assert.deepEqual(await takeTexts(read("latest"), Infinity), ["end"]);
+  assert.deepEqual(await takeTexts(read("retained"), Infinity), []);
+  const stored = await take(target.subscribe(">", { from: "start", until: "now", includeExpired: true }), Infinity);
+  assert.deepEqual(stored.map(({ topic }) => topic), ["valve", "valve", "end"]);
+}
+
+Deno.test("a link from a database leaves no value that an expired event has replaced", async () => {
+  await using stack = new AsyncDisposableStack();
+  const bus = openBus(stack);
+  await checkLinkedState(stack, bus, bus);
+});
+
 for (const [name, access] of [["a hub", hubAccess], ["a 9P server", ninepAccess]] as const) {
+  Deno.test(`a link from ${name} leaves no value that an expired event has replaced`, async () => {
+    await using stack = new AsyncDisposableStack();
+    const bus = openBus(stack);
+    const server = stack.adopt(await access.serve(bus, 0), async (server) => void await server.close());
+    await using client = access.connect(bus, server.port);
+    await checkLinkedState(stack, bus, client);
+  });
+
   Deno.test(`the client of ${name} counts the time that remains on its monotonic clock`, async () => {
     await using stack = new AsyncDisposableStack();
     const bus = openBus(stack);

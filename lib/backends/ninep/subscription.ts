@@ -134,11 +134,12 @@ export class NinepSubscription extends RemoteSubscription {
 
   /** Requests the first events, or those after the received ones. */
   async #sendRequest(file: RemoteFile): Promise<void> {
-    const { filters, address, options: { from = "now", until } } = this.#options;
+    const { filters, address, options: { from = "now", until, includeExpired } } = this.#options;
     const words = [...filters, "payload=base64"];
     words.push(...formatStartWords(this.#receivedPosition === undefined ? from : { after: this.#receivedPosition }));
     if (until !== undefined) words.push(`until=${until === "now" ? until : until.before}`);
     if (this.#endPosition !== undefined) words.push(`end=${this.#endPosition}`);
+    if (includeExpired) words.push("expired=include");
     await writeRequest(file, [...words, "tell=position"].join(" "));
     // The server sends the position once no later event can be missed.
     const { position, end } = parseBounds(await readLine(file), address);

@@ -88,12 +88,13 @@ export class TableLog implements Log<Offset> {
 
   load(reference: RowReference): ReturnType<LoadEvent> {
     const { row, id, topic = "" } = reference;
-    // An expired event is not read. Prune may have removed it since its row was read, which is not a gap.
-    if (hasPassed(row.expires)) {
-      return new BusEvent({ id, time: reference.time, topic, payload: new Uint8Array(), deadline: 0 });
-    }
+    const isExpired = hasPassed(row.expires);
+    if (isExpired && !this.#query.includeExpired) return "none";
     try {
-      return this.#options.load(row);
+      const loaded = this.#options.load(row);
+      if (!isExpired || loaded !== "gone") return loaded;
+      // Prune has removed the expired event since its row was read, which is not a gap.
+      return new BusEvent({ id, time: reference.time, topic, payload: new Uint8Array(), deadline: 0 });
     } catch (error) {
       // Retry later: clients that exhaust the file descriptors must not make other clients lose an event.
       if (isOutOfDescriptors(error)) return "later";

@@ -15,6 +15,7 @@ import { MAX_HOPS } from "../bus/identity.ts";
 import { limitDeduplication } from "../bus/publish/options.ts";
 import type { DurableOptions } from "../bus/subscription/durable.ts";
 import type { BusEvent } from "../event/event.ts";
+import { addTtlHeader, isExpired } from "../event/headers.ts";
 import { sanitizeTopic } from "../event/topic.ts";
 import { Transfers } from "./transfers.ts";
 
@@ -184,6 +185,7 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
     const subscription = source.bus.subscribe(filter, {
       ...cursor === undefined ? {} : { cursor, from: "start", ack: "manual", drain } satisfies DurableOptions,
       signal,
+      includeExpired: true,
       onGap: ({ message }) => log(message),
       onUnreadable: ({ message }) => log(message),
     });
@@ -236,7 +238,7 @@ async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, chec
   // Ask each time: another bus may have taken over an address.
   const from = await source.bus.identity();
   const to = await target.bus.identity();
-  const { time, originalTime = time, payload, headers, via = [] } = event;
+  const { time, originalTime = time, payload, via = [] } = event;
   // An event that has come back to the source was copied to the target the first time.
   if (to === from || via.includes(to) || via.includes(from)) return;
   if (via.length >= MAX_HOPS) {
@@ -245,9 +247,12 @@ async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, chec
   const topic = sanitizeTopic(event.topic);
   checkOrder();
   const { capabilities } = target.bus;
+  // An expired event still replaces the earlier value of its topic. Only a bus with expiry hides it from all readers.
+  if (isExpired(event) && !capabilities.expiry) return;
   const options = limitDeduplication({
     via: [...via, from],
-    headers,
+    // The target may date the copy anew, or have another clock.
+    headers: isExpired(event) ? addTtlHeader(event.headers, 0) : event.headers,
     time: originalTime,
     // A backdated copy is recognized for as long as it is stored, and an id only for minutes.
     deduplicationId: capabilities.backdating ? undefined : deriveDeduplicationId(event, from),

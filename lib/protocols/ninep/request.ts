@@ -23,6 +23,8 @@ export interface EventRequest {
   readonly base64: boolean;
   /** Whether the first record is the position where the events begin, and each event and gap has its position. */
   readonly reportsPosition: boolean;
+  /** Whether to send the expired events, too. */
+  readonly includeExpired?: boolean;
 }
 
 /** The request of a client that reads before it writes. */
@@ -41,7 +43,7 @@ const MAX_CHARACTERS = 64 * 1024;
 const WORD_PATTERN = /(?:after|before)="(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
 
 /** An option. A filter of this form is an error. */
-const OPTION_PATTERN = /^(replay|since|after|before|until|end|payload|tell)=(.*)$/s;
+const OPTION_PATTERN = /^(replay|since|after|before|until|end|payload|tell|expired)=(.*)$/s;
 
 /** Whether a word of a request is an option, so that it cannot be a filter. */
 export function isOption(word: string): boolean {
@@ -51,7 +53,7 @@ export function isOption(word: string): boolean {
 /**
  * Parses a request:
  * `FILTER... [replay=all | replay=latest | replay=retained | replay=N [before=ID] | since=TIME | after=ID |
- * after=POSITION] [until=now | until=TIME] [end=POSITION] [payload=base64] [tell=position]`.
+ * after=POSITION] [until=now | until=TIME] [end=POSITION] [payload=base64] [tell=position] [expired=include]`.
  * Without a filter, it matches every event. An id may be a JSON string, since the ids of a directory's events are names
  * of files, which may have white space.
  *
@@ -86,7 +88,8 @@ export function parseRequest(text: string): EventRequest {
     return options.has(name);
   };
   const format = { base64: isSet("payload", "base64"), reportsPosition: isSet("tell", "position") };
-  return { filters: toFilterList(filters.length > 0 ? filters : ">"), from, until, end: options.get("end"), ...format };
+  const period = { from, until, end: options.get("end"), includeExpired: isSet("expired", "include") };
+  return { filters: toFilterList(filters.length > 0 ? filters : ">"), ...period, ...format };
 }
 
 /**

@@ -19,6 +19,8 @@ export interface LogQuery {
   readonly before: string | undefined;
   /** Whether it continues with live events. */
   readonly isLive: boolean;
+  /** Whether it wants the expired events, too. */
+  readonly includeExpired?: boolean;
   /** Aborted when the subscription ends. */
   readonly signal: AbortSignal;
 }

@@ -98,6 +98,7 @@ export class LogSubscription<Offset> extends PullSubscription {
       from,
       before: typeof until === "object" ? until.before : undefined,
       isLive: !this.isPastEndTime,
+      includeExpired: options.includeExpired,
       signal: this.#stop.signal,
     };
     if (options.signal?.aborted) return;

@@ -5,7 +5,7 @@
  */
 import type { Position } from "../../../core/bus/position/position.ts";
 import { type BusEvent, needsTextMark, removeTextMark, TEXT_MARK } from "../../../core/event/event.ts";
-import { computeRemainingMs, findExpiry, hasPassed } from "../../../core/event/headers.ts";
+import { computeRemainingMs, findExpiry, hasPassed, isRetained, RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { QUOTE, stringifyJson } from "../../../platform/encoding/json.ts";
@@ -60,10 +60,11 @@ function addRemainingTime(envelope: string, expires: number | undefined): string
  *
  * @param members the details in the frame. A frame of the founding protocol has none, and is dropped without a notice
  */
-function addRefresh(frame: Frame, expires: number | undefined, topic: string, members?: string): Frame {
+function addRefresh(frame: Frame, expires: number | undefined, event: BusEvent, members?: string): Frame {
   if (expires === undefined) return frame;
   if (members === undefined) return { ...frame, refresh: () => hasPassed(expires) ? undefined : frame };
-  const notice = { type: EXPIRY_NOTICE, id: sanitizeTopic(topic), payload: null };
+  const headers = isRetained(event.headers) ? { [RETAIN_HEADER]: "true" } : undefined;
+  const notice = { type: EXPIRY_NOTICE, id: sanitizeTopic(event.topic), payload: null, headers };
   let [current, createdAt] = [frame, -Infinity];
   const refresh = () => {
     if (hasPassed(expires)) return createFrame(appendMembers(JSON.stringify(notice), members));
@@ -107,7 +108,7 @@ class EncodedEvent {
     this.event = event;
     this.#time = event.via === undefined ? event.time : undefined;
     this.#expires = findExpiry(event);
-    this.plain = addRefresh(createFrame(formatEnvelope(event), this.#time), this.#expires, event.topic);
+    this.plain = addRefresh(createFrame(formatEnvelope(event), this.#time), this.#expires, event);
   }
 
   /**
@@ -119,7 +120,7 @@ class EncodedEvent {
    */
   frame(metadataLevel: MetadataLevel, position?: Position, ref?: unknown): Frame {
     if (metadataLevel === "none") return this.#foundingFrame ??= this.#createStringFrame() ?? this.plain;
-    const { id: at, time, topic, via, originalTime: original_time } = this.event;
+    const { id: at, time, via, originalTime: original_time } = this.event;
     const members = stringifyJson(
       metadataLevel === "via" ? { at, time, position, ref, via, original_time } : { at, time, position, ref },
     );
@@ -128,7 +129,7 @@ class EncodedEvent {
       // One comma replaces two braces.
       const bytes = this.plain.bytes + measureUtf8(members) - 1;
       const frame = { text, bytes, time: this.#time, queues: 0, refresh: undefined };
-      this.#lastMetadataFrame = { members, frame: addRefresh(frame, this.#expires, topic, members) };
+      this.#lastMetadataFrame = { members, frame: addRefresh(frame, this.#expires, this.event, members) };
     }
     return this.#lastMetadataFrame.frame;
   }

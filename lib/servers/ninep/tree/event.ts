@@ -141,12 +141,12 @@ export class EventStream implements OpenFile {
 
   #subscribe(): ResumableSubscription {
     if (this.#subscription !== undefined) return this.#subscription;
-    const { filters, until, end, reportsPosition } = this.#request;
+    const { filters, until, end, reportsPosition, includeExpired } = this.#request;
     const from = this.#resumeAt === undefined ? this.#request.from : { after: this.#resumeAt };
     try {
       this.#subscription = reportsPosition || end !== undefined
-        ? subscribeResumably(this.#bus, { filters, from, until, end }, REJECT_ON_LOSS)
-        : this.#bus.subscribe(filters, { from, until, resumable: true, ...REJECT_ON_LOSS });
+        ? subscribeResumably(this.#bus, { filters, from, until, end }, { includeExpired, ...REJECT_ON_LOSS })
+        : this.#bus.subscribe(filters, { from, until, includeExpired, resumable: true, ...REJECT_ON_LOSS });
     } catch (error) {
       // The bus cannot fulfil this request.
       if (error instanceof BusError) throw new NinepError(formatPublicError(error), Errno.EINVAL, { cause: error });
@@ -242,7 +242,7 @@ export class EventStream implements OpenFile {
       throw new NinepError("the bus has closed", Errno.EPIPE);
     }
     this.#counters.delivered++;
-    this.#reads.expires = findExpiry(event);
+    if (!this.#request.includeExpired) this.#reads.expires = findExpiry(event);
     return this.#format.formatRecord(event, this.#request, this.#reportedPosition);
   }
 }
