@@ -35,6 +35,14 @@ const FILTERS = ["*", ">", "a.*", "a.>", "*.a", "a.>.b", "message.sent:*", "a:*.
 export function testEvents(backend: Backend): void {
   testCapabilities(backend);
 
+  testOn(backend, "a publisher may change its bytes as soon as it has called publish", async (bus) => {
+    await using events = bus.subscribe("a");
+    await events.ready;
+    const payload = new TextEncoder().encode("first");
+    await Promise.all([bus.publish("a", payload), payload.fill(0)]);
+    assert.deepEqual(await takeTexts(events, 1), ["first"]);
+  });
+
   testOn(backend, "each subscriber receives the events that match, once, in order", async (bus) => {
     const subscriptions = [">", ["color", "*", "c.*"], "color", ["c.*", "*.d", "message:*"]].map((filter) =>
       bus.subscribe(filter)

@@ -16,10 +16,10 @@ import type {
   SubscribeOptions,
   Subscription,
 } from "../../core/bus/bus.ts";
-import type { Capabilities } from "../../core/bus/capabilities.ts";
+import { type Capabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { deriveIdentity } from "../../core/bus/identity.ts";
-import { checkCapabilities, checkRetryAge, normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { checkCapabilities, checkPublish, checkRetryAge, resolveOverdue } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LiveSubscriptions } from "../../core/bus/subscription/live_source.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
@@ -27,12 +27,9 @@ import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts
 import { Backlog } from "../../core/bus/subscription/queued.ts";
 import type { PullSubscription } from "../../core/bus/subscription/subscription.ts";
 import { isRetained } from "../../core/event/headers.ts";
-import { validatePayload } from "../../core/event/payload.ts";
-import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
-import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { awaitResponse } from "../../platform/network/response_timeout.ts";
 import type { Pruned, PruneOptions } from "../store/retention/pruning.ts";
 import type { RetentionOptions } from "../store/retention/retention.ts";
@@ -203,19 +200,14 @@ export class NatsBus extends AbstractBus {
     // In the other cases a stream may store the events, although this bus cannot use it.
     const isMissing = noStream?.kind === "missing" || noStream?.kind === "disabled";
     return {
+      ...NO_CAPABILITIES,
       replay: hasStream,
-      tombstones: false,
       headers: true,
-      backdating: false,
       publishedBy: true,
       deduplication: hasStream,
-      longDeduplication: false,
       producers: hasStream,
       scheduling: this.#session?.stream === undefined ? hasStream : this.#session.delayed.isSupported,
-      expiry: false,
-      sync: false,
       work: hasStream,
-      priority: false,
       select: true,
       missingStream: isMissing ? { address: this.#address.redacted, reason: noStream.explanation } : undefined,
     };
@@ -242,7 +234,7 @@ export class NatsBus extends AbstractBus {
    */
   override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     try {
-      return this.#submit(topic, payload, options, false);
+      return this.#submit(topic, payload, options);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -255,42 +247,31 @@ export class NatsBus extends AbstractBus {
     return this.#session && ((topic, payload, options) => this.#submit(topic, payload, options, true));
   }
 
-  #submit(
-    topic: string,
-    payload: Uint8Array | string,
-    options: PublishOptions | undefined,
-    isChained: boolean,
-  ): Promise<Published> {
-    checkTopic(topic);
-    const bytes = validatePayload(topic, payload);
-    const recurrence = options && resolveRecurrence(topic, options);
-    const checkedOptions = options && normalizePublishOptions(topic, options);
+  #submit(topic: string, payload: Uint8Array | string, options: PublishOptions = {}, isChained = false) {
+    const [bytes, checked] = checkPublish(topic, payload, options);
+    const dueOrRecurrence = resolveRecurrence(topic, options) ?? checked.due;
     // A scheduled event is refused below, where the error can name the server's version or the missing stream.
-    if (checkedOptions !== undefined) {
-      checkCapabilities(topic, checkedOptions, { ...this.capabilities, scheduling: true });
-    }
-    const { due, producer } = checkedOptions ?? {};
-    const hasPassed = options?.due !== undefined && !(due !== undefined && due > formatTime(systemClock()));
+    checkCapabilities(topic, checked, { ...this.capabilities, scheduling: true });
+    const overdue = resolveOverdue(checked);
     // The first attempt may have stored a schedule, which the stream of the bus does not know.
-    if (hasPassed) checkRetryAge(topic, producer, 0);
-    const dueOrRecurrence = recurrence ?? due;
-    const append = (session: Session, options: PublishOptions | undefined) =>
+    if (overdue || (options.due && !checked.due)) checkRetryAge(topic, checked.producer, 0);
+    const append = (session: Session, options: PublishOptions) =>
       (session.stream === undefined ? session.publisher : session.retained)
         .publish(topicToSubject(this.#address.prefix, topic), bytes, { ...options, isChained });
     const publish = (session: Session) => {
       if (dueOrRecurrence === undefined) {
-        const publishing = append(session, checkedOptions);
-        return isRetained(checkedOptions?.headers) ? this.#track(publishing) : publishing;
+        const publishing = append(session, checked);
+        return isRetained(checked.headers) ? this.#track(publishing) : publishing;
       }
       if (session.stream === undefined) {
         const message = this.#formatNoStreamError(`publish ${JSON.stringify(topic)} later`);
         throw new RefusedEventError(message, { code: "unsupported" });
       }
-      const event = { topic, payload: bytes, options: { ...checkedOptions } };
+      const { delayed } = session;
+      const event = { topic, payload: bytes, options: checked };
       // `add` refuses a server without schedules.
-      if (!hasPassed || !session.delayed.isSupported) return this.#track(session.delayed.add(event, dueOrRecurrence));
-      const withoutKey = normalizePublishOptions(topic, { ...options, deduplicationId: undefined });
-      return this.#track(session.delayed.supersede(event, append(session, withoutKey)));
+      if (overdue === undefined || !delayed.isSupported) return this.#track(delayed.add(event, dueOrRecurrence));
+      return this.#track(delayed.supersede(event, append(session, overdue)));
     };
     return this.#session === undefined ? this.#connect().then(publish) : publish(this.#session);
   }

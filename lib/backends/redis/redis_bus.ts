@@ -14,14 +14,12 @@ import type {
 } from "../../core/bus/bus.ts";
 import { type Capabilities, formatMissingStream, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import { deriveIdentity, generateIdentity } from "../../core/bus/identity.ts";
-import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { checkCapabilities, checkPublish } from "../../core/bus/publish/options.ts";
 import { LiveSubscriptions } from "../../core/bus/subscription/live_source.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
 import { Backlog } from "../../core/bus/subscription/queued.ts";
 import type { PullSubscription } from "../../core/bus/subscription/subscription.ts";
 import { Tails } from "../../core/bus/subscription/tail.ts";
-import { validatePayload } from "../../core/event/payload.ts";
-import { checkTopic } from "../../core/event/topic.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { findAddressTemplate, parseRedisAddress, type RedisAddress } from "./address.ts";
@@ -156,7 +154,7 @@ export class RedisBus extends AbstractBus {
    * the queue is full.
    */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    return await this.#submit(topic, payload, options, false);
+    return await this.#submit(topic, payload, options);
   }
 
   /**
@@ -168,17 +166,10 @@ export class RedisBus extends AbstractBus {
     return (topic, payload, options) => this.#submit(topic, payload, options, true);
   }
 
-  #submit(
-    topic: string,
-    payload: Uint8Array | string,
-    options: PublishOptions | undefined,
-    isChained: boolean,
-  ): Promise<Published> {
-    checkTopic(topic);
-    const bytes = validatePayload(topic, payload);
-    const checkedOptions = options && normalizePublishOptions(topic, options);
-    if (checkedOptions !== undefined) checkCapabilities(topic, checkedOptions, this.#capabilities);
-    const publish = () => this.#publisher.publish(topic, bytes, { ...checkedOptions, isChained });
+  #submit(topic: string, payload: Uint8Array | string, options: PublishOptions = {}, isChained = false) {
+    const [bytes, checked] = checkPublish(topic, payload, options);
+    checkCapabilities(topic, checked, this.#capabilities);
+    const publish = () => this.#publisher.publish(topic, bytes, { ...checked, isChained });
     if (this.#hasConnected && !this.#isClosed) return publish();
     return this.#connect().then(() => {
       this.#hasConnected = true;

@@ -11,24 +11,15 @@
 import type { BatchEvent, Published, PublishOptions } from "../../core/bus/bus.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
+  checkPublish,
   checkRetryAge,
-  deductLateness,
   DEDUPLICATION_WINDOW_SECONDS,
-  normalizePublishOptions,
+  resolveOverdue,
 } from "../../core/bus/publish/options.ts";
 import { deriveScheduleId, type Recurrence, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
-import { validatePayload } from "../../core/event/payload.ts";
-import { checkTopic } from "../../core/event/topic.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
-import {
-  type Clock,
-  formatEpochMs,
-  MAX_SKEW_MS,
-  parseEpochMs,
-  systemClock,
-  toEpochMs,
-} from "../../platform/time/clock.ts";
+import { type Clock, formatEpochMs, MAX_SKEW_MS, systemClock, toEpochMs } from "../../platform/time/clock.ts";
 import { formatMetadata } from "./event_table.ts";
 import { PRODUCER_SCHEMA, Producers } from "./producers.ts";
 
@@ -86,13 +77,9 @@ export interface NewEvent extends Omit<PublishOptions, "due" | "cron" | "timeZon
  * @throws {RefusedEventError} If the payload is too long, or an option is invalid.
  */
 export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEvent | Promise<NewEvent> {
-  const { topic, options: rawOptions = {} } = raw;
-  checkTopic(topic);
-  const bytes = validatePayload(topic, raw.payload);
-  // The caller may change its bytes before they are written, or before a subscriber of this process has read them.
-  const payload = bytes === raw.payload ? new Uint8Array(bytes) : bytes;
-  const recurrence = resolveRecurrence(topic, rawOptions);
-  const options = normalizePublishOptions(topic, rawOptions);
+  const { topic } = raw;
+  const [payload, options] = checkPublish(topic, raw.payload, raw.options);
+  const recurrence = raw.options && resolveRecurrence(topic, raw.options);
   const { headers, via, time, sync, producer, deduplicationId, deduplicationWindow, due } = options;
   const event = { topic, payload, headers, via, time, sync, producer, deduplicationId, deduplicationWindow };
   if (recurrence !== undefined) {
@@ -104,9 +91,8 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   }
   if (due === undefined) return event;
   const id = deriveScheduleId(topic, payload, options);
-  const lateMs = toEpochMs(clock()) - parseEpochMs(due);
-  if (lateMs < 0) return { ...event, schedule: { id, due } };
-  return { ...event, headers: deductLateness(headers, lateMs), replaces: id };
+  const overdue = resolveOverdue(options, clock);
+  return overdue ? { ...event, headers: overdue.headers, replaces: id } : { ...event, schedule: { id, due } };
 }
 
 /** Whether only the ledger can decide about an event. */

@@ -5,12 +5,10 @@
  */
 import { createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import type { EventParts } from "../event/event.ts";
-import { validatePayload } from "../event/payload.ts";
-import { checkTopic } from "../event/topic.ts";
 import { AbstractBus } from "./abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "./bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
-import { checkCapabilities, normalizePublishOptions } from "./publish/options.ts";
+import { checkCapabilities, checkPublish } from "./publish/options.ts";
 import type { Log, LogQuery } from "./subscription/log.ts";
 import { LogSubscription } from "./subscription/log_subscription.ts";
 import { type TailListener, Tails } from "./subscription/tail.ts";
@@ -71,13 +69,10 @@ export abstract class LogBus<Offset> extends AbstractBus {
 
   /** Validates an event, and appends it to the log. */
   async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<Published> {
-    checkTopic(topic);
-    const bytes = validatePayload(topic, payload);
-    const checked = normalizePublishOptions(topic, options);
+    const [bytes, checked] = checkPublish(topic, payload, options);
     checkCapabilities(topic, checked, this.capabilities);
     const { headers, via, time: originalTime } = checked;
-    const copy = bytes === payload ? new Uint8Array(bytes) : bytes;
-    return await this.append({ time: formatTime(clock()), originalTime, topic, payload: copy, headers, via }, checked);
+    return await this.append({ time: formatTime(clock()), originalTime, topic, payload: bytes, headers, via }, checked);
   }
 
   /** Subscribes to the log. */

@@ -1,10 +1,10 @@
 /**
- * Checks the options of a published event, and those of an idempotent producer.
+ * Checks a published event and its options, and those of an idempotent producer.
  *
  * @module
  */
 import { BusError, RefusedEventError } from "../../../platform/errors/bus_error.ts";
-import { formatTime, parseEpochMs, systemClock } from "../../../platform/time/clock.ts";
+import { type Clock, formatTime, parseEpochMs, systemClock, toEpochMs } from "../../../platform/time/clock.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import type { EventHeaders } from "../../event/event.ts";
 import {
@@ -15,9 +15,24 @@ import {
   readPriority,
   readTtlMs,
 } from "../../event/headers.ts";
+import { validatePayload } from "../../event/payload.ts";
+import { checkTopic } from "../../event/topic.ts";
 import type { ProducerSequence, PublishOptions } from "../bus.ts";
 import type { Capabilities } from "../capabilities.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
+
+/**
+ * Checks the arguments of `publish` for a backend that stores or queues the payload.
+ *
+ * @returns the normalized options, and a payload of its own, since the caller may change its bytes meanwhile
+ * @throws {TopicError} If the topic breaks a rule.
+ * @throws {RefusedEventError} If the payload is too long, or an option is invalid.
+ */
+export function checkPublish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}) {
+  checkTopic(topic);
+  const bytes = validatePayload(topic, payload);
+  return [bytes === payload ? new Uint8Array(bytes) : bytes, normalizePublishOptions(topic, options)] as const;
+}
 
 /**
  * Checks the options, by the same rules for each backend.
@@ -49,11 +64,23 @@ export function normalizePublishOptions(topic: string, options: PublishOptions):
     time: originalTime,
     due: resolveDueTime(topic, options),
   };
-  if (checked.due === undefined || deduplicationId !== undefined) return checked;
-  const now = formatTime(systemClock());
-  if (checked.due > now) return checked;
-  const remaining = deductLateness(checked.headers, parseEpochMs(now) - parseEpochMs(checked.due));
-  return { ...checked, headers: remaining, ttlMs: ttlMs && readTtlMs(remaining), due: undefined };
+  return deduplicationId === undefined ? resolveOverdue(checked) ?? checked : checked;
+}
+
+/**
+ * Returns the options with which an event is published at once, if its `due` has passed. They lack the key, which has
+ * named a schedule.
+ */
+export function resolveOverdue(options: PublishOptions, clock: Clock = systemClock): PublishOptions | undefined {
+  if (options.due === undefined || options.due > formatTime(clock())) return undefined;
+  const headers = deductLateness(options.headers, toEpochMs(clock()) - parseEpochMs(options.due));
+  return {
+    ...options,
+    headers,
+    ttlMs: options.ttlMs && readTtlMs(headers),
+    due: undefined,
+    deduplicationId: undefined,
+  };
 }
 
 /** Returns the headers of an event that is published late. Its time to live counts from when it was due. */
