@@ -150,7 +150,7 @@ class EncodedEvent {
     const value = this.event.value();
     if (!needsTextMark(value)) return undefined;
     const envelope = formatJsonEnvelope(sanitizeTopic(topic), JSON.stringify(value), removeTextMark(headers));
-    return addRefresh(createFrame(envelope, this.#time), this.#expires, topic);
+    return addRefresh(createFrame(envelope, this.#time), this.#expires, this.event);
   }
 }
 
