@@ -332,17 +332,18 @@ async function* readWaitingJobs({ consumer: { stream, filters, matches }, info }
 /** Counts the jobs that no worker has had yet, and finds the time of the next one. */
 async function measureBacklog(group: Group): Promise<{ count: number; time?: string }> {
   const { consumer: { stream, filters }, info: { config, delivered, num_pending } } = group;
-  // NATS 2.9 can count too few events for a group that began with new ones.
-  const isCounted = !stream.connection.isVersion29;
-  if (isCounted && num_pending === 0) return { count: 0 };
   const { prefix } = stream;
-  const subjects = config.filter_subjects ?? [config.filter_subject];
-  const isExact = (subject: string | undefined) =>
+  const subjects = config.filter_subjects ?? [config.filter_subject ?? `${prefix}.>`];
+  const isExact = (subject: string) =>
     filters.some((filter) => filterToSubject(prefix, filter) === subject && hasExactSubject(prefix, filter));
-  if (isCounted && subjects.every(isExact)) {
+  // NATS 2.9 can count too few events for a group that began with new ones.
+  if (!stream.connection.isVersion29) {
     const seq = delivered.stream_seq + 1;
     const next = await Promise.all(subjects.map((subject) => fetchStoredEvent(stream, { seq, next_by_subj: subject })));
-    return { count: num_pending, time: next.flatMap((event) => event?.time ?? []).sort()[0] };
+    const times = next.flatMap((event) => event?.time ?? []).sort();
+    if (times.length === 0) return { count: 0 };
+    // The server counts an event only a moment after it has acknowledged it.
+    if (subjects.every(isExact)) return { count: Math.max(num_pending, times.length), time: times[0] };
   }
   // The subjects select more than the filters do, so JetStream's count includes events that are not jobs.
   let count = 0;

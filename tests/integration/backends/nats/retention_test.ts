@@ -50,7 +50,8 @@ testOnNats("a group that begins with new events counts each as a waiting job", S
   await jobs.ready;
   await jobs.return();
   for (const topic of ["b", "c", "b"]) await bus.publish(topic, "");
-  assert.equal((await bus.groups?.list())?.[0].jobs.waiting, 3);
+  // The server counts an event only a moment after it has acknowledged it.
+  await until("the count of all jobs", async () => (await bus.groups?.list())?.[0].jobs.waiting === 3);
 });
 
 const GROUP_FILTERS = {
