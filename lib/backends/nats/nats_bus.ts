@@ -268,7 +268,8 @@ export class NatsBus extends AbstractBus {
         throw new RefusedEventError(message, { code: "unsupported" });
       }
       const { delayed } = session;
-      const event = { topic, payload: bytes, options: checked };
+      // The options may be the caller's own object, and a schedule reads them later.
+      const event = { topic, payload: bytes, options: { ...checked } };
       // `add` refuses a server without schedules.
       if (overdue === undefined || !delayed.isSupported) return this.#track(delayed.add(event, dueOrRecurrence));
       return this.#track(delayed.supersede(event, append(session, overdue)));

@@ -106,6 +106,15 @@ Deno.test("of the schedules with one key that are added together on NATS, the la
   assert.deepEqual(await storedTexts(bus), ["now"]);
 });
 
+Deno.test("recurring events on NATS keep their keys when the caller reuses its options", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = new NatsBus(server.url(), STREAM);
+  await bus.publish("connect", "");
+  const options = { cron: "0 0 1 1 *", timeZone: "UTC" };
+  await Promise.all(["a", "b"].map((key) => bus.publish("n", "", Object.assign(options, { deduplicationId: key }))));
+  assert.equal((await bus.later?.list())?.length, 2);
+});
+
 Deno.test("NATS does not store a retry after its window, or after its due time", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), STREAM);
