@@ -6,6 +6,7 @@ import { benchApplication } from "./application/mod.ts";
 import { benchDashboard } from "./dashboard.ts";
 import { benchDirectory } from "./directory.ts";
 import { benchDurable } from "./durable.ts";
+import { benchFairness } from "./fairness/mod.ts";
 import { benchFilters } from "./filters.ts";
 import { benchHub } from "./hub.ts";
 import type { Row } from "./measure.ts";
@@ -32,6 +33,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   filters: benchFilters,
   ninep: benchNinep,
   hub: benchHub,
+  fairness: benchFairness,
   restart: benchRestart,
   dashboard: benchDashboard,
   nats: benchNats,

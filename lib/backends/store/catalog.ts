@@ -5,7 +5,7 @@
  */
 import type { CatalogEntry, EventCatalog } from "../../core/bus/catalog.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import type { EventTable, Row } from "./event_table.ts";
 
@@ -34,7 +34,7 @@ export abstract class TableCatalog implements EventCatalog {
       const day = table.ids.parseTime(first.id).slice(0, DAY_LENGTH);
       days.push(day);
       key = findDayBounds(table, day).end;
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
     }
   }
 
@@ -44,7 +44,7 @@ export abstract class TableCatalog implements EventCatalog {
     const { start, end } = findDayBounds(table, day);
     for (let key = start; key < end;) {
       // Yield, since thousands of callers may have waited for the same update.
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
       const rows = this.#readAfter(table, key, PAGE_SIZE);
       yield rows.flatMap((row) => row.key < end ? this.toEntry(row) ?? [] : []);
       key = rows[PAGE_SIZE - 1]?.key ?? end;

@@ -11,7 +11,7 @@ import type { Tails } from "../../core/bus/subscription/tail.ts";
 import { GapError } from "../../core/event/errors.ts";
 import { BusEvent } from "../../core/event/event.ts";
 import { hasPassed } from "../../core/event/headers.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { isOutOfDescriptors } from "../../platform/runtime/errors.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
@@ -106,7 +106,7 @@ export class TableLog implements Log<Offset> {
 
   async locate(head: Offset): Promise<LogStart<Offset>> {
     // Yield, since thousands of subscriptions may have waited for the same update.
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
     const { from } = this.#query;
     const after = typeof from === "object" && "after" in from ? from.after : undefined;
     if (after !== undefined && !this.#ids.isId(after)) return { after: parsePosition(after, this.#ids) };
@@ -195,7 +195,7 @@ export class TableLog implements Log<Offset> {
       for (const row of rows) if (this.#matches(row) && row.key < this.#endKey && ++found === count) return row;
       if (rows.length < limit) break;
       [before, limit] = [rows[limit - 1], ROWS_PER_PAGE];
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
     }
   }
 
@@ -205,7 +205,7 @@ export class TableLog implements Log<Offset> {
     for (let step = task.next();; step = task.next()) {
       // An empty event clears the retained one.
       if (step.done) return step.value.filter((row) => this.#matches(row) && (scope === "all" || row.bytes > 0));
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
     }
   }
 
@@ -227,7 +227,7 @@ export class TableLog implements Log<Offset> {
       });
       yield this.#toUnpositionedPage(page?.rows ?? []);
       key = page?.lastKey ?? MAX_KEY;
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
     }
   }
 
@@ -244,7 +244,7 @@ export class TableLog implements Log<Offset> {
       if (page === undefined) return;
       yield page;
       after = page.reached;
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
     }
   }
 

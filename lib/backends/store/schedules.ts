@@ -11,6 +11,7 @@ import { deductLateness } from "../../core/bus/publish/options.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { Wakeup } from "../../platform/async/timers.ts";
 import { BusError, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { errorMessage, errorReason, warn } from "../../platform/runtime/errors.ts";
@@ -96,7 +97,7 @@ export class Schedules implements DelayedEvents {
 
   async read(id: string): Promise<EventParts | undefined> {
     // A server may read thousands in a row, and each read is synchronous.
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
     return await this.#use("read", (sql) => readEvent(sql, id));
   }
 

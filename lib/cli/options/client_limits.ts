@@ -8,7 +8,7 @@ import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
 import { parseBytes, parseCount } from "./quantity.ts";
 
-const DEFAULTS = "events=1000,bytes=1M,connections=100,schedules=100,scheduled-bytes=1M";
+const DEFAULTS = "events=1000,bytes=1M,connections=100,schedules=100,scheduled-bytes=1M,cpu=50";
 
 /** The option, for help and the parser. */
 export const LIMIT_OPTION = {
@@ -16,7 +16,8 @@ export const LIMIT_OPTION = {
     value: "LIMITS",
     many: true,
     help: "change the LIMITS of each name with a restricted token, such as events=20; " +
-      `the defaults are ${DEFAULTS.replaceAll(",", ", ")}. Events and bytes are a second, and none lifts a limit. ` +
+      `the defaults are ${DEFAULTS.replaceAll(",", ", ")}. Events and bytes are a second, ` +
+      "cpu is a percentage of the server's time, and none lifts a limit. " +
       "With name=NAME, LIMITS are for that name alone. Can be repeated",
   },
 } as const satisfies OptionTable;
@@ -27,6 +28,7 @@ const WORDS = new Map<string, readonly [keyof ClientLimits, typeof parseBytes]>(
   ["connections", ["connections", parseCount]],
   ["schedules", ["schedules", parseCount]],
   ["scheduled-bytes", ["scheduledBytes", parseBytes]],
+  ["cpu", ["cpu", parseCount]],
 ]);
 
 /**

@@ -6,8 +6,8 @@
  * yields. Each slice has a few milliseconds of work, however many clients ask for it.
  *
  * Waiting tasks resume in FIFO order. They divide each slice, so short tasks finish soon. A new task starts at once
- * while the slice has time left. A step that takes milliseconds and cannot be divided, such as the parsing of a
- * megabyte, waits for {@linkcode yieldForLongStep}.
+ * while the slice has time left. This is for the loops that all clients share. The work of one client takes turns with
+ * that of the others instead: see `fair_share.ts`.
  *
  * @example
  * ```ts
@@ -99,24 +99,20 @@ export function queueMacrotask(callback: () => void): void {
 }
 
 /** Length of a time slice for resumed tasks, in milliseconds. New tasks get as much, or up to twice that. */
-const TIME_SLICE_MS = 2;
-
-/** Time until {@linkcode isTimeSliceOver} returns `true` after {@linkcode yieldForLongStep}, in milliseconds. */
-const LONG_STEP_MS = 10;
+export const TIME_SLICE_MS = 2;
 
 /** Maximum time between two polls for I/O, in milliseconds. */
 const MAX_BURST_MS = 6;
 
 const macrotasks = /* @__PURE__ */ new MacrotaskQueue(MAX_BURST_MS);
 
+/** Calls a function in a macrotask, in which it may work for one time slice. */
+export function queueTimeSlice(callback: () => void): void {
+  macrotasks.enqueue(callback);
+}
+
 /** Functions that resume waiting work. The work that has waited longest comes first. */
 const waiters = /* @__PURE__ */ new Queue<() => void>();
-
-/** Functions that resume the tasks that wait for a long step. */
-const longStepWaiters = /* @__PURE__ */ new Queue<() => void>();
-
-/** When the next long step may begin while other work waits, on the clock of `performance.now()`. */
-let nextLongStepAt = 0;
 
 /** When the running task must yield, on the clock of `performance.now()`. */
 let deadline = 0;
@@ -148,26 +144,9 @@ export function yieldToEventLoop(): Promise<void> {
   });
 }
 
-/**
- * Waits for a time slice long enough for a step of several milliseconds. Such steps wait in a queue of their own, and
- * take half of the time at most while other work waits. So a short request does not wait for the long steps of all
- * other clients.
- */
-export function yieldForLongStep(): Promise<void> {
-  return new Promise((resolve) => {
-    longStepWaiters.push(resolve);
-    if (!isTimeSliceScheduled) scheduleTimeSlice();
-  });
-}
-
-/** Whether no work waits. */
-function isIdle(): boolean {
-  return waiters.size === 0 && longStepWaiters.size === 0;
-}
-
 function scheduleTimeSlice(): void {
   isTimeSliceScheduled = true;
-  macrotasks.enqueue(resumeWaiters);
+  queueTimeSlice(resumeWaiters);
 }
 
 async function resumeWaiters(): Promise<void> {
@@ -178,112 +157,11 @@ async function resumeWaiters(): Promise<void> {
     // Lets the resumed task's microtask run first.
     await undefined;
   }
-  if (longStepWaiters.size > 0 && (waiters.size === 0 || performance.now() >= nextLongStepAt)) {
-    const startedAt = performance.now();
-    // The step may check the deadline.
-    deadline = startedAt + LONG_STEP_MS;
-    longStepWaiters.shift()?.();
-    // The work may pass through some async functions before it does the step. But all of that is done before the next
-    // macrotask.
-    await new Promise<void>((resolve) => macrotasks.enqueue(resolve));
-    const now = performance.now();
-    nextLongStepAt = now + (now - startedAt);
-  }
   isTimeSliceScheduled = false;
-  if (isIdle()) return;
+  if (waiters.size === 0) return;
   scheduleTimeSlice();
   // New work does not wait for all other work.
   deadline = performance.now() + TIME_SLICE_MS;
-}
-
-/** A task that yields after each step of a few microseconds, so that it can be suspended. */
-export type SlicedTask<Result = void> = Generator<undefined, Result>;
-
-/** Minimum bytes of a message or payload that takes a millisecond or more to read or write. */
-export const LARGE_MESSAGE_BYTES = 32 * 1024;
-
-/**
- * Waits for a time slice long enough to encode a large event. Thousands of clients may get room for their next event
- * at the same moment. So after each wait, call this again until it returns `undefined`. Then encode the event at once.
- *
- * @param bytes length of its payload
- * @returns `undefined` if there is time now
- */
-export function yieldBeforeEncoding(bytes: number): Promise<void> | undefined {
-  return bytes > LARGE_MESSAGE_BYTES && isTimeSliceOver() ? yieldForLongStep() : undefined;
-}
-
-/** Number of steps between two deadline checks. */
-const STEPS_PER_CLOCK_CHECK = 32;
-
-/** Suspends the task if its time slice has expired. Use it before a step that takes a millisecond. */
-export function* endExpiredSlice(): SlicedTask {
-  if (!isTimeSliceOver()) return;
-  // Empty steps force the runner's next deadline check.
-  for (let steps = 0; steps < STEPS_PER_CLOCK_CHECK; steps++) yield;
-}
-
-/**
- * Runs a task until the time slice expires.
- *
- * @param task a new or suspended task
- * @returns whether the task has finished
- */
-export function runTimeSlice(task: SlicedTask): boolean {
-  do {
-    if (runFewSteps(task)) return true;
-  } while (!isTimeSliceOver());
-  return false;
-}
-
-/**
- * Runs a few steps of a task without reading the clock. These suffice for most clients.
- *
- * @param task a new or suspended task
- * @returns whether the task has finished
- */
-export function runFewSteps(task: SlicedTask): boolean {
-  for (let steps = 0; steps < STEPS_PER_CLOCK_CHECK; steps++) {
-    if (task.next().done) return true;
-  }
-  return false;
-}
-
-/**
- * Yields, then runs a task to completion in time slices.
- *
- * @param task a new or suspended task
- * @param shouldContinue whether to continue
- */
-export async function finishSlicedTask(task: SlicedTask, shouldContinue: () => boolean): Promise<void> {
-  do await yieldToEventLoop(); while (shouldContinue() && !runTimeSlice(task));
-}
-
-/**
- * Runs the sliced tasks of a server, and cancels them when the server closes.
- */
-export class SlicedTaskRunner {
-  readonly #unfinished = new Set<Promise<void>>();
-  #closed = false;
-
-  /**
-   * Yields, then runs a task to completion in time slices, unless the server closes.
-   *
-   * @param task a new or suspended task
-   * @param shouldContinue whether to continue
-   */
-  async finish(task: SlicedTask, shouldContinue = () => true): Promise<void> {
-    const finished = finishSlicedTask(task, () => !this.#closed && shouldContinue());
-    this.#unfinished.add(finished);
-    await finished;
-    this.#unfinished.delete(finished);
-  }
-
-  /** Cancels the tasks. Resolves when all have stopped. */
-  async close(): Promise<void> {
-    this.#closed = true;
-    await Promise.all(this.#unfinished);
-  }
 }
 
 /** Number of subscriptions that return an event in the same time slice. For a 9P server, this takes 10 ms. */

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { Queue } from "./queue.ts";
+import { FairQueue } from "./fair_share.ts";
 
-/** Runs a limited number of tasks at once. The others wait in FIFO order. */
+/** Runs a limited number of tasks at once. The others wait, and their accounts take turns. */
 export class Semaphore {
   readonly #maxConcurrency: number;
-  readonly #waiters = new Queue<() => void>();
+  readonly #waiters = new FairQueue();
   #running = 0;
 
   /** @param maxConcurrency maximum number of tasks that run at once */
@@ -19,13 +19,11 @@ export class Semaphore {
   /** Runs a task when fewer than the maximum number of others are running. */
   async run<Result>(task: () => Promise<Result>): Promise<Result> {
     if (this.#running < this.#maxConcurrency) this.#running++;
-    else await new Promise<void>((resolve) => this.#waiters.push(resolve));
+    else await this.#waiters.wait();
     try {
       return await task();
     } finally {
-      const next = this.#waiters.shift();
-      if (next === undefined) this.#running--;
-      else next();
+      if (this.#waiters.resumeNext() === undefined) this.#running--;
     }
   }
 }

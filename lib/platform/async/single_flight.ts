@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { runForAll } from "./fair_share.ts";
 
 /** Serializes tasks, and coalesces pending ones with the same key. */
 export class SingleFlight {
@@ -32,7 +33,7 @@ export class SingleFlight {
 
   /** Runs a task that no caller shares, after all earlier ones. */
   runExclusive<Result>(task: () => Promise<Result>): Promise<Result> {
-    const done = this.#lastTask.then(task);
+    const done = runForAll(() => this.#lastTask.then(task));
     this.#lastTask = done.catch(() => {});
     return done;
   }

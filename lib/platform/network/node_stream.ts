@@ -7,7 +7,7 @@
  */
 import { Buffer } from "node:buffer";
 import { Duplex } from "node:stream";
-import { isTimeSliceOver } from "../async/event_loop.ts";
+import { Client, isTurnOver, runFor, waitForTurn } from "../async/fair_share.ts";
 import { errorMessage } from "../runtime/errors.ts";
 import type { MemoryOwner, SendBufferBudget } from "../runtime/memory_budget.ts";
 import { closeStream, type DuplexStream } from "./byte_stream.ts";
@@ -24,10 +24,12 @@ const LARGE_CHUNK_BYTES = 64 * 1024;
 
 type StreamCallback = (error?: Error | null) => void;
 
-/** A `Duplex` over a connection. A busy one yields between reads, so that it starves no others. */
+/** A `Duplex` over a connection. It hands on the received bytes in the turns of its client. */
 export class NodeStream extends Duplex {
   /** The underlying connection. */
   readonly connection: DuplexStream;
+  /** The client that pays for the handling of the received bytes. */
+  client = new Client();
   /** Number of bytes received. */
   bytesRead = 0;
   /** Number of bytes that the kernel has accepted. */
@@ -74,28 +76,29 @@ export class NodeStream extends Duplex {
   }
 
   override _read(): void {
-    if (this.#readPause !== undefined) {
-      this.#resizeReadBuffer(MIN_READ_BYTES);
-      this.#readPause.then(() => this.#readChunk());
-    } else if (this.#readBuffer.length === MAX_READ_BYTES && isTimeSliceOver()) {
-      // A read of a busy connection returns at once. Only before a timer does Deno poll the other sockets.
-      setTimeout(() => this.#readChunk());
-    } else {
-      this.#readChunk();
-    }
+    this.#readChunk().catch((error) => this.destroy(error));
   }
 
-  #readChunk(): void {
-    this.connection.read(this.#readBuffer).then((count) => {
-      if (count === null) return this.push(null);
-      const chunk = Buffer.from(this.#readBuffer.subarray(0, count));
-      const { length } = this.#readBuffer;
-      this.#resizeReadBuffer(
-        count === length ? Math.min(2 * length, MAX_READ_BYTES) : count < length / 8 ? MIN_READ_BYTES : length,
-      );
-      this.bytesRead += count;
-      this.push(chunk);
-    }).catch((error) => this.destroy(error));
+  async #readChunk(): Promise<void> {
+    if (this.#readPause !== undefined) {
+      this.#resizeReadBuffer(MIN_READ_BYTES);
+      await this.#readPause;
+    }
+    const count = await this.connection.read(this.#readBuffer);
+    if (count === null) return void this.push(null);
+    const chunk = Buffer.from(this.#readBuffer.subarray(0, count));
+    const { length } = this.#readBuffer;
+    this.#resizeReadBuffer(
+      count === length ? Math.min(2 * length, MAX_READ_BYTES) : count < length / 8 ? MIN_READ_BYTES : length,
+    );
+    this.bytesRead += count;
+    await runFor(this.client, () => this.#pushInTurn(chunk));
+  }
+
+  /** All that the bytes cause happens in the client's turn: parsing, answers to pings, and refusals. */
+  async #pushInTurn(chunk: Buffer): Promise<void> {
+    if (isTurnOver()) await waitForTurn();
+    this.push(chunk);
   }
 
   #resizeReadBuffer(bytes: number): void {

@@ -24,8 +24,16 @@ interface BufferConstructor {
   concat(parts: readonly Uint8Array[]): Uint8Array;
 }
 
+/** The parts of `AsyncLocalStorage` that this code uses. */
+export interface AsyncStorage<Store> {
+  getStore(): Store | undefined;
+  run<Result>(store: Store, task: () => Result): Result;
+}
+
 interface NodeProcess {
   env: object;
+  nextTick(callback: () => void): void;
+  getBuiltinModule(name: "node:async_hooks"): { AsyncLocalStorage: new <Store>() => AsyncStorage<Store> };
   getBuiltinModule(name: "node:stream"): { Duplex: new (options: DuplexOptions) => Duplex };
   getBuiltinModule(name: "node:buffer"): { Buffer: BufferConstructor };
   getBuiltinModule(name: "node:crypto"): { hash(algorithm: string, text: string, encoding: "hex"): string };

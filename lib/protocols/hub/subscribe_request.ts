@@ -8,7 +8,7 @@ import type { Position } from "../../core/bus/position/position.ts";
 import { parsePeriod } from "../../core/bus/subscription/period.ts";
 import { eventNameToTopic } from "../../core/event/topic.ts";
 import { checkFilter, FilterError, isLiteral } from "../../core/filter/filter.ts";
-import type { SlicedTask } from "../../platform/async/event_loop.ts";
+import type { SlicedTask } from "../../platform/async/sliced_task.ts";
 import { type Envelope, EnvelopeError, MAX_SEARCH_TERM_LENGTH, MAX_SEARCH_TERMS } from "./envelope.ts";
 import { readMembers } from "./message.ts";
 

@@ -12,7 +12,7 @@ import {
 } from "../../core/work/fields.ts";
 import type { JobAction } from "../../core/work/job.ts";
 import { checkGroupName, type WorkRequest } from "../../core/work/work.ts";
-import type { SlicedTask } from "../../platform/async/event_loop.ts";
+import type { SlicedTask } from "../../platform/async/sliced_task.ts";
 import { EnvelopeError, toRecord } from "./envelope.ts";
 import { readMembers } from "./message.ts";
 import { parseFilters } from "./subscribe_request.ts";

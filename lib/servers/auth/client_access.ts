@@ -9,6 +9,7 @@ import { isScheduled } from "../../core/bus/publish/options.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { type Client, getClient, isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
@@ -38,6 +39,7 @@ interface WatchedSession {
   token: string;
   /** The name of the client. */
   readonly name: string | undefined;
+  readonly client: Client | undefined;
   readonly listener: AccessListener;
   timer: Timer | undefined;
 }
@@ -88,7 +90,7 @@ export class ClientAccess {
    * @throws {BusError} If the token cannot be checked now.
    */
   async authenticate(request: Request): Promise<Access | undefined> {
-    const access = await this.#resolveAccess(request, undefined, BEARER_HINT);
+    const access = await this.#logIn(request, undefined, BEARER_HINT);
     if (access?.mustSign) throw new HttpError(401, SIGNED_ONLY_REASON, { "www-authenticate": "Bearer" });
     return access;
   }
@@ -100,9 +102,8 @@ export class ClientAccess {
    * @throws {BusError} If the token cannot be checked now.
    */
   async authenticatePublisher(request: Request): Promise<Access | undefined> {
-    if (this.#verifier === undefined) return undefined;
-    const urlToken = readUrlToken(request);
-    const access = await this.#resolveAccess(request, urlToken, `${BEARER_HINT}, or for a webhook as ?token=TOKEN`);
+    const urlToken = this.#verifier === undefined ? undefined : readUrlToken(request);
+    const access = await this.#logIn(request, urlToken, `${BEARER_HINT}, or for a webhook as ?token=TOKEN`);
     if (urlToken === undefined || access === undefined || access.mayOnlyPublish) return access;
     const clientName = formatClientName(access);
     throw new HttpError(
@@ -110,6 +111,18 @@ export class ClientAccess {
       `cannot accept the token of ${clientName} in the URL or by Basic authentication: it can do more than ` +
         `publish; send it ${BEARER_HINT}, or create one for URLs with ollie token add FILE NAME --pub FILTER`,
     );
+  }
+
+  /** Finds the permissions of a request. The rest of the request runs in the turns of its name. */
+  async #logIn(request: Request, urlToken: string | undefined, hint: string): Promise<Access | undefined> {
+    const client = getClient();
+    const access = await this.#resolveAccess(request, urlToken, hint);
+    if (client === undefined) return access;
+    this.limiter.assignAccount(client, access);
+    if (!client.account.isLimited || !isTurnOver()) return access;
+    await waitForTurn();
+    // The permissions may have changed meanwhile.
+    return await this.#resolveAccess(request, urlToken, hint);
   }
 
   async #resolveAccess(request: Request, urlToken: string | undefined, hint: string): Promise<Access | undefined> {
@@ -149,7 +162,7 @@ export class ClientAccess {
     const login = this.#logins.get(request);
     if (login === undefined) return { stop() {} };
     const { token, access, verifier } = login;
-    const session: WatchedSession = { token, name: access.name, listener, timer: undefined };
+    const session: WatchedSession = { token, name: access.name, client: getClient(), listener, timer: undefined };
     this.#sessions.add(session);
     this.#scheduleExpiry(session, access);
     // The tokens may have changed since the client sent its request.
@@ -165,8 +178,7 @@ export class ClientAccess {
     if (access.mustSign) throw new BusError("forbidden", SIGNED_ONLY_REASON);
     if (!this.#sessions.has(session) || access.name !== session.name) return access;
     session.token = token;
-    this.#scheduleExpiry(session, access);
-    await session.listener(access);
+    await this.#applyAccess(session, access);
     return access;
   }
 
@@ -200,7 +212,12 @@ export class ClientAccess {
     // The name decides which `direct:NAME` the client may read, and which jobs and subscriptions belong to it.
     if (access.name !== session.name) return this.#revoke(session, "the token has another name now");
     if (access.mustSign) return this.#revoke(session, SIGNED_ONLY_REASON);
+    await this.#applyAccess(session, access);
+  }
+
+  async #applyAccess(session: WatchedSession, access: Access): Promise<void> {
     this.#scheduleExpiry(session, access);
+    if (session.client !== undefined) this.limiter.assignAccount(session.client, access);
     await session.listener(access);
   }
 

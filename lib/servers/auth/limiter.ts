@@ -13,6 +13,7 @@ import { isScheduled } from "../../core/bus/publish/options.ts";
 import { deriveScheduleId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../core/event/event.ts";
 import { toPayloadBytes } from "../../core/event/payload.ts";
+import { Account, type Client } from "../../platform/async/fair_share.ts";
 import { Semaphore } from "../../platform/async/semaphore.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
@@ -52,6 +53,13 @@ export interface ClientLimits {
    * @default {1_048_576}
    */
   readonly scheduledBytes?: number;
+  /**
+   * Percent of the server's time that its requests may take. Beyond that, they wait. At any value, all its connections
+   * together get as many turns as one other client.
+   *
+   * @default {50}
+   */
+  readonly cpu?: number;
 }
 
 /** Options of a {@linkcode ClientLimiter}: the limits of each name, and exceptions. */
@@ -93,6 +101,7 @@ const LIMITS = {
   connections: ["connections", "connections"],
   schedules: ["schedules", "pending schedules"],
   scheduledBytes: ["scheduled-bytes", "bytes in pending schedules"],
+  cpu: ["cpu", "percent of the server's time"],
 } as const satisfies Record<keyof ClientLimits, unknown>;
 
 const BURST_MS = 5000;
@@ -114,6 +123,7 @@ const SWEEP_INTERVAL_MS = 60_000;
 class Usage implements LimitedUser {
   readonly name: string;
   readonly limits: Required<ClientLimits>;
+  readonly account: Account;
   /** Two token buckets, each as the time at which it is full again (GCRA). */
   readonly refilledAt = { events: 0, bytes: 0 };
   connections = 0;
@@ -126,9 +136,10 @@ class Usage implements LimitedUser {
   /** Number of requests that hold or await that mutex. */
   scheduling = 0;
 
-  constructor(name: string, limits: Required<ClientLimits>) {
+  constructor(name: string, limits: Required<ClientLimits>, onThrottled: (usage: Usage) => void) {
     this.name = name;
     this.limits = limits;
+    this.account = new Account(limits.cpu / 100, () => onThrottled(this));
   }
 
   /** The rate whose bucket is emptier, and the time until it admits an event. */
@@ -201,7 +212,8 @@ export class ClientLimiter {
   constructor(options: ClientLimiterOptions = {}) {
     const { names = {}, maxConnections = Infinity, log = () => {} } = options;
     const connections = Math.min(DEFAULT_CONNECTIONS, Math.max(1, Math.floor(maxConnections / 4)));
-    const defaults = { events: 1000, bytes: 1024 * 1024, connections, schedules: 100, scheduledBytes: 1024 * 1024 };
+    const bytes = 1024 * 1024;
+    const defaults = { events: 1000, bytes, connections, schedules: 100, scheduledBytes: bytes, cpu: 50 };
     this.#defaults = resolveLimits(options, defaults);
     this.#limitsByName = new Map(
       Object.entries(names).map(([name, limits]) => [name, resolveLimits(limits, this.#defaults)]),
@@ -251,6 +263,11 @@ export class ClientLimiter {
   /** Returns the user that a client counts for in a server's quotas; `undefined` if it has no limits. */
   findUser(access: Access | undefined): LimitedUser | undefined {
     return this.#findUsage(access);
+  }
+
+  /** Charges the further time of a client to its name. A client without limits gets an account of its own. */
+  assignAccount(client: Client, access: Access | undefined): void {
+    client.account = this.#findUsage(access)?.account ?? client.ownAccount;
   }
 
   /** Counts a connection, until the first call of the returned function. */
@@ -355,7 +372,9 @@ export class ClientLimiter {
     let usage = this.#usageByName.get(name);
     if (usage === undefined) {
       this.#sweep();
-      this.#usageByName.set(name, usage = new Usage(name, this.#limitsByName.get(name) ?? this.#defaults));
+      const limits = this.#limitsByName.get(name) ?? this.#defaults;
+      usage = new Usage(name, limits, (throttled) => this.#recordHit(throttled, "cpu", "slow down"));
+      this.#usageByName.set(name, usage);
     }
     return usage;
   }
@@ -381,6 +400,7 @@ function resolveLimits(given: ClientLimits, defaults: Required<ClientLimits>): R
     connections: resolve("connections"),
     schedules: resolve("schedules"),
     scheduledBytes: resolve("scheduledBytes"),
+    cpu: resolve("cpu"),
   };
 }
 

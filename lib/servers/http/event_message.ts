@@ -7,7 +7,7 @@
  */
 import { Buffer } from "node:buffer";
 import { type EventHeaders, readPayload, TEXT_MARK } from "../../core/event/event.ts";
-import { LARGE_MESSAGE_BYTES, yieldForLongStep } from "../../platform/async/event_loop.ts";
+import { LARGE_MESSAGE_BYTES, waitForLongTurn } from "../../platform/async/fair_share.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
@@ -138,7 +138,7 @@ async function readAndDecode(
   if (encoding === "identity") return rawBody;
   const { gunzipSync } = await import("node:zlib");
   // A few kilobytes can take milliseconds to decode.
-  await yieldForLongStep();
+  await waitForLongTurn();
   try {
     // The result is a part of a larger buffer.
     return new Uint8Array(gunzipSync(rawBody, { maxOutputLength: limits.maxBytes }));
@@ -175,7 +175,7 @@ async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Pr
       if (!body.add(chunk)) throw createOverloadError();
     }
     // The caller may parse it. Thousands of clients can complete a body at the same time, so always wait.
-    if (body.size > LARGE_MESSAGE_BYTES) await yieldForLongStep();
+    if (body.size > LARGE_MESSAGE_BYTES) await waitForLongTurn();
     // The memory budget may have evicted this body meanwhile. Without this check, the event would be empty.
     if (body.isDropped) throw createOverloadError();
     return body.take();

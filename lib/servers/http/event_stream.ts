@@ -10,12 +10,8 @@ import type { Position, StartPosition } from "../../core/bus/position/position.t
 import { REJECT_ON_LOSS } from "../../core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import type { BusEvent, EventKey } from "../../core/event/event.ts";
-import {
-  isTimeSliceOver,
-  queueMacrotask,
-  yieldBeforeEncoding,
-  yieldToEventLoop,
-} from "../../platform/async/event_loop.ts";
+import { queueMacrotask } from "../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../platform/async/fair_share.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
 import { type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
@@ -182,7 +178,7 @@ export class EventStream {
   async #pull(): Promise<void> {
     const batch: Uint8Array[] = this.#batch = [];
     // Many clients can replay thousands of events at once.
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
     const isLast = await this.#fillBatch(batch);
     this.#batch = undefined;
     if (this.#controller === undefined) return;
@@ -381,7 +377,7 @@ class RecordSource {
           return this.#formatError(error);
         }
       }
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
     }
     return undefined;
   }

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Bus } from "../../core/bus/bus.ts";
-import type { SlicedTaskRunner } from "../../platform/async/event_loop.ts";
+import type { SlicedTaskRunner } from "../../platform/async/sliced_task.ts";
 import type { DropLog } from "../../platform/network/drop_log.ts";
 import type { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
 import type { ClientLimiter } from "../auth/limiter.ts";

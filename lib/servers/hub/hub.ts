@@ -28,7 +28,7 @@ import { type BatchEvent, type BatchOptions, type PublishResult, unwrapResult } 
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import type { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { validatePayload } from "../../core/event/payload.ts";
-import { SlicedTaskRunner } from "../../platform/async/event_loop.ts";
+import { SlicedTaskRunner } from "../../platform/async/sliced_task.ts";
 import { computeBackoffMs, waitAtMost } from "../../platform/async/timers.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { createDropLog } from "../../platform/network/drop_log.ts";

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { SlicedTask, SlicedTaskRunner } from "../../platform/async/event_loop.ts";
+import { runForAll } from "../../platform/async/fair_share.ts";
+import type { SlicedTask, SlicedTaskRunner } from "../../platform/async/sliced_task.ts";
 import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { EnvelopeError } from "../../protocols/hub/envelope.ts";
@@ -106,7 +107,7 @@ export class Presence {
     this.#changedRooms.add(room);
     this.#reportTimer ??= setTimeout(() => {
       this.#reportTimer = undefined;
-      this.#longTasks.finish(this.#reportChangedRooms());
+      runForAll(() => this.#longTasks.finish(this.#reportChangedRooms()));
     }, REPORT_DELAY_MS);
   }
 

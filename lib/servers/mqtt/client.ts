@@ -5,6 +5,7 @@
  * @module
  */
 import type { Duplex } from "node:stream";
+import { Client, runFor } from "../../platform/async/fair_share.ts";
 import { Queue } from "../../platform/async/queue.ts";
 import { type ByteStream, closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
@@ -108,7 +109,7 @@ export class MqttClient implements FilterOwner {
       return this.close();
     }
     const stream = unreadFirstByte(this.#stream, first[0]);
-    if (first[0] >> 4 === CONNECT) return await this.#serveMqtt(stream);
+    if (first[0] >> 4 === CONNECT) return await runFor(new Client(), () => this.#serveMqtt(stream));
     const { http, app } = this.#host;
     let serving: Promise<void> | undefined;
     const connection = this.#http = http.serve(stream, (request, { address, upgrade }) =>

@@ -8,7 +8,7 @@ import type { Subscription } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
 import type { BusEvent } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/headers.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { getDeliveryQos, isPublishedBy } from "../../protocols/mqtt/message.ts";
 import type { ConnectedClient } from "./connected_client.ts";
@@ -67,7 +67,7 @@ export class ClientSubscription implements FeedReceiver, Sender {
       this.state.needsRetained = false;
       const options = { from: "retained", until: "now", onGap: onMissed, onUnreadable: onMissed } as const;
       for await (const event of this.#retainedQuery = bus.subscribe(filters.filters, options)) {
-        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (isTurnOver()) await waitForTurn();
         await this.#sendWithBackpressure(event);
       }
       this.#retainedQuery = undefined;

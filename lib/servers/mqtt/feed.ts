@@ -8,7 +8,7 @@
 import type { Bus, Subscription } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import type { BusEvent } from "../../core/event/event.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
 import { type BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import type { BusFilters } from "../../protocols/mqtt/topic.ts";
 
@@ -59,7 +59,11 @@ export class Feed {
    */
   async join(receiver: FeedReceiver): Promise<void> {
     this.#receivers.add(receiver);
-    if (this.#subscription !== undefined) return await this.#subscription.ready;
+    const isShared = this.options.filters.shareName !== undefined;
+    await (this.#subscription ?? (isShared ? runForAll(() => this.#subscribe()) : this.#subscribe())).ready;
+  }
+
+  #subscribe(): Subscription {
     const { bus, filters: { filters }, offlineState, onMissed } = this.options;
     const resumable = offlineState === "position";
     const from = this.#position === undefined ? "now" : { after: this.#position };
@@ -75,7 +79,7 @@ export class Feed {
       if (error instanceof SlowConsumerError) onMissed(error);
       for (const receiver of this.#receivers) receiver.fail(error);
     });
-    await subscription.ready;
+    return subscription;
   }
 
   /** Removes a receiver. After the last one, cancels the subscription to the bus, unless the feed keeps it. */
@@ -114,7 +118,7 @@ export class Feed {
     await subscription.ready;
     if (this.#subscription === subscription) this.#advancePosition();
     for await (const event of subscription) {
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
       if (this.#subscription !== subscription) return;
       const { promise: released, resolve: release } = Promise.withResolvers<void>();
       this.#pending = { event, release };

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
 import { type ByteStream, closeStream, ReadBuffer } from "../../platform/network/byte_stream.ts";
 import type { MemoryBudget, MemoryOwner } from "../../platform/runtime/memory_budget.ts";
@@ -123,7 +123,7 @@ export class PacketStream {
           }
           if (bytes.length >= headerBytes + remainingLength) {
             // Thousands of clients can complete a packet at the same time.
-            if (isTimeSliceOver()) await yieldToEventLoop();
+            if (isTurnOver()) await waitForTurn();
             this.#input.consume(headerBytes + remainingLength);
             return parsePacket(bytes.subarray(0, headerBytes + remainingLength), this.dialect, maxSubscriptions);
           }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
 import { type BusFilters, toBusFilters } from "../../protocols/mqtt/topic.ts";
@@ -44,7 +44,7 @@ export class ClientSubscriber {
     const { session } = this.#client;
     // An earlier connection may have had a token with the same name and more permissions.
     for (const [filter, { feed }] of session.subscriptions) {
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
       if (this.#hasEnded) return () => {};
       if (!this.#mayRead(feed.options.filters)) session.unsubscribe(filter);
     }
@@ -64,7 +64,7 @@ export class ClientSubscriber {
     const granted: number[] = [];
     for (const requested of subscriptions) {
       // The first filter does not wait, so that a later PUBLISH of another client does not overtake it.
-      if (granted.length > 0 && isTimeSliceOver()) await yieldToEventLoop();
+      if (granted.length > 0 && isTurnOver()) await waitForTurn();
       if (this.#hasEnded) return;
       try {
         accepted.set(requested.topic, this.#accept(requested, identifier));
@@ -99,7 +99,7 @@ export class ClientSubscriber {
   /** Returns whether the present permissions of the client allow all its subscriptions. */
   async isPermitted(): Promise<boolean> {
     for (const { feed } of this.#client.session.subscriptions.values()) {
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
       if (!this.#mayRead(feed.options.filters)) return false;
     }
     return true;
@@ -198,7 +198,7 @@ export class ClientSubscriber {
     this.#runningQueries++;
     for (const subscription of this.#retainedQueue) {
       this.#retainedQueue.delete(subscription);
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
       await subscription.sendRetained();
     }
     this.#runningQueries--;
@@ -223,7 +223,7 @@ async function mapInTimeSlices<Item, Result>(
 ): Promise<Result[]> {
   const results: Promise<Result>[] = [];
   for (const item of items) {
-    if (results.length > 0 && isTimeSliceOver()) await yieldToEventLoop();
+    if (results.length > 0 && isTurnOver()) await waitForTurn();
     const result = call(item);
     // The last line throws its error. Until then, the unhandled rejection would end the process.
     result.catch(() => {});

@@ -9,7 +9,7 @@ import type { StartPosition } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 
 /** Number of events on a page, unless the client names another. */
 export const DEFAULT_PAGE_EVENTS = 50;
@@ -75,7 +75,7 @@ async function readWindow(bus: Bus, query: HistoryQuery, last: number) {
       if (event.id === before || event.id === successor?.id) break;
       // The successor may have expired since. Then only its date is left.
       if (successor !== undefined && event.time >= successor.time && isExpired(successor)) break;
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
       if (!mayReceive(event)) continue;
       page.events.push(event);
       bytes += estimateQueuedBytes(event);

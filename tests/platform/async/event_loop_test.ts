@@ -1,7 +1,8 @@
 /** Long work of many clients takes turns. The clock of these tests only moves when work is done. */
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
-import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { waitForLongTurn } from "../../../lib/platform/async/fair_share.ts";
 
 let now = 1000;
 performance.now = () => now;
@@ -66,7 +67,7 @@ Deno.test("long steps take half of the time while other work waits", async () =>
   const { stop } = startWork(20);
   const began = now;
   // As in a server, an async function waits for the turn. The step begins only when that function has returned.
-  const turn = async () => await yieldForLongStep();
+  const turn = async () => await waitForLongTurn();
   const longSteps = 100;
   await Promise.all(Array.from({ length: longSteps }, async () => {
     await turn();

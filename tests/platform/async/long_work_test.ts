@@ -1,6 +1,7 @@
 /** The long work that clients ask for. */
 import assert from "node:assert/strict";
-import { SlicedTaskRunner, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { SlicedTaskRunner } from "../../../lib/platform/async/sliced_task.ts";
 
 Deno.test("work in progress stops when the hub closes", async () => {
   let steps = 0;

@@ -432,26 +432,11 @@ Deno.test("a client has a limited number of subscriptions, and a cancelled one m
   await scene.bystanderIsWell();
 });
 
-Deno.test("the hundredth error in a minute ends the connection with 1008", async () => {
+Deno.test("a client gets an answer to each of many refused messages, and stays connected", async () => {
   await using scene = await Scene.begin();
   const { peer } = scene;
-  await peer.send(...Array<SentFrame>(99).fill({ opcode: text, payload: "red" }));
-  for (const heard of await peer.take(99)) assert.match(readReason(heard), /^this is not JSON/);
+  await peer.send(...Array<SentFrame>(200).fill({ opcode: text, payload: "red" }));
+  for (const heard of await peer.take(200)) assert.match(readReason(heard), /^this is not JSON/);
   assert.deepEqual(await peer.settled(), []);
-  await peer.send({ opcode: text, payload: "red" });
-  const { code, reason } = await peer.ending() ?? assert.fail("there was no close frame");
-  assert.equal(code, 1008);
-  assert.match(reason, /^100 errors in a minute; the last: this is not JSON/);
-  await scene.bystanderIsWell();
-  // The hub cuts a reason that is too long for a close frame, but not within a character.
-  using another = await scene.another();
-  const topic = `${"é".repeat(40)} `;
-  await another.send(
-    ...Array<SentFrame>(100).fill({ opcode: text, payload: JSON.stringify({ type: topic, payload: 1 }) }),
-  );
-  const ending = await another.ending();
-  assert.equal(ending?.code, 1008);
-  assert.match(ending.reason, /^100 errors in a minute; the last: the topic "é+.*\.\.\.$/);
-  assert(utf8.encode(ending.reason).length <= 123);
   await scene.bystanderIsWell();
 });

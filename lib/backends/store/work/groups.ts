@@ -19,7 +19,7 @@ import {
   type WorkerStatus,
   type WorkGroups,
 } from "../../../core/work/work.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
@@ -90,7 +90,7 @@ export class StoredGroups implements WorkGroups {
       const statuses: GroupStatus[] = [];
       for (const { name } of listGroups(client.sql)) {
         // A bus can have thousands of groups, and an operator may delete one meanwhile.
-        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (isTurnOver()) await waitForTurn();
         if (findGroup(client.sql, name) !== undefined) statuses.push(await this.#readStatus(client, name));
       }
       return statuses;
@@ -129,7 +129,7 @@ export class StoredGroups implements WorkGroups {
         yield selectNewEvents(client.sql, group, page.events, newest);
       } else if (this.#host.needsUpdate) await this.#host.update();
       else return;
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
     }
   }
 
@@ -342,7 +342,7 @@ async function* readPages(client: JobClient, name: string, state: StoredState): 
     const rows = client.sql.all<ListedRow>(sql, name, state, last.at, last.number);
     yield rows;
     last = rows[PAGE_SIZE - 1];
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
   }
 }
 

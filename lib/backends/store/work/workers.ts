@@ -9,6 +9,7 @@ import { Job, type JobAnswer, JobCancelledError } from "../../../core/work/job.t
 import type { Jobs, WorkOptions } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { runForAll } from "../../../platform/async/fair_share.ts";
 import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -120,7 +121,7 @@ export class Workers {
       );
       const request = { filters, position, process: lock.key, ...splitOptions(options) };
       worker.member = await client.change((store) => store.join(group.name, request), worker.syncs);
-      if (!group.ended.signal.aborted) group.dispatching ??= this.#followGroup(group, client);
+      if (!group.ended.signal.aborted) group.dispatching ??= runForAll(() => this.#followGroup(group, client));
       await this.#host.update();
       worker.isReady = group.mayHaveEvents = group.mayHaveRate = true;
       group.wakeup.notify();

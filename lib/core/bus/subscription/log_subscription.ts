@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { INITIAL_RETRY_DELAY_MS, sleep } from "../../../platform/async/timers.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
@@ -212,7 +212,7 @@ export class LogSubscription<Offset> extends PullSubscription {
         this.#pauseUntil(sleep(INITIAL_RETRY_DELAY_MS, this.#stop.signal));
       } else if (delivery === undefined) {
         source.shift();
-        if (isTimeSliceOver()) this.#pauseUntil(yieldToEventLoop());
+        if (isTurnOver()) this.#pauseUntil(waitForTurn());
       } else if (this.#pendingGap !== undefined) {
         // The entry stays in the queue, since the gap comes first.
         return this.#takeGap();

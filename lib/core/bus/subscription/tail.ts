@@ -6,6 +6,7 @@
  * @module
  */
 import { notifyInBatches } from "../../../platform/async/event_loop.ts";
+import { runForAll } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import type { BudgetedQueue, SharedItem } from "../../../platform/runtime/memory_budget.ts";
 import { GapError } from "../../event/errors.ts";
@@ -104,7 +105,7 @@ class Tail<Offset> implements TailListener<Offset> {
     this.backlog = backlog;
     this.readers = new SharedReaders(filters);
     this.#onStop = onStop;
-    follow(this, this.#stop.signal, filters).catch((error) => {
+    runForAll(() => follow(this, this.#stop.signal, filters)).catch((error) => {
       for (const { subscriber } of this.readers) subscriber.fail(error);
     });
   }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { Client, runFor } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { throttleLog } from "../../../platform/network/accept.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
@@ -89,10 +90,11 @@ export function serveOnDeno({ handle, log, ...address }: HttpServerOptions<WebSo
   const listener = new ReplaceableListener(address, (options) => {
     const server = Deno.serve({ ...options, onListen() {} }, (request, info) => {
       const { address, upgrade } = createDenoPeer(request, info);
-      return handle(request, {
+      const peer: Peer<WebSocket> = {
         address,
         upgrade: (protocol, onSocket) => upgrade(protocol, (socket) => onSocket(logDrops(socket, address, logDrop))),
-      });
+      };
+      return runFor(new Client(), () => handle(request, peer));
     });
     let hasFailed = false;
     const finished: Promise<void> = server.finished.catch((error) => {

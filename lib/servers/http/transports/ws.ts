@@ -7,6 +7,7 @@
 import { createServer, type IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { Account, Client, isTurnOver, runFor, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { EVICTION_REASON, runAcceptLoop } from "../../../platform/network/accept.ts";
 import { closeStream, type DuplexStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
@@ -154,6 +155,8 @@ export class WsConnections {
   /** The connections that are not WebSockets, in the order of their last responses. */
   readonly #httpConnections = new Set<Connection>();
   readonly #sendBudget = new SendBufferBudget(SEND_BUDGET_BYTES);
+  /** Pays for each request until its login, so that a thousand connections do not get a thousand times the turns. */
+  readonly #newcomers = new Account();
   readonly #upgrader: WsUpgrader;
   readonly #logDrop: DropLog;
   readonly #server = createServer({
@@ -204,6 +207,7 @@ export class WsConnections {
    */
   serve(stream: DuplexStream, handle: Handler<WsSocket>): Duplex {
     const connection = new Connection(stream, this.#sendBudget, handle);
+    connection.client = new Client(this.#newcomers);
     this.#connections.add(connection);
     this.#httpConnections.add(connection);
     connection.on("close", () => this.#removeConnection(connection));
@@ -243,7 +247,7 @@ export class WsConnections {
   /** Responds to a request once the one before has been answered, since each response may be large. */
   #enqueue(incoming: IncomingMessage, outgoing: ServerResponse | undefined): void {
     const connection = asConnection(incoming.socket);
-    const respond = () => connection.destroyed ? undefined : this.#respond(connection, incoming, outgoing);
+    const respond = () => runFor(connection.client, () => this.#respond(connection, incoming, outgoing));
     if (++connection.pendingRequests > MAX_PIPELINED_REQUESTS) {
       return void connection.dropConnection("the client sent too many requests at once");
     }
@@ -257,6 +261,8 @@ export class WsConnections {
     incoming: IncomingMessage,
     outgoing: ServerResponse | undefined,
   ): Promise<void> {
+    if (isTurnOver()) await waitForTurn();
+    if (connection.destroyed) return;
     connection.startPhase(incoming);
     const disconnected = new AbortController();
     const abort = () => disconnected.abort();
@@ -286,6 +292,8 @@ export class WsConnections {
       connection.destroy();
     }
     connection.off("close", abort).off("end", abort);
+    // A proxy sends the next request for another user.
+    if (!isUpgraded) connection.client = new Client(this.#newcomers);
     connection.pendingRequests--;
     connection.startPhase(undefined);
     if (this.#httpConnections.delete(connection)) this.#httpConnections.add(connection);

@@ -12,7 +12,8 @@ import type { BatchEvent, BatchOptions, PublishResult } from "../../../core/bus/
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { SubscriptionIndex } from "../../../core/filter/subscription_index.ts";
-import { isTimeSliceOver, LARGE_MESSAGE_BYTES, queueMacrotask } from "../../../platform/async/event_loop.ts";
+import { isTimeSliceOver, queueMacrotask } from "../../../platform/async/event_loop.ts";
+import { FairQueue, LARGE_MESSAGE_BYTES } from "../../../platform/async/fair_share.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import type { HubContext } from "../context.ts";
 import { type ClientSession, invokeCallback } from "../session/session.ts";
@@ -65,8 +66,7 @@ export class FanOut {
   #isClosing = false;
   /** Bytes published through the hub that the bus has yet to accept. */
   #inFlightBytes = 0;
-  /** Resolves when publishers should check {@linkcode backpressure} again. Made when one waits. */
-  #backpressure: PromiseWithResolvers<void> | undefined;
+  readonly #waitingPublishers = new FairQueue();
   /** Exists while a call of {@linkcode catchUp} waits. */
   #catchingUp: (PromiseWithResolvers<void> & { readonly pollTimer: Timer }) | undefined;
 
@@ -247,25 +247,25 @@ export class FanOut {
 
   // To the bus.
 
-  /**
-   * A promise that publishers must await before they check again; `undefined` if they may publish. The last batch may
-   * exceed the limits.
-   */
-  get backpressure(): Promise<void> | undefined {
+  /** Whether publishers must await {@linkcode waitForCapacity}, and check again. The last batch may exceed the limits. */
+  get isCongested(): boolean {
     // A bus in another process cannot report that the hub is behind. It has a limit of its own.
     const isBehind = !this.#isClosing && this.#lagBytes >= MAX_LAG_BYTES && this.caughtUp === false;
-    if (!isBehind && this.#inFlightBytes < MAX_IN_FLIGHT_BYTES) return undefined;
-    this.#backpressure ??= Promise.withResolvers();
-    return this.#backpressure.promise;
+    return isBehind || this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES;
+  }
+
+  /** Resolves when the bus may have capacity again. The accounts of the waiting publishers take turns. */
+  waitForCapacity(): Promise<void> {
+    return this.#waitingPublishers.wait();
   }
 
   /**
-   * Publishes a batch. Without {@linkcode backpressure}, the bus has the events when the call returns its promise.
+   * Publishes a batch. Unless the hub {@linkcode isCongested}, the bus has the events when the call returns its promise.
    *
    * @param bytes the size of the events, each with `EVENT_OVERHEAD_BYTES`
    */
   async publishBatch(events: readonly BatchEvent[], bytes: number, options?: BatchOptions): Promise<PublishResult[]> {
-    for (let backpressure; (backpressure = this.backpressure) !== undefined;) await backpressure;
+    while (this.isCongested) await this.waitForCapacity();
     this.#lagBytes += bytes;
     this.#inFlightBytes += bytes;
     const results = await this.#context.monitor.publishBatch(events, options);
@@ -294,8 +294,7 @@ export class FanOut {
   }
 
   #wakePublishers(): void {
-    this.#backpressure?.resolve();
-    this.#backpressure = undefined;
+    while (this.#waitingPublishers.size > 0) this.#waitingPublishers.resumeNext();
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { JobStatus, ListedJob } from "../../../core/work/work.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { compileSearchTerm, findSearchTerm } from "../session/search.ts";
 
@@ -21,7 +21,7 @@ export async function searchJobs(
   const patterns = search.match(/\S+/g)?.map(compileSearchTerm) ?? [];
   const found = [];
   for await (const [job, payload] of payloads) {
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
     const text = payload && tryDecodeUtf8(payload);
     let index = 0;
     for (const pattern of patterns) {

@@ -10,7 +10,7 @@ import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from ".
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { isAnswer, type Job, type JobLease, type LeaseAction } from "../../../core/work/job.ts";
 import type { WorkRequest } from "../../../core/work/work.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
@@ -70,7 +70,7 @@ export class HttpJobs {
       throw new HttpError(503, "the hub keeps too many jobs of HTTP clients; retry later", { "retry-after": "5" });
     }
     // It takes a millisecond to open a group.
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
 
     let { access } = context;
     const session = new JobSession(bus, workRequest, {
@@ -97,7 +97,7 @@ export class HttpJobs {
       const lease = { id: job.id, topic: job.topic, secret };
       if (access !== undefined) this.#watchLease(workRequest, lease, leaseMs, context);
       // To format a large job takes long.
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
       const token = formatLeaseToken(lease);
       return format === "json" || format === "ndjson"
         ? formatJobLine(job, token, encoding, format)

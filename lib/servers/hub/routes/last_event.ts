@@ -9,7 +9,7 @@
 import type { Bus } from "../../../core/bus/bus.ts";
 import { REJECT_ON_LOSS } from "../../../core/bus/subscription/subscription.ts";
 import { type BusEvent, type EventKey, isNewer } from "../../../core/event/event.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { checkMaySubscribe } from "../../auth/client_access.ts";
@@ -79,7 +79,7 @@ export async function serveLastEvent(
   }
   const source = asCloudEvent ? await getCloudEventSource(bus) : undefined;
   // Thousands of clients may have waited for the same large event.
-  if (isTimeSliceOver()) await yieldToEventLoop();
+  if (isTurnOver()) await waitForTurn();
   return createEventResponse(event, source);
 }
 

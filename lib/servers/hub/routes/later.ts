@@ -14,7 +14,7 @@ import {
 import type { EventParts } from "../../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { compileFilter, isLiteral } from "../../../core/filter/filter.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import type { DelayedPage, DelayedPageQuery, DelayedSummary } from "../../../protocols/hub/delayed_page.ts";
@@ -82,7 +82,7 @@ async function readPage(context: RequestContext, query: DelayedPageQuery): Promi
   const events: DelayedSummary[] = [];
   const listing = isRestricted(context) ? listVisibleEvents(context) : requireDelayedEvents(context).list();
   for (const event of await listing) {
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
     const eventKind = event.cron === undefined ? "delayed" : "recurring";
     counts[eventKind]++;
     if ((kind !== "all" && kind !== eventKind) || !matchesTopic(event.topic)) continue;

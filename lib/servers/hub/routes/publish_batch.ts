@@ -17,7 +17,7 @@ import { addPriorityHeader, normalizeHeaders } from "../../../core/event/headers
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { parsePlainJson } from "../../../platform/encoding/json.ts";
 import { ERROR_CODE_HEADER } from "../../../platform/errors/bus_error.ts";
@@ -100,7 +100,7 @@ async function publishLines(
   for (let start = 0; start < lines.length; start += MAX_BATCH_SIZE) {
     const group: (PublishRequest | HttpError)[] = [];
     for (const line of lines.slice(start, start + MAX_BATCH_SIZE)) {
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
       const deduplication_id = key && `${key} line ${start + group.length + 1}`;
       group.push(await readLine(line, { ...defaults, deduplication_id }, options).catch(toFailure));
     }

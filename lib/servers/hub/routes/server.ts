@@ -8,7 +8,7 @@ import type { Bus } from "../../../core/bus/bus.ts";
 import { type PublishResult, unwrapResult } from "../../../core/bus/publish/batch.ts";
 import { adaptTextMark } from "../../../core/event/event.ts";
 import { REPLY_PREFIX } from "../../../core/event/topic.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
@@ -254,7 +254,7 @@ export class HubServer {
       const connections: string[] = [];
       const clients: Output<typeof CONNECTION>[] = [...this.hub.connections, ...this.#responses.clients];
       for (const connection of clients) {
-        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (isTurnOver()) await waitForTurn();
         connections.push(formatPortableJson(hasAddresses ? connection : { ...connection, address: undefined }));
       }
       return new TextEncoder().encode(`[${connections.join()}]\n`);

@@ -8,7 +8,7 @@ import type { Position, StartPosition } from "../../../core/bus/position/positio
 import { parsePeriod } from "../../../core/bus/subscription/period.ts";
 import type { PayloadEncoding } from "../../../core/event/json.ts";
 import { toFilterList } from "../../../core/filter/filter.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -109,7 +109,7 @@ export async function serveEventStream(
 /** Checks each filter, as {@linkcode checkMaySubscribe} does, and yields between time slices. */
 async function checkMaySubscribeAll(access: Access | undefined, filters: readonly string[]): Promise<void> {
   for (const filter of filters) {
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
     checkMaySubscribe(access, filter);
   }
 }

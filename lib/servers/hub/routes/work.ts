@@ -5,7 +5,7 @@
  */
 import { type LeaseAction, shortenReason } from "../../../core/work/job.ts";
 import { JOB_STATES, type JobDetails, type JobStatus, type WorkGroups } from "../../../core/work/work.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -126,7 +126,7 @@ export class WorkRoutes {
       const formattedJobs: string[] = [];
       for (const job of jobs) {
         if (formattedJobs.length >= limit) break;
-        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (isTurnOver()) await waitForTurn();
         if (access?.mayRead(job.topic) ?? true) formattedJobs.push(formatPortableJson(job));
       }
       return createUncachedResponse(`[${formattedJobs.join()}]\n`, "application/json");
@@ -138,7 +138,7 @@ export class WorkRoutes {
     const { group, access, request } = context;
     const found: Output<typeof JOB>[] = [];
     for (let at = 0; at < jobs.length && found.length < limit && !request.signal.aborted; at += JOBS_PER_TURN) {
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
       const readable = jobs.slice(at, at + JOBS_PER_TURN).filter(({ topic }) => access?.mayRead(topic) ?? true);
       const payloads = requireGroups(context).payloads(group, readable);
       found.push(...await this.#searches.runExclusive(() => searchJobs(payloads, search, limit - found.length)));

@@ -6,13 +6,8 @@
  */
 import { isExpired } from "../../../core/event/headers.ts";
 import { isAnswer, isLost, type JobAction } from "../../../core/work/job.ts";
-import {
-  endExpiredSlice,
-  isTimeSliceOver,
-  type SlicedTask,
-  yieldBeforeEncoding,
-  yieldToEventLoop,
-} from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../../platform/async/fair_share.ts";
+import { endExpiredSlice, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { Wakeup } from "../../../platform/async/timers.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -116,7 +111,7 @@ export class SessionJobs {
         if (worker.jobs.size < worker.capacity || worker.jobs.hasPrefetched) await this.#sendJob(worker);
         else await worker.wakeup.wait();
         // A client can give its jobs back as fast as it gets them, and the bus reads each job again.
-        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (isTurnOver()) await waitForTurn();
       }
     } catch (error) {
       this.#failWorker(worker, error);

@@ -9,7 +9,7 @@
  */
 import { createSkippedError, MAX_BATCH_SIZE } from "../../../core/bus/publish/batch.ts";
 import { isScheduled } from "../../../core/bus/publish/options.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
@@ -150,7 +150,7 @@ export class ClientPublisher {
       }
       // Meanwhile, the next events of the chain gather into one batch.
       const isChainBroken = typeof first.follows === "number" && first.follows !== await this.#chainEnd;
-      for (let backpressure; (backpressure = this.#fanOut.backpressure) !== undefined;) await backpressure;
+      while (this.#fanOut.isCongested) await this.#fanOut.waitForCapacity();
       // The events may have been dropped meanwhile.
       if (this.#queue.first !== first) break;
       this.#queue.shift();
@@ -171,7 +171,7 @@ export class ClientPublisher {
       // Counting schedules takes time, in which no later event may overtake this one.
       if (isScheduled(first.options) && this.#isRestricted) await answered;
       // Yield for fairness: other clients may have waited on the same backpressure.
-      if (this.#queue.size > 0) await (isTimeSliceOver() ? yieldToEventLoop() : undefined);
+      if (this.#queue.size > 0) await (isTurnOver() ? waitForTurn() : undefined);
     }
     if (this.#producerId !== undefined && throttledProducers.get(this.#producerId) === supersede) {
       throttledProducers.delete(this.#producerId);
@@ -212,7 +212,6 @@ export class ClientPublisher {
         lastRef = undefined;
         // A client rejects the rest of a series at its first error, so the earlier answers must come first.
         this.#session.sendReceipts(receipts.splice(0));
-        // Do not count this error against the client: the bus has failed, or does not store such an event.
         const isRefused = result instanceof RefusedEventError;
         this.#session.sendError(toErrorCode(result), formatPublicError(result), topic, ref, isRefused);
       } else if (ref !== undefined) {

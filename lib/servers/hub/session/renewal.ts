@@ -67,7 +67,6 @@ export class SessionRenewal {
       const code = toErrorCode(error);
       const reason = formatPublicError(error);
       this.#session.sendError(code, reason, undefined, ref, code === "forbidden");
-      if (code === "forbidden") this.#session.countRefusal(reason);
     } finally {
       this.#isVerifying = false;
     }

@@ -16,7 +16,7 @@
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { FilterTree } from "../../../core/filter/filter.ts";
-import { isTimeSliceOver, yieldBeforeEncoding, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../../platform/async/fair_share.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
@@ -26,12 +26,6 @@ import type { HubContext } from "../context.ts";
 import type { FanOut, RecentEvent } from "../delivery/fan_out.ts";
 import { ReplaySearch } from "./search.ts";
 import type { ClientSession } from "./session.ts";
-
-/**
- * Number of events that a replay sends in a row. They leave in one write to the socket, since a write takes longer than
- * all else for an event.
- */
-const EVENTS_PER_SLICE = 32;
 
 /** Milliseconds between two polls. They double up to a limit, which is low while the client awaits an answer. */
 const MIN_POLL_INTERVAL_MS = 4;
@@ -153,12 +147,10 @@ export class Replay {
     // A bus in another process cannot report that it has caught up. The answer then means that no event will be missed.
     if (subscription.caughtUp === undefined) this.#confirmSubscription();
     this.#pollToJoin(subscription);
-    for (let events = 1; !this.#hasEnded; events++) {
+    while (!this.#hasEnded) {
       await this.#session.waitForCapacity();
       if (!this.#hasEnded) this.#tryToJoin(subscription.position);
       if (!this.#hasEnded) await this.#sendNext(subscription, search);
-      // Events that are not for the client never fill its queue.
-      if (events % EVENTS_PER_SLICE === 0 && isTimeSliceOver()) await yieldToEventLoop();
     }
   }
 
@@ -168,6 +160,8 @@ export class Replay {
     if (subscription.caughtUp) this.#onCaughtUp(subscription.position);
     const { value: event } = await next;
     this.#pendingRead = undefined;
+    // One event can wake thousands of replays.
+    if (isTurnOver()) await waitForTurn();
     if (this.#hasEnded) return;
     if (event === undefined) return this.#finish();
     if (this.#isCancelled(event)) return;
@@ -188,7 +182,7 @@ export class Replay {
       const read = this.#pendingRead;
       const { position } = subscription;
       await this.#fanOut.updatePosition();
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
       // The position may be that of an event in flight, unless the same read still waits a time slice later.
       const isIdle = read !== undefined && read === this.#pendingRead && !this.#hasEnded;
       if (isIdle && subscription.caughtUp) this.#onCaughtUp(position);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { SlicedTask } from "../../../platform/async/event_loop.ts";
+import type { SlicedTask } from "../../../platform/async/sliced_task.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { Replay } from "./replay.ts";
 import { SentEvents } from "./sent_events.ts";

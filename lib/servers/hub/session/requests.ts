@@ -1,6 +1,6 @@
 /**
  * Handles the messages of one client: events to publish, and control messages. Messages are handled one after another.
- * An expensive one runs in time slices, so that it delays only this client's later messages.
+ * An expensive one runs in several turns, so that it delays only this client's later messages.
  *
  * @module
  */
@@ -12,15 +12,15 @@ import { addTtlHeader, readTtlMs } from "../../../core/event/headers.ts";
 import { checkTopic, REPLY_PREFIX, TopicError, typeAndIdToTopic } from "../../../core/event/topic.ts";
 import { FilterError } from "../../../core/filter/filter.ts";
 import {
-  finishSlicedTask,
-  isTimeSliceOver,
+  Client,
+  getClient,
+  isTurnOver,
   LARGE_MESSAGE_BYTES,
-  runFewSteps,
-  runTimeSlice,
-  type SlicedTask,
-  yieldForLongStep,
-  yieldToEventLoop,
-} from "../../../platform/async/event_loop.ts";
+  runFor,
+  waitForLongTurn,
+  waitForTurn,
+} from "../../../platform/async/fair_share.ts";
+import { finishSlicedTask, runFewSteps, runTimeSlice, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { copyString, measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
@@ -76,6 +76,8 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 export class ClientRequests implements FilterOwner {
   /** The client. */
   readonly session: ClientSession;
+  /** A socket that the hub's caller has accepted has no client yet. */
+  readonly #client = getClient() ?? new Client();
   readonly #publisher: ClientPublisher;
   readonly #context: HubContext;
   readonly #mayLinkOverride: boolean | undefined;
@@ -105,12 +107,13 @@ export class ClientRequests implements FilterOwner {
     this.session = session;
     this.#publisher = new ClientPublisher(session, fanOut, context);
     this.#context = context;
+    context.limiter.assignAccount(this.#client, session.access);
     this.#assembler = new MessageAssembler(context.limits.maxMessageBytes);
     this.#mayLinkOverride = link;
     this.#subscriptions = new SessionSubscriptions(session, fanOut, context);
     this.#jobs = new SessionJobs(session, context);
     this.#renewal = new SessionRenewal(session, renewToken);
-    this.#processing = started?.then(() => this.#processQueue());
+    this.#processing = started?.then(() => runFor(this.#client, () => this.#processQueue()));
   }
 
   /** Exists while the client should send nothing, and resolves when it may send more. */
@@ -133,6 +136,7 @@ export class ClientRequests implements FilterOwner {
    */
   async changeAccess(access: Access): Promise<void> {
     this.session.access = access;
+    this.#context.limiter.assignAccount(this.#client, access);
     if (!this.session.isOpen) return;
     this.session.areFiltersAuthorized = false;
     this.#context.presence.recheckAccess(this.session);
@@ -247,8 +251,10 @@ export class ClientRequests implements FilterOwner {
    * @param data text, or its bytes
    */
   receive(data: unknown, bytes: number): void {
-    this.#receiveFrame(data, bytes);
-    this.#publisher.flush();
+    runFor(this.#client, () => {
+      this.#receiveFrame(data, bytes);
+      this.#publisher.flush();
+    });
   }
 
   #receiveFrame(data: unknown, bytes: number): void {
@@ -279,7 +285,8 @@ export class ClientRequests implements FilterOwner {
     }
     // The client waits only briefly for this answer, so it must not wait for the bus.
     if (data === EXTENSIONS_OFFER) return this.session.sendFrame(createFrame(EXTENSIONS_AGREEMENT));
-    if (this.#processing !== undefined || (bytes > LARGE_MESSAGE_BYTES && isTimeSliceOver())) {
+    const needsTurn = bytes > LARGE_MESSAGE_BYTES || this.#client.account.isLimited;
+    if (this.#processing !== undefined || (needsTurn && isTurnOver())) {
       this.#enqueue(data, bytes);
       this.#processing ??= this.#processQueue();
       return;
@@ -302,9 +309,9 @@ export class ClientRequests implements FilterOwner {
     if (task !== undefined) await finishSlicedTask(task, isOpen);
     await this.#subscriptions.starting;
     for (let first; (first = this.#inboundQueue.first) !== undefined;) {
-      if (first.bytes > LARGE_MESSAGE_BYTES || isTimeSliceOver()) {
+      if (first.bytes > LARGE_MESSAGE_BYTES || isTurnOver()) {
         this.#publisher.flush();
-        await (first.bytes > LARGE_MESSAGE_BYTES ? yieldForLongStep() : yieldToEventLoop());
+        await (first.bytes > LARGE_MESSAGE_BYTES ? waitForLongTurn() : waitForTurn());
       }
       // The messages may have been dropped meanwhile.
       if (this.#inboundQueue.first !== first) break;
@@ -340,7 +347,7 @@ export class ClientRequests implements FilterOwner {
 
   #refuse(error: unknown, envelope: Envelope | undefined, ref: unknown): void {
     if (error instanceof BusError && error.code === "unknown-outcome") {
-      // A retry that the bus cannot recognize is not the client's fault, so it does not count against the client.
+      // A retry that the bus cannot recognize is not the client's fault, so it is not marked as refused.
       return this.session.sendError(error.code, error.message, envelope && getRequestTopic(envelope), ref);
     }
     if (!isRefusal(error)) {

@@ -4,12 +4,7 @@
  * @module
  */
 import type { BusEvent } from "../../../core/event/event.ts";
-import {
-  isTimeSliceOver,
-  LARGE_MESSAGE_BYTES,
-  yieldForLongStep,
-  yieldToEventLoop,
-} from "../../../platform/async/event_loop.ts";
+import { isTurnOver, LARGE_MESSAGE_BYTES, waitForLongTurn, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { extractSearchableText, MAX_SEARCH_TERM_LENGTH } from "../../../protocols/hub/envelope.ts";
 import type { FrameCache } from "../delivery/frames.ts";
 
@@ -47,7 +42,7 @@ export class ReplaySearch {
     }
     const unmatchedPatterns = this.#patterns.filter((pattern) => !pattern.test(event.topic));
     if (unmatchedPatterns.length === 0) return true;
-    if (event.payload.length > LARGE_MESSAGE_BYTES) await yieldForLongStep();
+    if (event.payload.length > LARGE_MESSAGE_BYTES) await waitForLongTurn();
     const text = extractSearchableText(this.#frameCache.event(event).frame("position").text);
     for (const pattern of unmatchedPatterns) {
       if (await findSearchTerm(text, pattern) < 0) return false;
@@ -64,7 +59,7 @@ export function compileSearchTerm(text: string): RegExp {
 /** Returns the index of the first match, or -1. Yields between time slices. */
 export async function findSearchTerm(text: string, pattern: RegExp): Promise<number> {
   for (let offset = 0; offset < text.length; offset += CHUNK_CHARACTERS) {
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
     // A match may begin in this chunk and end in the next one.
     const index = text.slice(offset, offset + CHUNK_CHARACTERS + MAX_SEARCH_TERM_LENGTH).search(pattern);
     if (index >= 0) return offset + index;

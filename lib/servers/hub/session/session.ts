@@ -59,10 +59,6 @@ export interface ClientSessionOptions {
   readonly onClose: () => void;
 }
 
-/** The hub closes a connection after so many refused requests in so many milliseconds. */
-const MAX_REFUSALS = 100;
-const REFUSAL_WINDOW_MS = 60_000;
-
 /** The close code of a hub that stops. */
 const CLOSE_GOING_AWAY = 1001;
 
@@ -98,8 +94,6 @@ export class ClientSession implements HubConnection {
   readonly #adapter: SocketAdapter;
   readonly #queue: SendQueue;
   readonly #onClose: () => void;
-  /** When requests were refused, in milliseconds, the oldest first. */
-  readonly #refusalTimes: number[] = [];
   #isOpen = true;
   /** Whether the client accepts one answer for several events. */
   #joinsReceipts = false;
@@ -350,26 +344,9 @@ export class ClientSession implements HubConnection {
     this.sendControl("__error", { code, reason, topic, ref, ...refused ? { refused } : {} });
   }
 
-  /**
-   * Refuses a request that was wrong or is not allowed. One with a `ref` does not count against the client: that reads
-   * the answer, and may be a server whose other users would lose the connection, too.
-   */
+  /** Refuses a request that was wrong or is not allowed. */
   refuse(code: ErrorCode, reason: string, topic: unknown, ref: unknown): void {
     this.sendError(code, reason, topic, ref, true);
-    if (ref === undefined) this.countRefusal(reason);
-  }
-
-  /** Closes the session after too many refusals. */
-  countRefusal(reason: string): void {
-    const now = performance.now();
-    this.#refusalTimes.push(now);
-    if (this.#refusalTimes.length < MAX_REFUSALS) return;
-    if (now - this.#refusalTimes[0] <= REFUSAL_WINDOW_MS) {
-      // The client needs the answers, so that it does not ask the same again.
-      this.#queue.flush();
-      this.close(1008, `${MAX_REFUSALS} errors in a minute; the last: ${reason}`);
-    }
-    this.#refusalTimes.shift();
   }
 
   /** Reports an event that cannot be read, in its place, if the client may receive it. */

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { runTimeSlice, type SlicedTask } from "../../../platform/async/event_loop.ts";
+import { runTimeSlice, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";

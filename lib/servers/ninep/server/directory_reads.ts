@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import type { MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
 import { encodeDirent, encodeStat } from "../../../protocols/ninep/codec.ts";
@@ -150,7 +150,7 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
     let bytes = this.#entries.reduce((sum, { length }) => sum + length, 0);
     try {
       while (this.#listing !== undefined && bytes <= Math.min(count, PAGE_BYTES)) {
-        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (isTurnOver()) await waitForTurn();
         if (this.#listing === undefined) return;
         const { done, value } = await this.#listing.next();
         if (done) {

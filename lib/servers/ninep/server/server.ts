@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { Client, runFor } from "../../../platform/async/fair_share.ts";
 import { EVICTION_REASON, throttleLog } from "../../../platform/network/accept.ts";
 import type { ByteStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
@@ -131,7 +132,7 @@ export class NinepServer {
     const timer = setTimeout(() => session.abort("the client sent no Tversion in time"), VERSION_TIMEOUT_MS);
     this.#versionTimers.set(session, timer);
     try {
-      await session.run();
+      await runFor(new Client(), () => session.run());
     } finally {
       this.#clearVersionTimer(session);
       this.#sessions.delete(session);

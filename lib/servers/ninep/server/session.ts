@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import type { ByteStream } from "../../../platform/network/byte_stream.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
@@ -184,7 +184,7 @@ export class Session implements ReplySink, MemoryOwner {
           if (this.#output.backpressure !== undefined) await this.#output.backpressure;
           while (this.#isWriteBacklogFull && !this.#ended) await this.#writeFinished.promise;
           const isLong = frame.length > LONG_REQUEST_BYTES;
-          if ((++requests % REQUEST_BATCH_SIZE === 0 || isLong) && isTimeSliceOver()) await yieldToEventLoop();
+          if ((++requests % REQUEST_BATCH_SIZE === 0 || isLong) && isTurnOver()) await waitForTurn();
           if (this.#ended) return;
         }
         this.#options.messageMemory.release(this);
@@ -255,7 +255,7 @@ export class Session implements ReplySink, MemoryOwner {
     for (const { opened } of fids) {
       if (typeof opened !== "object") continue;
       this.#runAndLogErrors(() => opened.file.close(how));
-      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (isTurnOver()) await waitForTurn();
     }
   }
 

@@ -11,7 +11,7 @@ import { REJECT_ON_LOSS } from "../../../core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../../core/event/errors.ts";
 import type { BusEvent, EventHead } from "../../../core/event/event.ts";
 import { findExpiry } from "../../../core/event/headers.ts";
-import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForLongTurn, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { retryWhileOutOfDescriptors } from "../../../platform/files/descriptor_retry.ts";
@@ -123,7 +123,7 @@ export class EventStream implements OpenFile {
 
   /** Yields first if needed: subscribing with ten thousand filters takes 20 ms. */
   async #subscribeInTimeSlice(): Promise<void> {
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
     if (this.#isClosed) throw createClosedError();
     await this.#ensureSubscribed();
   }
@@ -185,7 +185,7 @@ export class EventStream implements OpenFile {
   #readRecord(subscription: ResumableSubscription): Promise<Uint8Array | undefined> {
     const before = subscription.position;
     return subscription.next().then(({ value: event }) => {
-      const mustYield = event !== undefined && event.payload.length > LARGE_PAYLOAD_BYTES && isTimeSliceOver();
+      const mustYield = event !== undefined && event.payload.length > LARGE_PAYLOAD_BYTES && isTurnOver();
       return mustYield ? this.#toRecordLater(subscription, event, before) : this.#toRecord(subscription, event);
     }, (error) => this.#failRead(subscription, error, subscription.position));
   }
@@ -257,7 +257,7 @@ function yieldBeforeFormatting(event: BusEvent, { catalog }: Bus, isWanted: () =
     return reloadAfterYield({ id, time, topic }, catalog, isWanted);
   }
   pinnedEvents.set(event, (pinnedEvents.get(event) ?? 0) + 1);
-  return yieldForLongStep().then(() => {
+  return waitForLongTurn().then(() => {
     const others = (pinnedEvents.get(event) ?? 1) - 1;
     if (others > 0) pinnedEvents.set(event, others);
     else pinnedEvents.delete(event);
@@ -268,7 +268,7 @@ function yieldBeforeFormatting(event: BusEvent, { catalog }: Bus, isWanted: () =
 /** Reads an event again. The subscription has returned it already, so the client would miss it if that failed. */
 function reloadAfterYield(head: EventHead, catalog: EventCatalog, isWanted: () => boolean): Promise<BusEvent> {
   return retryWhileOutOfDescriptors(async () => {
-    await yieldForLongStep();
+    await waitForLongTurn();
     const event = await catalog.read(head);
     if (event === undefined) throw new GapError("the bus", { after: undefined, until: head });
     return event;

@@ -4,7 +4,7 @@
  * @module
  */
 import type { CatalogEntry, EventCatalog } from "../../../core/bus/catalog.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import type { MemoryBudget, MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
 import { createStandardError } from "../../../protocols/ninep/error.ts";
 import type { Stat } from "../../../protocols/ninep/message.ts";
@@ -37,7 +37,7 @@ export function toEventStat({ name, id, time, bytes }: CatalogEntry): Stat {
 export function createEventFile(catalog: Pick<EventCatalog, "read">, entry: CatalogEntry): File {
   const payload = async () => {
     // It takes 5 ms to read 10 MiB, and thousands of fids may ask for that.
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
     const event = await catalog.read(entry);
     if (event === undefined) throw createStandardError("missing");
     return event.payload;

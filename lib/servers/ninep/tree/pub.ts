@@ -10,7 +10,7 @@ import { type EventLine, EventLineError, parseEventLine } from "../../../core/bu
 import { limitProducer } from "../../../core/bus/publish/options.ts";
 import { adaptTextMark } from "../../../core/event/event.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
-import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForLongTurn, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { type MemoryBudget, type MemoryOwner, ReassemblyBuffer } from "../../../platform/runtime/memory_budget.ts";
 import { decodeClientText, REFUSED_PREFIX, toNinepError } from "../../../protocols/ninep/bus_error.ts";
@@ -167,7 +167,7 @@ export class LinePublisher implements OpenFile {
     try {
       for (const line of lines) {
         // A message has room for half a million lines, which take seconds.
-        if (isTimeSliceOver()) await (line.length > LARGE_PAYLOAD_BYTES ? yieldForLongStep() : yieldToEventLoop());
+        if (isTurnOver()) await (line.length > LARGE_PAYLOAD_BYTES ? waitForLongTurn() : waitForTurn());
         const event = this.#parse(line);
         checkTopic(event.topic);
         if (events.length === count && cachedEventCount < MAX_CACHED_EVENTS) {
@@ -183,7 +183,7 @@ export class LinePublisher implements OpenFile {
         this.#counters.published++;
         published++;
         // Yield, so that a long write does not starve the subscribers.
-        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (isTurnOver()) await waitForTurn();
       }
     } catch (error) {
       // After an error, a client does not continue the line that it had begun.

@@ -6,7 +6,7 @@
  * @module
  */
 import { hasPassed } from "../../../core/event/headers.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import type { MemoryBudget, MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
 import { UNREADABLE_PREFIX } from "../../../protocols/ninep/bus_error.ts";
 import { Errno, NinepError } from "../../../protocols/ninep/error.ts";
@@ -170,10 +170,10 @@ export class RecordReads {
       } else if (this.#isAtEnd) {
         this.#pendingReads.delete(request);
         request.answer(EMPTY_BYTES);
-      } else if (!this.#hasYielded && isTimeSliceOver()) {
+      } else if (!this.#hasYielded && isTurnOver()) {
         // Thousands of fids may ask for a stored event at once, and it takes 5 ms to read 10 MiB.
         this.#isBlocked = true;
-        yieldToEventLoop().then(() => {
+        waitForTurn().then(() => {
           this.#hasYielded = true;
           this.#resume();
         });

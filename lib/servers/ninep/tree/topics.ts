@@ -9,6 +9,7 @@ import type { CatalogEntry, EventCatalog } from "../../../core/bus/catalog.ts";
 import { type BusEvent, type EventHead, isNewer } from "../../../core/event/event.ts";
 import { findExpiry, hasPassed } from "../../../core/event/headers.ts";
 import { encodeTopic } from "../../../core/event/topic.ts";
+import { runForAll } from "../../../platform/async/fair_share.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import { createStandardError } from "../../../protocols/ninep/error.ts";
 import type { Stat } from "../../../protocols/ninep/message.ts";
@@ -83,7 +84,7 @@ export class LatestEvents {
    */
   async get(): Promise<ReadonlyMap<string, CatalogEntry>> {
     if (hasPassed(this.#firstExpiry) && this.#cacheTimer !== undefined) this.invalidate();
-    await (this.#loading ??= this.#load());
+    await (this.#loading ??= runForAll(() => this.#load()));
     return this.#entries;
   }
 

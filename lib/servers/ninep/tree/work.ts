@@ -9,7 +9,7 @@ import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json
 import { formatEventText } from "../../../core/event/text.ts";
 import { isAnswer, type JobAction } from "../../../core/work/job.ts";
 import { isGroupName, listGroupNames } from "../../../core/work/work.ts";
-import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { isTurnOver, waitForLongTurn, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import type { MemoryBudget, MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
 import { decodeClientText } from "../../../protocols/ninep/bus_error.ts";
@@ -155,7 +155,7 @@ class WorkerFile implements OpenFile, MemoryOwner {
   async #load(): Promise<void> {
     const { bus: { catalog }, format, memory } = this.#options;
     // It takes a millisecond to open a group. The client may drop its reads meanwhile.
-    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (isTurnOver()) await waitForTurn();
     if (this.#reads.size === 0) return;
     const isReload = this.#currentJob !== undefined;
     const taken = this.#currentJob ?? await this.#takeJob();
@@ -163,8 +163,8 @@ class WorkerFile implements OpenFile, MemoryOwner {
     const { name, job } = taken;
     const event = isReload && catalog !== undefined ? await catalog.read(job) : job;
     // It takes 50 ms to format 10 MiB.
-    if (isTimeSliceOver()) {
-      await ((event?.payload.length ?? 0) > LARGE_PAYLOAD_BYTES ? yieldForLongStep() : yieldToEventLoop());
+    if (isTurnOver()) {
+      await ((event?.payload.length ?? 0) > LARGE_PAYLOAD_BYTES ? waitForLongTurn() : waitForTurn());
     }
     if (this.#currentJob?.name !== name) return;
     if (event === undefined) throw createStandardError("missing");

@@ -1,0 +1,256 @@
+/**
+ * Shares the event loop fairly among the clients of a server, as Kafka's request quota does (KIP-124).
+ *
+ * Each connection pays for its time from an {@linkcode Account}. All connections of a restricted name have the same
+ * one. Accounts take turns, however many tasks each has, and one that has used more than its share sits out. A task
+ * inherits its {@linkcode Client} across `await`, so a loop need not know for whom it runs:
+ *
+ * | a loop that works for | checks                    | and then awaits             |
+ * | --------------------- | ------------------------- | --------------------------- |
+ * | its caller alone      | {@linkcode isTurnOver}    | {@linkcode waitForTurn}     |
+ * | all clients           | `isTimeSliceOver`         | `yieldToEventLoop`          |
+ *
+ * The second pair ignores accounts, so a shared loop never sits out with the client that happened to start it. If a
+ * shared task calls code of the first kind, such as a subscription, start it with {@linkcode runForAll}.
+ *
+ * @example
+ * ```ts
+ * import { Account, Client, isTurnOver, runFor, waitForTurn } from "./fair_share.ts";
+ *
+ * const ann = new Account(0.5);
+ * await runFor(new Client(ann), async () => {
+ *   for (let step = 0; step < 1000; step++) if (isTurnOver()) await waitForTurn();
+ * });
+ * ```
+ *
+ * @module
+ */
+import { type AsyncStorage, getNodeProcess } from "../runtime/node.ts";
+import { isTimeSliceOver, queueTimeSlice, TIME_SLICE_MS, yieldToEventLoop } from "./event_loop.ts";
+import { Queue } from "./queue.ts";
+import { sleep } from "./timers.ts";
+
+/** Time by which an account may be ahead of its share, in milliseconds. */
+const BURST_MS = 20;
+
+/** Shortest turn, in milliseconds. The events of a turn leave in one write, which takes longer than all else. */
+const MIN_TURN_MS = 0.25;
+
+/** Length of a turn after {@linkcode waitForLongTurn}, in milliseconds. */
+const LONG_TURN_MS = 10;
+
+/** The longer turns of all limited accounts divide one share. Otherwise a few accounts could fill the loop with them. */
+const MAX_SHORT_TURN_MS = 2 * TIME_SLICE_MS;
+
+/** When the long turns of the limited accounts will be paid for, on the clock of `performance.now()`. */
+let longTurnsPaidAt = 0;
+
+/** Pays for the time of the event loop. */
+export class Account {
+  readonly #share: number;
+  readonly #onThrottled: (() => void) | undefined;
+  /** When the account will have earned the time that it has used, on the clock of `performance.now()`. */
+  #paidAt = 0;
+  /** How long the account has sat out since the last call of `onThrottled`, in milliseconds. */
+  #unreportedMs = 0;
+
+  /**
+   * @param share the fraction of the time that the account may use
+   * @param onThrottled is called each time the account has sat out for another second
+   */
+  constructor(share = 1, onThrottled?: () => void) {
+    this.#share = share;
+    this.#onThrottled = onThrottled;
+  }
+
+  /** Whether the account has less than the whole loop. Its tasks then run only in its turns, which are timed. */
+  get isLimited(): boolean {
+    return this.#share < 1;
+  }
+
+  /** How long the account must sit out, in milliseconds; 0 or less if it need not. */
+  get debtMs(): number {
+    return this.isLimited ? this.#paidAt - BURST_MS - performance.now() : 0;
+  }
+
+  /** Resolves when the account has paid its debt. */
+  async sitOut(): Promise<void> {
+    const { debtMs } = this;
+    await sleep(debtMs);
+    // Any client meets a slow moment of the server now and then.
+    if ((this.#unreportedMs += debtMs) < 1000) return;
+    this.#unreportedMs = 0;
+    this.#onThrottled?.();
+  }
+
+  /** Charges a turn that has just ended. */
+  chargeTurn(startedAt: number): void {
+    const elapsedMs = performance.now() - startedAt;
+    const isLong = elapsedMs > MAX_SHORT_TURN_MS;
+    this.#paidAt = Math.max(this.#paidAt, startedAt, isLong ? longTurnsPaidAt : 0) + elapsedMs / this.#share;
+    if (isLong) longTurnsPaidAt = this.#paidAt;
+  }
+}
+
+/** A connection or a request. A login changes its account, also for the tasks that are under way. */
+export class Client {
+  /** The account that no other client shares. */
+  readonly ownAccount: Account = new Account();
+  /** The account that pays for the tasks of the client. */
+  account: Account;
+
+  /** @param account the account until a login; by default the client's own */
+  constructor(account?: Account) {
+    this.account = account ?? this.ownAccount;
+  }
+}
+
+/** Is made for the first client, so that other programs do not load it. A browser has none. */
+let storage: AsyncStorage<Client | undefined> | undefined;
+
+/** Returns the client that the running task works for, if any. */
+export function getClient(): Client | undefined {
+  return storage?.getStore();
+}
+
+/** Runs a task, and all tasks that it starts, for a client. */
+export function runFor<Result>(client: Client, task: () => Result): Result {
+  if (!("process" in globalThis)) return task();
+  storage ??= new (getNodeProcess().getBuiltinModule("node:async_hooks").AsyncLocalStorage)();
+  return storage.run(client, task);
+}
+
+/** Runs a task that several clients may wait for, apart from the account of its caller. */
+export function runForAll<Result>(task: () => Result): Result {
+  return storage === undefined ? task() : storage.run(undefined, task);
+}
+
+/** The account of the tasks without a client, where they wait among those of clients. */
+const serverAccount = /* @__PURE__ */ new Account();
+
+/** Waiting tasks. Their accounts take turns, and the tasks of one account keep their order. */
+export class FairQueue {
+  readonly #tasks = new Map<Account, Queue<() => void>>();
+  readonly #readyAccounts = new Queue<Account>();
+
+  /** Number of accounts whose tasks wait and may resume. */
+  get size(): number {
+    return this.#readyAccounts.size;
+  }
+
+  /** Resolves when {@linkcode resumeNext} reaches the running task. */
+  wait(): Promise<void> {
+    const account = getClient()?.account ?? serverAccount;
+    const tasks = this.#tasks.get(account) ?? new Queue();
+    if (tasks.size === 0) {
+      this.#tasks.set(account, tasks);
+      this.#readyAccounts.push(account);
+    }
+    return new Promise((resolve) => tasks.push(resolve));
+  }
+
+  /** Resumes the oldest task of the next account. Returns that account, and how many tasks it had. */
+  resumeNext(): { readonly account: Account; readonly taskCount: number } | undefined {
+    const account = this.#readyAccounts.shift();
+    const tasks = account && this.#tasks.get(account);
+    if (account === undefined || tasks === undefined) return undefined;
+    const taskCount = tasks.size;
+    tasks.shift()?.();
+    if (tasks.size === 0) this.#tasks.delete(account);
+    else this.#readyAccounts.push(account);
+    return { account, taskCount };
+  }
+
+  /** Takes the next accounts out of the queue while they are in debt. Calls `onReturn` when one is back. */
+  suspendDebtors(onReturn: () => void): void {
+    for (let account; (account = this.#readyAccounts.first) !== undefined && account.debtMs > 0;) {
+      const debtor = account;
+      this.#readyAccounts.shift();
+      debtor.sitOut().then(() => this.#readyAccounts.push(debtor)).then(onReturn);
+    }
+  }
+}
+
+const shortTurns = /* @__PURE__ */ new FairQueue();
+const longTurns = /* @__PURE__ */ new FairQueue();
+
+/** The turn that is under way. It ends on the clock of `performance.now()`. */
+let turn: { readonly account: Account; readonly endsAt: number } | undefined;
+
+/** When the next long turn may begin while short ones wait, on the same clock. */
+let nextLongTurnAt = 0;
+
+let isDispatching = false;
+
+/**
+ * Whether the running task must await {@linkcode waitForTurn} before its next step. Outside a turn, it may use the rest
+ * of the time slice, unless its account is limited.
+ */
+export function isTurnOver(): boolean {
+  const account = getClient()?.account ?? serverAccount;
+  if (account === turn?.account) return performance.now() >= turn.endsAt;
+  return account.isLimited || isTimeSliceOver();
+}
+
+/** Waits for the next turn of the running task's account. Then do one step without checking again. */
+export function waitForTurn(): Promise<void> {
+  if (getClient() === undefined) return yieldToEventLoop();
+  queueMicrotask(dispatchTurns);
+  return shortTurns.wait();
+}
+
+/**
+ * Waits for a turn for a step of several milliseconds that cannot be divided, such as the parsing of a megabyte. Such
+ * turns take half of the time at most while short ones wait. So a short request does not wait for the long steps of all
+ * other clients.
+ */
+export function waitForLongTurn(): Promise<void> {
+  queueMicrotask(dispatchTurns);
+  return longTurns.wait();
+}
+
+/** Minimum bytes of a message or payload that takes a millisecond or more to read or write. */
+export const LARGE_MESSAGE_BYTES = 32 * 1024;
+
+/**
+ * Waits for a turn long enough to encode a large event. Thousands of clients may get room for their next event
+ * at the same moment. So after each wait, call this again until it returns `undefined`. Then encode the event at once.
+ *
+ * @param bytes length of its payload
+ * @returns `undefined` if there is time now
+ */
+export function yieldBeforeEncoding(bytes: number): Promise<void> | undefined {
+  return bytes > LARGE_MESSAGE_BYTES && isTurnOver() ? waitForLongTurn() : undefined;
+}
+
+/** Runs turns in time slices, for as long as tasks wait. */
+async function dispatchTurns(): Promise<void> {
+  if (isDispatching) return;
+  isDispatching = true;
+  while (shortTurns.size + longTurns.size > 0) {
+    await new Promise<void>(queueTimeSlice);
+    const sliceEnd = performance.now() + TIME_SLICE_MS;
+    while (shortTurns.size > 0 && performance.now() < sliceEnd) await runTurn(shortTurns);
+    const startedAt = performance.now();
+    if (longTurns.size === 0 || (shortTurns.size > 0 && startedAt < nextLongTurnAt)) continue;
+    await runTurn(longTurns);
+    nextLongTurnAt = 2 * performance.now() - startedAt;
+  }
+  isDispatching = false;
+}
+
+async function runTurn(queue: FairQueue): Promise<void> {
+  queue.suspendDebtors(dispatchTurns);
+  const accountCount = queue.size;
+  const next = queue.resumeNext();
+  if (next === undefined) return;
+  const { account, taskCount } = next;
+  const startedAt = performance.now();
+  // Waiting tasks divide a time slice, so that short tasks finish soon.
+  const shortTurnMs = Math.max(MIN_TURN_MS, TIME_SLICE_MS / accountCount / taskCount);
+  turn = { account, endsAt: startedAt + (queue === longTurns ? LONG_TURN_MS : shortTurnMs) };
+  // The task may pass through many promises. Node's next tick comes after all of them.
+  await new Promise<void>(storage === undefined ? queueTimeSlice : getNodeProcess().nextTick);
+  turn = undefined;
+  if (account.isLimited) account.chargeTurn(startedAt);
+}
