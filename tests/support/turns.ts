@@ -5,6 +5,7 @@
  * has more turns between two of them.
  */
 import { setImmediate } from "node:timers/promises";
+import { Account } from "../../lib/platform/async/fair_share.ts";
 
 /** Advances `performance.now()` for the rest of a test file. To set it back would make the present turn longer. */
 export function skipTime(milliseconds: number): void {
@@ -55,4 +56,34 @@ export async function turnsDuring(work: Promise<unknown>): Promise<number> {
   await work.finally(() => performance.now = now);
   await counter.ending;
   return counter.turns.length;
+}
+
+/** A limited account that gets no turn while it is paused, as if it had used far more than its share. */
+export class PausedAccount extends Account implements Disposable {
+  #pause: PromiseWithResolvers<void> | undefined = Promise.withResolvers();
+
+  constructor() {
+    super(0.5);
+  }
+
+  override get debtMs(): number {
+    return this.#pause === undefined ? 0 : Infinity;
+  }
+
+  override async sitOut(): Promise<void> {
+    await this.#pause?.promise;
+  }
+
+  /** Lets the account take turns until a function has finished. */
+  async runUnpaused(run: () => Promise<unknown>): Promise<void> {
+    this[Symbol.dispose]();
+    await run();
+    this.#pause = Promise.withResolvers();
+  }
+
+  /** Ends the pause. */
+  [Symbol.dispose](): void {
+    this.#pause?.resolve();
+    this.#pause = undefined;
+  }
 }

@@ -230,7 +230,7 @@ async function dispatchTurns(): Promise<void> {
   while (shortTurns.size + longTurns.size > 0) {
     await new Promise<void>(queueTimeSlice);
     const sliceEnd = performance.now() + TIME_SLICE_MS;
-    while (shortTurns.size > 0 && performance.now() < sliceEnd) await runTurn(shortTurns);
+    do await runTurn(shortTurns); while (shortTurns.size > 0 && performance.now() < sliceEnd);
     const startedAt = performance.now();
     if (longTurns.size === 0 || (shortTurns.size > 0 && startedAt < nextLongTurnAt)) continue;
     await runTurn(longTurns);

@@ -285,8 +285,7 @@ export class ClientRequests implements FilterOwner {
     }
     // The client waits only briefly for this answer, so it must not wait for the bus.
     if (data === EXTENSIONS_OFFER) return this.session.sendFrame(createFrame(EXTENSIONS_AGREEMENT));
-    const needsTurn = bytes > LARGE_MESSAGE_BYTES || this.#client.account.isLimited;
-    if (this.#processing !== undefined || (needsTurn && isTurnOver())) {
+    if (this.#processing !== undefined || (bytes > LARGE_MESSAGE_BYTES && isTurnOver())) {
       this.#enqueue(data, bytes);
       this.#processing ??= this.#processQueue();
       return;

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
 import { HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { checkPausedName } from "../../../servers/auth/paused_name.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
 import { within } from "../../../support/deadline.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";
@@ -53,4 +54,10 @@ Deno.test("the first line of a server reports that the channels of Redis keep no
     await using hub = new Running([...OLLIE, "hub", "--listen", "0", address]);
     assert.equal(await hub.stderr.next(), `ollie hub: serving ${address}${remark}`);
   }
+});
+
+Deno.test("a name that sits out delays no other name on Redis", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url());
+  await checkPausedName(bus, { hasJobs: false });
 });

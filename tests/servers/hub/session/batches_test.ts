@@ -1,6 +1,6 @@
 /** Frames in which a client sends several messages. */
 import assert from "node:assert/strict";
-import { Access, ClientLimiter, Hub } from "../../../../lib/servers/hub/mod.ts";
+import { Access, ClientLimiter, Hub, type HubConnection } from "../../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { type BatchEvent, MemoryBus } from "../../../../mod.ts";
 import { take } from "../../../support/reading.ts";
@@ -72,15 +72,23 @@ Deno.test("a hub refuses a batch that has too many messages or characters", asyn
 });
 
 Deno.test("a hub drops the rest of a batch once it has closed the connection", async () => {
-  await using hub = await LocalHub.start();
-  using client = await RawWebSocket.connect(hub.port);
-  using other = await RawWebSocket.connect(hub.port);
-  await other.subscribe("n");
-  const invalid = Array(50).fill(null);
-  await client.send(createBatch(...invalid), createBatch(...invalid, { type: "n", payload: "dropped" }));
-  assert.equal((await client.ending())?.code, 1008);
-  await other.say({ type: "n", payload: "next" });
-  assert.equal((await other.hear()).payload, "next");
+  const onSubscribe = ({ socket }: HubConnection, filter: string) => {
+    if (filter === "forbidden") hub.changeAccess(socket, undefined, "é".repeat(100));
+  };
+  await using bus = new MemoryBus();
+  const hub = new Hub(bus, { onSubscribe });
+  await hub.ready;
+  const reasons: string[] = [];
+  const client = { send() {}, close: (_code: number, reason: string) => reasons.push(reason) };
+  hub.addConnection(client);
+  await using events = bus.subscribe("n");
+  const messages = [{ type: "__subscribe", payload: { topic: "forbidden" } }, { type: "n", payload: "dropped" }];
+  hub.receive(client, createBatch(...messages).payload);
+  // The hub cuts a reason that is too long for a close frame, but not within a character.
+  assert.deepEqual(reasons, [`${"é".repeat(58)}...`]);
+  await hub.publish("n", "next");
+  assert.equal((await take(events, 1))[0].text(), "next");
+  await hub.close();
 });
 
 Deno.test("a burst of short and long events arrives in order", async () => {

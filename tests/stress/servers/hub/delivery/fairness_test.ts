@@ -1,9 +1,9 @@
 /** One client cannot take the hub's time or memory from the others, nor end their connections. */
 import assert from "node:assert/strict";
-import { existsSync, readdirSync } from "node:fs";
 import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
 import { isTimeSliceOver } from "../../../../../lib/platform/async/event_loop.ts";
-import { Access, Hub } from "../../../../../lib/servers/hub/mod.ts";
+import { LARGE_MESSAGE_BYTES } from "../../../../../lib/platform/async/fair_share.ts";
+import { Access, ClientLimiter, Hub } from "../../../../../lib/servers/hub/mod.ts";
 import { MemoryBus, type Subscription } from "../../../../../mod.ts";
 import { until, within } from "../../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
@@ -57,26 +57,28 @@ class CountedAccess extends Access {
   }
 }
 
-Deno.test("a hub continues to work while it opens a hundred groups for one client", async () => {
+Deno.test("names take turns to open their groups, however many connections each has", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path, { sync: false });
-  await bus.publish("a", "x");
-  const hub = new Hub(bus);
+  const hub = new Hub(bus, { limiter: new ClientLimiter({ cpu: Infinity }) });
   await hub.ready;
-  const socket = new ManualSocket();
-  hub.addConnection(socket);
+  const order: string[] = [];
+  const { work } = bus;
+  bus.work = (group, ...rest) => (order.push(group.slice(0, 3)), work.call(bus, group, ...rest));
   using _clock = steppedClock(0.5);
-  for (let i = 0; i < 100; i++) {
-    hub.receive(socket, JSON.stringify({ type: "__work", payload: { group: `${i}` }, ref: i }));
+  for (const [name, connections] of [["eve", 20], ["ann", 1]] as const) {
+    for (let connection = 0; connection < connections; connection++) {
+      const socket = new ManualSocket();
+      hub.addConnection(socket, { access: new Access({ name, subscribe: ["a"], work: ["*"] }) });
+      for (let ref = 0; ref < 5; ref++) {
+        const payload = { group: `${name}-${connection}-${ref}`, topic: "a" };
+        // A large message always waits for a turn.
+        hub.receive(socket, JSON.stringify({ type: "__work", payload, ref }).padEnd(LARGE_MESSAGE_BYTES + 1));
+      }
+    }
   }
-  const groups = `${directory.path}/work`;
-  assert(!existsSync(groups) || readdirSync(groups).length < 100, "all groups were opened at once");
-  const answers = () =>
-    socket.frames.flatMap((frame) => frame.split("\n")).filter((line) => line.includes("__working"));
-  await until("the groups", () => {
-    socket.release(socket.bufferedAmount);
-    return answers().length === 100;
-  });
+  await until("the groups", () => order.length === 105);
+  assert.equal(order.slice(0, 12).join(" "), `${"eve ann ".repeat(5)}eve eve`);
   await hub.close();
 });
 

@@ -1,0 +1,80 @@
+/** Accounts take turns. The clock of these tests only moves when work is done, or a timer fires. */
+import assert from "node:assert/strict";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import {
+  Account,
+  Client,
+  runFor,
+  runForAll,
+  waitForLongTurn,
+  waitForTurn,
+} from "../../../lib/platform/async/fair_share.ts";
+import { Semaphore } from "../../../lib/platform/async/semaphore.ts";
+import { PausedAccount } from "../../support/turns.ts";
+
+let now = 1000;
+performance.now = () => now;
+
+/** An account whose pauses pass at once, and move the clock. */
+class InstantAccount extends Account {
+  override sitOut(): Promise<void> {
+    now += this.debtMs;
+    return Promise.resolve();
+  }
+}
+
+/** Starts a task for each name, on the account of its letter. Returns the order in which the tasks got their turns. */
+async function orderTurns(names: string, takeTurn: (step: () => void) => Promise<void>): Promise<string> {
+  const accounts = new Map([..."abc"].map((letter) => [letter, new Account()]));
+  const order: string[] = [];
+  await Promise.all(
+    names.split(" ").map((name) => runFor(new Client(accounts.get(name[0])), () => takeTurn(() => order.push(name)))),
+  );
+  return order.join(" ");
+}
+
+Deno.test("accounts take turns, however many tasks each has", async () => {
+  for (const wait of [waitForTurn, waitForLongTurn]) {
+    assert.equal(await orderTurns("a1 a2 a3 a4 b1 b2 c1", (step) => wait().then(step)), "a1 b1 c1 a2 b2 a3 a4");
+  }
+});
+
+Deno.test("accounts take turns at a semaphore", async () => {
+  const semaphore = new Semaphore(1);
+  const order = await orderTurns("a1 a2 a3 a4 b1 b2", (step) => semaphore.run(() => Promise.resolve().then(step)));
+  assert.equal(order, "a1 a2 b1 a3 b2 a4");
+});
+
+/** Does steps of some milliseconds for each account. Returns the fraction of the time that all of them took. */
+async function measureShare(accounts: readonly Account[], stepMs: number): Promise<number> {
+  const startedAt = now += 1000;
+  await Promise.all(accounts.map((account) =>
+    runFor(new Client(account), async () => {
+      for (let steps = 0; steps < 200; steps++) {
+        await waitForTurn();
+        now += stepMs;
+      }
+    })
+  ));
+  return accounts.length * 200 * stepMs / (now - startedAt);
+}
+
+Deno.test("an account sits out when it has used its share, although no other one waits", async () => {
+  for (const share of [0.1, 0.5, 1]) {
+    assert.equal((await measureShare([new InstantAccount(share)], 1)).toFixed(1), share.toFixed(1));
+  }
+});
+
+Deno.test("the long turns of all limited accounts divide one share", async () => {
+  const accounts = Array.from({ length: 4 }, () => new InstantAccount(0.5));
+  const share = await measureShare(accounts, 10);
+  assert(share < 0.51, `they took ${share} of the time`);
+});
+
+Deno.test("a shared loop goes on while the client that has started it sits out", async () => {
+  using paused = new PausedAccount();
+  await runFor(new Client(paused), async () => {
+    for (let steps = 0; steps < 100; steps++, now++) if (isTimeSliceOver()) await yieldToEventLoop();
+    await runForAll(waitForTurn);
+  });
+});
