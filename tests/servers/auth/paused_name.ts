@@ -3,7 +3,7 @@
  * loop that clients share. Such a loop would stop for all if it ran on that name's account.
  */
 import assert from "node:assert/strict";
-import type { Client } from "../../../lib/platform/async/fair_share.ts";
+import { Client, runFor } from "../../../lib/platform/async/fair_share.ts";
 import { type Access, ClientLimiter, HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
@@ -16,7 +16,7 @@ import { TestClient } from "../mqtt/mqtt_client.ts";
 const RIGHTS = "pub=chat.> sub=chat.> schedule=chat.> work=*";
 
 /** Charges the name `eve` to an account that the test pauses. */
-class PausingLimiter extends ClientLimiter {
+export class PausingLimiter extends ClientLimiter {
   readonly eve = new PausedAccount();
 
   override assignAccount(client: Client, access: Access | undefined): void {
@@ -28,6 +28,11 @@ class PausingLimiter extends ClientLimiter {
 /** Checks that `ann` can use each feature of a hub and an MQTT server on a bus, while `eve` is paused. */
 export async function checkPausedName(bus: Bus, { hasJobs = true } = {}): Promise<void> {
   await using stack = new AsyncDisposableStack();
+  // This client does not even get its first turn.
+  runFor(new Client(stack.use(new PausedAccount())), () => {
+    stack.use(bus.subscribe(">", { from: "start" }));
+    if (hasJobs) stack.use(bus.work("group", "chat.job"));
+  });
   const limiter = new PausingLimiter();
   const tokens = await Tokens.parse(`eve eve ${RIGHTS}\nann ann ${RIGHTS}\n`);
   const hub = stack.use(await serveHub(bus, { port: 0, transport: "ws", tokens, limiter }));

@@ -2,9 +2,16 @@
 import assert from "node:assert/strict";
 import { writeAll } from "../../../servers/hub/bytes_reader.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
-import { encodeFrame, envelopeFrame, OPCODE, RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
+import {
+  encodeFrame,
+  envelopeFrame,
+  OPCODE,
+  RawWebSocket,
+  type SentFrame,
+} from "../../../servers/hub/raw_websocket.ts";
 import { useTransport } from "../../../servers/hub/transport.ts";
 import { until } from "../../../support/deadline.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 useTransport("ws");
 
@@ -61,4 +68,23 @@ Deno.test("a client gets its answers while forty others send a megabyte of numbe
   assert(done - before < 20, `${done - before} of the others were done first`);
   await Promise.all(working);
   for (const other of others) other[Symbol.dispose]();
+});
+
+Deno.test("a hub reports the name that exceeds --limit cpu, and answers another one", async () => {
+  using directory = temporaryDirectory();
+  const tokens = `${directory.path}/tokens`;
+  Deno.writeTextFileSync(tokens, "eve eve pub=a\nann ann pub=b\n");
+  await using hub = await HubProcess.start("--tokens", tokens, "--limit", "name=eve,cpu=10");
+  const connect = (token: string) => RawWebSocket.connect(hub.port, { headers: { Authorization: `Bearer ${token}` } });
+  using eve = await connect("eve");
+  using ann = await connect("ann");
+  const pongs = Array<SentFrame>(10_000).fill({ opcode: OPCODE.pong });
+  let report: string | undefined;
+  hub.running.stderr.next().then((line) => report = line);
+  await until("the report", async () => {
+    await eve.send(...pongs);
+    await ann.settled();
+    return report !== undefined;
+  });
+  assert.match(report ?? "", /"eve" is limited to 10 percent of the server's time.*--limit cpu=N/);
 });
