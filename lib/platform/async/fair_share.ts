@@ -140,13 +140,18 @@ export class FairQueue {
 
   /** Resolves when {@linkcode resumeNext} reaches the running task. */
   wait(): Promise<void> {
+    return new Promise((resolve) => this.push(resolve));
+  }
+
+  /** Adds a function that resumes the running task. */
+  push(resume: () => void): void {
     const account = getClient()?.account ?? serverAccount;
     const tasks = this.#tasks.get(account) ?? new Queue();
     if (tasks.size === 0) {
       this.#tasks.set(account, tasks);
       this.#readyAccounts.push(account);
     }
-    return new Promise((resolve) => tasks.push(resolve));
+    tasks.push(resume);
   }
 
   /** Resumes the oldest task of the next account. Returns that account, and how many tasks it had. */

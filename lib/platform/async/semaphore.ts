@@ -1,9 +1,9 @@
 /**
- * Limits how many tasks run at once.
+ * Limits how many tasks run at once, and how much of a bus's queue one account can fill.
  *
  * @module
  */
-import { FairQueue } from "./fair_share.ts";
+import { type Account, FairQueue, getClient } from "./fair_share.ts";
 
 /** Runs a limited number of tasks at once. The others wait, and their accounts take turns. */
 export class Semaphore {
@@ -16,14 +16,47 @@ export class Semaphore {
     this.#maxConcurrency = maxConcurrency;
   }
 
-  /** Runs a task when fewer than the maximum number of others are running. */
-  async run<Result>(task: () => Promise<Result>): Promise<Result> {
-    if (this.#running < this.#maxConcurrency) this.#running++;
-    else await this.#waiters.wait();
+  /**
+   * Runs a task when fewer than the maximum number of others are running. The tasks of an account begin in order.
+   *
+   * @param weight the number of tasks that this one counts as; it may exceed the maximum
+   */
+  async run<Result>(task: () => Promise<Result>, weight = 1): Promise<Result> {
+    await new Promise<void>((resolve) => {
+      this.#waiters.push(() => {
+        this.#running += weight;
+        resolve();
+      });
+      this.#admitWaiters();
+    });
     try {
       return await task();
     } finally {
-      if (this.#waiters.resumeNext() === undefined) this.#running--;
+      this.#running -= weight;
+      this.#admitWaiters();
     }
   }
+
+  #admitWaiters(): void {
+    while (this.#waiters.size > 0 && this.#running < this.#maxConcurrency) this.#waiters.resumeNext();
+  }
+}
+
+/** Number of events that a limited account may have in flight at a bus, to publish or to read. */
+export const WINDOW_EVENTS = 64;
+
+const windows = /* @__PURE__ */ new WeakMap<Account, Semaphore>();
+
+/**
+ * Sends a request to a bus. That of a limited account first waits until its earlier ones are nearly done. A disk and a
+ * connection to a server work in the order of arrival, outside any turn, so all other clients would wait behind them.
+ *
+ * @param events the number of events that the request publishes or reads
+ */
+export function runInWindow<Result>(events: number, request: () => Promise<Result>): Promise<Result> {
+  const account = getClient()?.account;
+  if (!account?.isLimited) return request();
+  const window = windows.get(account) ?? new Semaphore(WINDOW_EVENTS);
+  windows.set(account, window);
+  return window.run(request, events);
 }

@@ -14,7 +14,7 @@ import { deriveScheduleId, resolveRecurrence } from "../../core/bus/publish/recu
 import type { EventHeaders } from "../../core/event/event.ts";
 import { toPayloadBytes } from "../../core/event/payload.ts";
 import { Account, type Client } from "../../platform/async/fair_share.ts";
-import { Semaphore } from "../../platform/async/semaphore.ts";
+import { runInWindow, Semaphore } from "../../platform/async/semaphore.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../platform/network/accept.ts";
@@ -302,20 +302,19 @@ export class ClientLimiter {
   }
 
   /**
-   * Calls `publish` for a batch. A schedule must be alone in its batch. For that of a limited name, it first counts the
+   * Calls `publish` for a batch, within its name's window at the bus. A schedule must be alone in its batch. For that of a limited name, it first counts the
    * name's pending ones. The schedule fails with `overloaded` if they are too many, and with `unsupported` if the bus
    * cannot count them.
-   *
-   * @param event the first event of the batch
    */
-  limitSchedules(
+  limitBatch(
     access: Access | undefined,
     bus: Bus,
-    event: ClientEvent,
+    events: readonly ClientEvent[],
     publish: () => Promise<PublishResult[]>,
   ): Promise<PublishResult[]> {
+    const [event] = events;
     const usage = isScheduled(event.options) ? this.#findUsage(access) : undefined;
-    if (usage === undefined) return publish();
+    if (usage === undefined) return runInWindow(events.length, publish);
     const requestedAt = performance.now();
     usage.scheduling++;
     return (usage.scheduleMutex ??= new Semaphore(1)).run(async () => {

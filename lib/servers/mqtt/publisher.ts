@@ -7,6 +7,7 @@ import type { Published } from "../../core/bus/bus.ts";
 import { type BatchEvent, MAX_BATCH_SIZE, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { checkTopic } from "../../core/event/topic.ts";
+import { runInWindow } from "../../platform/async/semaphore.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { flagsToHeaders, type Message, propertiesToHeaders } from "../../protocols/mqtt/message.ts";
@@ -149,7 +150,8 @@ export class ClientPublisher {
   /** Publishes the messages that wait for the next one. Call it before the connection pauses or closes. */
   flush(): void {
     if (this.#batch.length === 0) return;
-    this.#results.resolve(this.#client.host.bus.publishBatch(this.#batch.splice(0)));
+    const batch = this.#batch.splice(0);
+    this.#results.resolve(runInWindow(batch.length, () => this.#client.host.bus.publishBatch(batch)));
     this.#results = Promise.withResolvers();
   }
 

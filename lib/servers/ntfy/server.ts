@@ -215,7 +215,7 @@ export class NtfyServer {
     const { bus, limiter } = this.#options;
     const event = { topic, payload, options: { headers, due } };
     const publish = async () =>
-      unwrapResult((await limiter.limitSchedules(access, bus, event, () => bus.publishBatch([event])))[0]);
+      unwrapResult((await limiter.limitBatch(access, bus, [event], () => bus.publishBatch([event])))[0]);
     const sequenceId = headers?.[SEQUENCE_HEADER];
     if (sequenceId === undefined || headers?.[REMOVAL_HEADER] === "message_clear") return await publish();
     if (due !== undefined) await checkCanReadScheduled(bus, "replace scheduled messages by their sequence id");

@@ -6,6 +6,7 @@
  */
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
+import { runInWindow, WINDOW_EVENTS } from "../../../platform/async/semaphore.ts";
 import { INITIAL_RETRY_DELAY_MS, sleep } from "../../../platform/async/timers.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import { BusEvent } from "../../event/event.ts";
@@ -113,9 +114,9 @@ export class LogSubscription<Offset> extends PullSubscription {
     const log = this.#log = opening instanceof Promise ? await opening : opening;
     signal.throwIfAborted();
     const tail = this.#tail = isLive ? log.tails.join(this, filters, log) : undefined;
-    let head = await (tail ?? log).head();
+    let head = await (tail?.head() ?? runRead(() => log.head()));
     signal.throwIfAborted();
-    let { after, afterEventId, snapshot } = await log.locate(head);
+    let { after, afterEventId, snapshot } = await runRead(() => log.locate(head));
     signal.throwIfAborted();
     this.#storedEntries.endOffset = snapshot === undefined ? after : snapshot.before;
     this.#lastEventId = afterEventId;
@@ -131,7 +132,7 @@ export class LogSubscription<Offset> extends PullSubscription {
       } while (!this.isPastEndTime);
       // The tail may lack events that were published a moment before the end.
       tail.close();
-      head = await log.head();
+      head = await runRead(() => log.head());
     }
     await this.#deliverPages(log.scan(after, head, tail?.hasDropped === true));
     this.#isComplete = true;
@@ -142,7 +143,7 @@ export class LogSubscription<Offset> extends PullSubscription {
   async #deliverPages(pages: Snapshot<Offset>["pages"]): Promise<Offset | undefined> {
     const { queue } = this.#storedEntries;
     let reached;
-    for await (const page of pages) {
+    for await (const page of readPages(pages)) {
       this.#stop.signal.throwIfAborted();
       this.#storedEntries.add(page, this.#query.matches);
       reached = page.reached;
@@ -281,4 +282,16 @@ export class LogSubscription<Offset> extends PullSubscription {
     this.#waitCondition?.resolve();
     this.#onEnd(this.#query);
   }
+}
+
+/** Reads from a log within the window of the subscriber's account. Two reads fill that. */
+function runRead<Result>(read: () => Promise<Result>): Promise<Result> {
+  return runInWindow(WINDOW_EVENTS / 2, read);
+}
+
+function readPages<Item>(pages: AsyncIterable<Item> | Iterable<Item>): AsyncIterable<Item> | Iterable<Item> {
+  if (!(Symbol.asyncIterator in pages)) return pages;
+  const iterator = pages[Symbol.asyncIterator]();
+  const limited = { next: () => runRead(() => iterator.next()), return: iterator.return?.bind(iterator) };
+  return { [Symbol.asyncIterator]: () => limited };
 }

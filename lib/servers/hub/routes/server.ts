@@ -318,8 +318,7 @@ export class HubServer {
   }
 
   #publishEvents(events: readonly PublishRequest[]): Promise<PublishResult[]> {
-    const [first] = events;
-    return this.#access.limiter.limitSchedules(first.access, this.#bus, first, () => this.hub.publishBatch(events));
+    return this.#access.limiter.limitBatch(events[0].access, this.#bus, events, () => this.hub.publishBatch(events));
   }
 
   async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {

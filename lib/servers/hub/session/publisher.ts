@@ -168,8 +168,8 @@ export class ClientPublisher {
       this.#inFlight.add(answered);
       answered.then(() => this.#inFlight.delete(answered));
       if (first.follows !== undefined) this.#chainEnd = answered;
-      // Counting schedules takes time, in which no later event may overtake this one.
-      if (isScheduled(first.options) && this.#isRestricted) await answered;
+      // The batch may wait for its name's window, or for a count of schedules. No later event may overtake it.
+      if (this.#isRestricted) await answered;
       // Yield for fairness: other clients may have waited on the same backpressure.
       if (this.#queue.size > 0) await (isTurnOver() ? waitForTurn() : undefined);
     }
@@ -202,7 +202,7 @@ export class ClientPublisher {
     const { limiter, bus } = this.#context;
     const publish = () => this.#fanOut.publishBatch(batch, bytes, { stopOnFailure: first.follows !== undefined });
     const refusal = isChainBroken ? createSkippedError(first.topic) : this.#findRefusal(first);
-    const results = refusal ? [refusal] : await limiter.limitSchedules(this.#session.access, bus, first, publish);
+    const results = refusal ? [refusal] : await limiter.limitBatch(this.#session.access, bus, batch, publish);
     this.#bytes -= bytes;
     const receipts: Receipt[] = [];
     let lastRef = batch[batch.length - 1].ref;
