@@ -98,7 +98,7 @@ export class EventFiles {
     try {
       const isShared = this.#isShared();
       // Read the sidecar files first, since prune removes them after the event.
-      const via = mayBeCopiedByLink(name) ? this.#readVia(name) : undefined;
+      const via = this.readVia(name);
       const headers = this.readHeaders(name);
       const payload = (row && this.#readCached(name, row)) ?? readRegularFile(path, isShared, MAX_PAYLOAD_BYTES);
       return new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
@@ -148,7 +148,8 @@ export class EventFiles {
    * Returns the buses that an event has been on. Returns `undefined` if there is no record: another program may have
    * named its event like a linked one.
    */
-  #readVia(name: string): readonly string[] | undefined {
+  readVia(name: string): readonly string[] | undefined {
+    if (!mayBeCopiedByLink(name)) return undefined;
     const path = `${this.#busPath}/via/${name}`;
     const text = ignoreNotFound(() => {
       try {

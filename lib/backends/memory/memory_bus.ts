@@ -11,7 +11,6 @@ import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
-import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusEvent } from "../../core/event/event.ts";
 import { findExpiry, hasPassed, isRetained } from "../../core/event/headers.ts";
 import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
@@ -21,6 +20,7 @@ import { BusError, RefusedEventError, wrapError } from "../../platform/errors/bu
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
+import { measureStoredEvent } from "../store/event_table.ts";
 import { checkEvent, Ledger, LEDGER_SCHEMA, needsLedger, type NewEvent } from "../store/ledger.ts";
 import { Schedules } from "../store/schedules.ts";
 import { StoredGroups } from "../store/work/groups.ts";
@@ -45,8 +45,9 @@ const EMPTY_LEDGER_BYTES = 16 * 1024;
 export interface MemoryBusOptions {
   /**
    * Maximum bytes queued for one subscriber, of all delayed events, and of all retained ones. An event counts as its
-   * payload and about 256 bytes. All subscribers and work groups together may have 16 times as many. Beyond that, those
-   * with the most bytes lose their events, and get a {@linkcode SlowConsumerError}.
+   * payload and about 256 bytes; a retained one with its topic and headers, too. All subscribers and work groups together
+   * may have 16 times as many. Beyond that, those with the most bytes lose their events, and get a
+   * {@linkcode SlowConsumerError}.
    *
    * @default {16_777_216}
    */
@@ -126,7 +127,7 @@ export class MemoryBus extends AbstractBus {
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     return await this.#schedules.storeInOrder(checkEvent({ topic, payload, options }, this.#clock), async (event) => {
       if (options !== undefined) checkCapabilities(topic, options, this.capabilities);
-      if (isRetained(event.headers)) this.#checkRetainedLimit(topic, event.payload.length);
+      if (isRetained(event.headers)) this.#checkRetainedLimit(event);
       const published = event.schedule === undefined ? this.#record(event) : this.#schedule(event);
       // If a publisher never paused, the subscribers would have no time to read, and lose what they cannot queue.
       if (this.#backlog.isCongested) await yieldToEventLoop();
@@ -182,14 +183,15 @@ export class MemoryBus extends AbstractBus {
     return { id: event.id, time: event.time };
   }
 
-  #checkRetainedLimit(topic: string, length: number): void {
+  #checkRetainedLimit(event: NewEvent): void {
+    const { topic, payload } = event;
     const otherTopicsBytes = this.#retainedBytes - this.#countRetainedBytes(topic);
-    if (length === 0 || otherTopicsBytes + length + EVENT_OVERHEAD_BYTES <= this.#backlog.maxQueueBytes) return;
+    if (payload.length === 0 || otherTopicsBytes + measureStoredEvent(event) <= this.#backlog.maxQueueBytes) return;
     if (hasPassed(this.#firstRetainedExpiry)) {
       this.#firstRetainedExpiry = Infinity;
       // This drops the expired events, and keeps the order of the others.
-      for (const event of [...this.#retained.values()]) this.#retain(event);
-      return this.#checkRetainedLimit(topic, length);
+      for (const other of [...this.#retained.values()]) this.#retain(other);
+      return this.#checkRetainedLimit(event);
     }
     throw new RefusedEventError(
       `cannot retain ${JSON.stringify(topic)}: other retained events take ${otherTopicsBytes} bytes; ` +
@@ -204,12 +206,12 @@ export class MemoryBus extends AbstractBus {
     if (event.payload.length === 0 || hasPassed(expires)) return;
     this.#firstRetainedExpiry = Math.min(this.#firstRetainedExpiry, expires);
     this.#retained.set(event.topic, event);
-    this.#retainedBytes += estimateQueuedBytes(event);
+    this.#retainedBytes += measureStoredEvent(event);
   }
 
   #countRetainedBytes(topic: string): number {
     const event = this.#retained.get(topic);
-    return event === undefined ? 0 : estimateQueuedBytes(event);
+    return event === undefined ? 0 : measureStoredEvent(event);
   }
 
   /**

@@ -285,12 +285,12 @@ export class NatsBus extends AbstractBus {
   /**
    * Sets limits of the stream. The server applies them from then on, also to the events of unfinished jobs.
    *
-   * @param options one rule for all topics, without `keepLatest`; `maxBytes` counts subjects and headers, too
+   * @param options one rule for all topics, without `keepLatest`; for `maxBytes`, the server measures the events
    * @throws {BusError} If there is no stream, it also stores other subjects, or it cannot express the rule.
    */
   async setRetention(options: RetentionOptions): Promise<void> {
-    const { stream } = await this.#connectToStream("limit the events");
-    await stream.requestOnce("limit the events", () => limitStream(stream, options));
+    const { stream, retained } = await this.#connectToStream("limit the events");
+    await stream.requestOnce("limit the events", () => limitStream(stream, options, retained.sideStream));
   }
 
   /**
@@ -300,8 +300,8 @@ export class NatsBus extends AbstractBus {
    * @throws {BusError} If there is no stream, or it cannot express the rule.
    */
   async prune(options: PruneOptions): Promise<Pruned> {
-    const { stream } = await this.#connectToStream("prune the events");
-    return await stream.requestOnce("prune the events", () => purgeStream(stream, options));
+    const { stream, retained } = await this.#connectToStream("prune the events");
+    return await stream.requestOnce("prune the events", () => purgeStream(stream, options, retained.sideStream));
   }
 
   /**

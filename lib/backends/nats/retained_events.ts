@@ -42,7 +42,8 @@ interface Original extends Published {
 export class NatsRetainedEvents {
   readonly #busStream: Stream;
   readonly #publisher: NatsPublisher;
-  readonly #sideStream: SideStream;
+  /** The stream of the copies. */
+  readonly sideStream: SideStream;
   /** The subjects whose copies are being stored. Of a subject's queued events, only the last needs a copy. */
   readonly #writesBySubject = new Map<
     string,
@@ -52,7 +53,7 @@ export class NatsRetainedEvents {
   constructor(busStream: Stream, publisher: NatsPublisher) {
     this.#busStream = busStream;
     this.#publisher = publisher;
-    this.#sideStream = new SideStream(busStream, "retained");
+    this.sideStream = new SideStream(busStream, "retained");
   }
 
   /** Does what {@linkcode NatsPublisher.publish} does. If the event is retained, it then stores the copy. */
@@ -63,7 +64,7 @@ export class NatsRetainedEvents {
   }
 
   async #copy(publishing: Promise<Published>, event: Omit<Original, keyof Published>): Promise<Published> {
-    const opening = this.#sideStream.open(true);
+    const opening = this.sideStream.open(true);
     await Promise.allSettled([publishing, opening]);
     const published = await publishing;
     try {
@@ -92,12 +93,12 @@ export class NatsRetainedEvents {
 
   /** Returns where the copy of a topic's event belongs. Creates that stream if it is missing. */
   async locateCopy(topic: string): Promise<{ readonly stream: Stream; readonly subject: string }> {
-    const { stream } = await this.#sideStream.open(true);
+    const { stream } = await this.sideStream.open(true);
     return { stream, subject: this.#toCopySubject(topic) };
   }
 
   #toCopySubject(topic: string): string {
-    return topicToSubject(this.#sideStream.prefix, `${this.#busStream.prefix}.${topic}`);
+    return topicToSubject(this.sideStream.prefix, `${this.#busStream.prefix}.${topic}`);
   }
 
   async #storeCoalesced(side: OpenSideStream, subject: string, original: Original): Promise<void> {
@@ -175,7 +176,7 @@ export class NatsRetainedEvents {
   }
 
   async *#readCopies({ filters, signal }: LogQuery): AsyncGenerator<BusEvent[]> {
-    const stream = (await this.#sideStream.open(false))?.stream;
+    const stream = (await this.sideStream.open(false))?.stream;
     if (stream === undefined) return;
     const prefix = `${this.#busStream.prefix}.`;
     const prefixed = filters.map((filter) => prefix + (filter === "*" ? ">" : filter));
@@ -187,7 +188,7 @@ export class NatsRetainedEvents {
 
   /** Closes the stream. */
   close(): void {
-    this.#sideStream.close();
+    this.sideStream.close();
   }
 }
 

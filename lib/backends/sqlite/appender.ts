@@ -12,7 +12,7 @@ import { encodeTopic } from "../../core/event/topic.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
-import { formatMetadata, type NewRow, readHeaderColumns } from "../store/event_table.ts";
+import { formatMetadata, measureStoredEvent, type NewRow, readHeaderColumns } from "../store/event_table.ts";
 import { Ledger, type NewEvent } from "../store/ledger.ts";
 import { Producers, type Receipt } from "../store/producers.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
@@ -162,7 +162,8 @@ export class Appender {
     const { topic, payload, headers, via } = event;
     const [seq, bytes, metadata] = [++this.#seq, payload.length, formatMetadata(event)];
     const { isRetained, priority, expires } = readHeaderColumns(DATABASE_ID_FORMAT, key, headers);
-    this.#rows.push({ seq, key, topic, bytes, isRetained, priority, expires, stamp, metadata, payload });
+    const size = measureStoredEvent(event, metadata);
+    this.#rows.push({ seq, key, topic, bytes, size, isRetained, priority, expires, stamp, metadata, payload });
     this.#events.push(new BusEvent({ id: key, time, topic, payload, headers, via }));
   }
 }

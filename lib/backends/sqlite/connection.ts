@@ -236,7 +236,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     return this.#queue.run(() => change(this.table), { kind: "remove" });
   }
 
-  /** Removes events. Returns the bytes of each one that was still stored. */
+  /** Removes events. Returns the size of each one that was still stored. */
   removeEvents(rows: readonly Row[]): Promise<number[]> {
     return this.remove((table) => {
       addExpiredJobs(this.sql, table, rows);

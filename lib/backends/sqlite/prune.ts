@@ -133,11 +133,11 @@ class DatabasePruning extends Pruner {
       await this.removeBatch(slice.slice(0, slice.length >> 1), table, total);
       await this.removeBatch(slice.slice(slice.length >> 1), table, total);
     };
-    const isLarge = slice.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_REMOVED_BYTES;
+    const isLarge = slice.reduce((sum, { size }) => sum + size, 0) > MAX_REMOVED_BYTES;
     if (isLarge && slice.length > 1) return await removeHalves();
     const remove = () => this.#commit(() => this.#connection.removeEvents(slice));
     try {
-      for (const bytes of this.options.dryRun ? slice.map(({ bytes }) => bytes) : await remove()) {
+      for (const bytes of this.options.dryRun ? slice.map(({ size }) => size) : await remove()) {
         this.removed.events++;
         this.removed.bytes += bytes;
       }

@@ -23,7 +23,7 @@ export const APPLICATION_ID = 0x4f6c6c69;
 /**
  * The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables.
  */
-export const SCHEMA_VERSION = 6;
+export const SCHEMA_VERSION = 7;
 
 export const PAGE_BYTES = 4096;
 

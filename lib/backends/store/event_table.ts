@@ -21,10 +21,10 @@ import type { EventParts } from "../../core/event/event.ts";
 import { findExpiry, hasPassed, isHeaders, isRetained, readPriority, TTL_HEADER } from "../../core/event/headers.ts";
 import { decodeTopic, encodeTopic } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
-import { copyString } from "../../platform/encoding/bytes.ts";
+import { copyString, measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { CorruptDatabaseError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
-import { type Counts, type Direction, Summaries, SUMMARY_SCHEMA } from "./summaries.ts";
+import { type Counts, type Direction, Summaries, SUMMARY_SCHEMA, type TopicTotals } from "./summaries.ts";
 
 /** The rows of the sparse index that maps a date to a number. With a prime, topics that alternate all have some. */
 const IS_SAMPLE = "NOT late AND seq % 31 = 0";
@@ -33,6 +33,7 @@ const IS_SAMPLE = "NOT late AND seq % 31 = 0";
  * The tables. Each store adds the index `by_key`. An ordinary event writes only that and `log`, at their ends.
  *
  * - `state.last` is the last number that was assigned without a row. `summaries.ts` explains `summarized` and `late`.
+ * - `log.bytes` is the length of the payload, and `log.size` the result of {@linkcode measureStoredEvent}.
  * - `log.removed` is 0 for a stored event. The topic 0 stands for all topics.
  * - `topics.skewed` is the last number that was assigned while the topic had an event dated in the future, which then
  *   began after the key `future`.
@@ -43,8 +44,9 @@ export const LOG_SCHEMA: readonly string[] = [
   "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, skewed INTEGER, future TEXT) STRICT",
   `CREATE INDEX topics_by_id ON topics (${selectIdEnd("name")}) WHERE instr(name, ':')`,
   "CREATE TABLE log (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, " +
-  "retained INTEGER NOT NULL DEFAULT 0, removed INTEGER NOT NULL DEFAULT 0, late INTEGER NOT NULL DEFAULT 0, " +
-  "priority INTEGER DEFAULT 0, expires INTEGER, stamp INTEGER, producer TEXT, metadata TEXT, payload BLOB) STRICT",
+  "size INTEGER NOT NULL, retained INTEGER NOT NULL DEFAULT 0, removed INTEGER NOT NULL DEFAULT 0, " +
+  "late INTEGER NOT NULL DEFAULT 0, priority INTEGER DEFAULT 0, expires INTEGER, stamp INTEGER, producer TEXT, " +
+  "metadata TEXT, payload BLOB) STRICT",
   `CREATE INDEX samples ON log (key) WHERE ${IS_SAMPLE}`,
   "CREATE INDEX late ON log (topic, key) WHERE late AND removed = 0",
   "CREATE INDEX retained ON log (topic, key) WHERE retained AND removed = 0",
@@ -78,15 +80,18 @@ export const ROWS_PER_PAGE = 256;
 /** Maximum bytes of a payload that comes with its page, and of its metadata. Each subscription may hold a page. */
 export const MAX_INLINE_BYTES = 512;
 
+/** Bytes that each event counts for its id, its key and its producer, whose lengths the ledger bounds. */
+const ROW_OVERHEAD_BYTES = 256;
+
 /** Rows in one INSERT statement, if they have only the usual values. That takes a third of the time for each row. */
 const ROWS_PER_INSERT = 10;
-const USUAL_COLUMNS = ["seq", "key", "topic", "bytes", "producer", "metadata", "payload"];
+const USUAL_COLUMNS = ["seq", "key", "topic", "bytes", "size", "producer", "metadata", "payload"];
 const INSERT_USUAL = buildInsert(USUAL_COLUMNS, 1);
 const INSERT_MANY = buildInsert(USUAL_COLUMNS, ROWS_PER_INSERT);
 const INSERT_ANY = buildInsert([...USUAL_COLUMNS, "retained", "late", "priority", "expires", "stamp"], 1);
 
 const COLUMNS =
-  "seq, key, topic, (SELECT name FROM topics WHERE topics.id = topic), bytes, retained, removed, priority, expires";
+  "seq, key, topic, (SELECT name FROM topics WHERE id = topic), bytes, size, retained, removed, priority, expires";
 const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE_BYTES}`;
 const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL), iif(${IS_INLINE}, payload, NULL)`;
 const FIND_HIGHEST_KEY = "SELECT max(seq) AS number FROM log WHERE key = (SELECT max(key) FROM log)";
@@ -140,7 +145,10 @@ export interface NewRow extends RowContent {
   readonly seq: number;
   readonly key: string;
   readonly topic: string;
+  /** The length of its payload. */
   readonly bytes: number;
+  /** The bytes that count towards a limit: {@linkcode measureStoredEvent}. */
+  readonly size: number;
   /** Whether its publisher has marked it as retained. */
   readonly isRetained: boolean;
   /** When it expires, in milliseconds since 1970. */
@@ -169,6 +177,7 @@ type StoredRow = readonly [
   topicId: number,
   encodedTopic: string | null,
   bytes: number,
+  size: number,
   retained: number,
   removed: number,
   priority: number,
@@ -311,10 +320,10 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       while (pending.length > 0) this.database.run(INSERT_USUAL, ...pending.splice(0, USUAL_COLUMNS.length));
     };
     for (const [at, row] of rows.entries()) {
-      const { seq, key, isRetained, priority, expires = null, stamp = null } = row;
+      const { seq, key, bytes, size, isRetained, priority, expires = null, stamp = null, producer = null } = row;
       const isLate = !isKeyAfter(key, maxKey);
       if (!isLate) maxKey = key;
-      const values = [seq, key, topics[at], row.bytes, row.producer ?? null, row.metadata ?? null, row.payload ?? null];
+      const values = [seq, key, topics[at], bytes, size, producer, row.metadata ?? null, row.payload ?? null];
       if (isRetained || isLate || priority !== 0 || (expires ?? stamp) !== null) {
         insertPending();
         this.database.run(INSERT_ANY, ...values, Number(isRetained), Number(isLate), priority, expires, stamp);
@@ -330,7 +339,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /**
-   * Turns stored events into tombstones, and deletes expired ones. Returns the bytes of each one that was still stored.
+   * Turns stored events into tombstones, and deletes expired ones. Returns the size of each one that was still stored.
    *
    * @param removalSeq a new number
    */
@@ -360,7 +369,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       removalSeq,
       last,
     );
-    return rows.map(({ bytes }) => bytes);
+    return rows.map(({ size }) => size);
   }
 
   /**
@@ -373,7 +382,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0", id);
     this.#getWriteCache().end = undefined;
     // Any row may count as late.
-    const insert = "INSERT INTO log (seq, key, topic, bytes, removed, late) VALUES (?1, ?2, ?3, 0, ?1, true)";
+    const insert = "INSERT INTO log (seq, key, topic, bytes, size, removed, late) VALUES (?1, ?2, ?3, 0, 0, ?1, true)";
     this.database.run(insert, seq, key, id);
   }
 
@@ -632,13 +641,13 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const unexpired = yield* this.#findEnds(topics, "beforeKey", MAX_KEY, { upTo: MAX_SEQ, expiredBy: Date.now() });
     const newest = yield* this.#findNewest(new Set(unexpired.keys()), { upTo: MAX_SEQ });
     const seqs = new Set(newest.map(({ seq }) => seq));
-    return expired.filter((row) => seqs.has(row.seq) || (row.isRetained && this.isEffectiveRetained(row)));
+    return expired.filter((row) => seqs.has(row.seq) || this.isEffectiveRetained(row));
   }
 
   /** Counts the stored events by topic, without the expired ones. */
   summary(): BusSummary {
     return this.database.withSnapshot(() => {
-      const counts = runToEnd(this.countByTopic());
+      const counts: Map<number, Omit<TopicTotals, "size">> = runToEnd(this.countByTopic());
       const [ids, query] = [new Set(counts.keys()), { upTo: MAX_SEQ, expiredBy: Date.now() }];
       for (const [id, events, bytes] of this.database.allArrays<number[]>(COUNT_EXPIRED, query.expiredBy)) {
         const all = counts.get(id) ?? { events, bytes };
@@ -657,7 +666,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /** Returns the counts of each topic that has stored events, by its id. It needs a snapshot. */
-  countByTopic(): Generator<undefined, Map<number, Counts>> {
+  countByTopic(): Generator<undefined, Map<number, TopicTotals>> {
     this.verify();
     return this.#summaries.countByTopic();
   }
@@ -700,17 +709,22 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return { upTo, maxKey, lastKey };
   }
 
-  /** Returns the number and the bytes of the stored events. */
+  /** Returns the number and the size of the stored events. */
   readTotals(): Counts {
     this.verify();
     return this.#summaries.countAll();
   }
 
-  /** Whether a retained event still counts: it is the newest one. An empty or expired one must also hide another. */
+  /** Whether an event is the newest retained one of its topic. An empty or expired one must also hide another. */
   isEffectiveRetained(row: Row): boolean {
-    if (this.#findNewestRetained(row.topicId, MAX_SEQ)?.seq !== row.seq) return false;
+    if (!row.isRetained || this.#findNewestRetained(row.topicId, MAX_SEQ)?.seq !== row.seq) return false;
+    return (row.bytes > 0 && !hasPassed(row.expires)) || this.hasOtherRetained(row);
+  }
+
+  /** Whether the topic of an event has another retained event that has not expired. */
+  hasOtherRetained(row: Row): boolean {
     const sql = `SELECT 1 FROM log INDEXED BY retained
-      WHERE topic = ? AND (seq != ? OR bytes > 0) AND retained AND removed = 0 AND ifnull(expires > ?, true)`;
+      WHERE topic = ? AND seq != ? AND retained AND removed = 0 AND ifnull(expires > ?, true)`;
     return this.database.get(sql, row.topicId, row.seq, Date.now()) !== undefined;
   }
 
@@ -725,7 +739,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   #toRow(row: StoredRow): Row {
-    const [seq, key, topicId, name, bytes, retained, removed, priority, expires, stamp, metadata, payload] = row;
+    const [seq, key, topicId, name, bytes, size, retained, removed, priority, expires, stamp, metadata, payload] = row;
     const { ids } = this;
     const id = ids.toId(key);
     if (!ids.isId(id) || ids.toKey(id) !== key) throw new CorruptDatabaseError("a row is not that of an event");
@@ -737,6 +751,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       topic,
       topicId,
       bytes,
+      size,
       isRetained: retained === 1,
       removed,
       priority,
@@ -823,6 +838,18 @@ export type Metadata = Pick<EventParts, "headers" | "via">;
 export function formatMetadata({ headers, via }: Metadata): string | null {
   return (headers ?? via) === undefined ? null : JSON.stringify({ headers, via });
 }
+
+/**
+ * Returns the bytes that an event counts towards `maxBytes`, on each store.
+ *
+ * @param metadata its column `metadata`, if the caller has formatted that already
+ */
+export function measureStoredEvent(event: MeasuredEvent, metadata = formatMetadata(event)): number {
+  return event.payload.length + measureUtf8(event.topic) + measureUtf8(metadata ?? "") + ROW_OVERHEAD_BYTES;
+}
+
+/** An event whose payload need not be in memory. */
+type MeasuredEvent = Metadata & { readonly topic: string; readonly payload: { readonly length: number } };
 
 /** Parses the column `metadata`, which another program may have changed. */
 export function parseMetadata(text: RowContent["metadata"]): Metadata {

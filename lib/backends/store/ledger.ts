@@ -16,7 +16,13 @@ import {
   DEDUPLICATION_WINDOW_SECONDS,
   resolveOverdue,
 } from "../../core/bus/publish/options.ts";
-import { deriveScheduleId, type Recurrence, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import {
+  deriveScheduleId,
+  hashScheduleKey,
+  type Recurrence,
+  resolveRecurrence,
+} from "../../core/bus/publish/recurrence.ts";
+import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, formatEpochMs, MAX_SKEW_MS, systemClock, toEpochMs } from "../../platform/time/clock.ts";
@@ -43,6 +49,9 @@ export const LEDGER_SCHEMA: readonly string[] = [
 
 /** The window of a key in milliseconds, by the column `long`. */
 const WINDOWS_MS = [1000 * DEDUPLICATION_WINDOW_SECONDS.minutes, 1000 * DEDUPLICATION_WINDOW_SECONDS.days];
+
+/** Maximum bytes of a key or a producer's id that is stored as it is. Rising keys share pages, and hashes do not. */
+const MAX_STORED_ID_BYTES = 128;
 
 /** The times of a schedule. A recurring one has last occurred at `last`, and is `due` at its first time after `since`. */
 export interface ScheduleTimes {
@@ -80,7 +89,9 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const { topic } = raw;
   const [payload, options] = checkPublish(topic, raw.payload, raw.options);
   const recurrence = raw.options && resolveRecurrence(topic, raw.options);
-  const { headers, via, time, sync, producer, deduplicationId, deduplicationWindow, due } = options;
+  const { headers, via, time, sync, deduplicationWindow, due } = options;
+  const deduplicationId = options.deduplicationId && shortenId(options.deduplicationId);
+  const producer = options.producer && { ...options.producer, id: shortenId(options.producer.id) };
   const event = { topic, payload, headers, via, time, sync, producer, deduplicationId, deduplicationWindow };
   if (recurrence !== undefined) {
     const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
@@ -93,6 +104,11 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const id = deriveScheduleId(topic, payload, options);
   const overdue = resolveOverdue(options, clock);
   return overdue ? { ...event, headers: overdue.headers, replaces: id } : { ...event, schedule: { id, due } };
+}
+
+/** Returns a key or a producer's id, or its hash if it is long. Each event counts a fixed size for both. */
+function shortenId(id: string): string {
+  return measureUtf8(id) > MAX_STORED_ID_BYTES ? hashScheduleKey("", id) : id;
 }
 
 /** Whether only the ledger can decide about an event. */

@@ -21,8 +21,8 @@ const MAX_COMPARED_TOPICS = 1000;
  * to `high`. The blobs are the arrays of a {@linkcode Summary}.
  */
 export const SUMMARY_SCHEMA = "CREATE TABLE summaries (after INTEGER PRIMARY KEY, events INTEGER NOT NULL, " +
-  "bytes INTEGER NOT NULL, low INTEGER NOT NULL, high INTEGER NOT NULL, lists BLOB NOT NULL, counts BLOB NOT NULL, " +
-  "sizes BLOB NOT NULL, places BLOB NOT NULL) STRICT";
+  "size INTEGER NOT NULL, low INTEGER NOT NULL, high INTEGER NOT NULL, lists BLOB NOT NULL, counts BLOB NOT NULL, " +
+  "bytes BLOB NOT NULL, sizes BLOB NOT NULL, places BLOB NOT NULL) STRICT";
 
 /** The number after which the tail begins. */
 const SUMMARIZED = "ifnull((SELECT summarized FROM state), 0)";
@@ -33,9 +33,8 @@ const SUMMARIZED = "ifnull((SELECT summarized FROM state), 0)";
  */
 const LIST_ID = "iif(late, -topic, topic)";
 
-const SCAN_LOG =
-  `SELECT json_array(json_group_array(seq), json_group_array(${LIST_ID}), json_group_array(bytes)) AS json
-  FROM log WHERE seq > ? AND seq <= ? AND removed = 0`;
+const SCAN_LOG = `SELECT json_array(json_group_array(seq), json_group_array(${LIST_ID}), json_group_array(bytes),
+  json_group_array(size)) AS json FROM log WHERE seq > ? AND seq <= ? AND removed = 0`;
 
 const FIND_SUMMARY = {
   ASC: "SELECT after, lists FROM summaries WHERE after >= ? AND after < ? AND low <= ? AND high >= ? ORDER BY after",
@@ -45,11 +44,16 @@ const FIND_SUMMARY = {
 /** An order of sequence numbers or of keys. */
 export type Direction = "ASC" | "DESC";
 
-/** A number of events, and the bytes of their payloads. */
+/** A number of events, and the sum of their sizes. */
 export interface Counts {
   events: number;
-  bytes: number;
+  size: number;
 }
+
+/** The counts of a topic, with the bytes of its payloads. */
+export type TopicTotals = Counts & { bytes: number };
+
+type RemovedEvent = Readonly<Record<"seq" | "bytes" | "size", number>>;
 
 /** The stored events of a range of numbers, as lists. The arrays have the byte order of the machine. */
 interface Summary {
@@ -57,8 +61,9 @@ interface Summary {
   readonly after: number;
   /** The id of each list: {@linkcode LIST_ID}. */
   readonly lists: Float64Array;
-  /** The events of each list, and their bytes. */
+  /** The events of each list, the bytes of their payloads, and their sizes. */
   readonly counts: Uint16Array;
+  readonly bytes: Float64Array;
   readonly sizes: Float64Array;
   /** The numbers of the events minus `after`: list by list, and rising within each. */
   readonly places: Uint16Array;
@@ -103,46 +108,39 @@ export class Summaries {
   }
 
   /** Subtracts events that are being removed. */
-  remove(events: readonly { readonly seq: number; readonly bytes: number }[]): void {
+  remove(events: readonly RemovedEvent[]): void {
     for (const [after, removed] of Map.groupBy(events, ({ seq }) => findChunkStart(seq))) {
       const summary = this.#read(after);
       if (summary === undefined) continue;
-      const { lists, counts, sizes, places } = summary;
-      const bytesByPlace = new Float64Array(CHUNK_SIZE + 1).fill(-1);
-      for (const { seq, bytes } of removed) bytesByPlace[seq - after] = bytes;
-      // The arrays are compacted in place.
-      let [listCount, placeCount] = [0, 0];
-      for (let list = 0, place = 0; list < lists.length; list++) {
-        const firstPlace = placeCount;
+      const { counts, places } = summary;
+      const removedByPlace = new Array<RemovedEvent | undefined>(CHUNK_SIZE + 1);
+      for (const event of removed) removedByPlace[event.seq - after] = event;
+      let kept = 0;
+      for (let list = 0, place = 0; list < counts.length; list++) {
         for (const end = place + counts[list]; place < end; place++) {
-          const bytes = bytesByPlace[places[place]];
-          if (bytes < 0) places[placeCount++] = places[place];
-          else sizes[list] -= bytes;
+          const event = removedByPlace[places[place]];
+          if (event === undefined) places[kept++] = places[place];
+          else {
+            counts[list]--;
+            summary.bytes[list] -= event.bytes;
+            summary.sizes[list] -= event.size;
+          }
         }
-        if (placeCount === firstPlace) continue;
-        lists[listCount] = lists[list];
-        sizes[listCount] = sizes[list];
-        counts[listCount++] = placeCount - firstPlace;
       }
-      this.#write({
-        after,
-        lists: lists.subarray(0, listCount),
-        counts: counts.subarray(0, listCount),
-        sizes: sizes.subarray(0, listCount),
-        places: places.subarray(0, placeCount),
-      });
+      const hasEvents = (_: number, list: number) => counts[list] > 0;
+      const [lists, bytes, sizes] = [summary.lists, summary.bytes, summary.sizes].map((all) => all.filter(hasEvents));
+      this.#write({ after, lists, counts: counts.filter(hasEvents), bytes, sizes, places: places.slice(0, kept) });
     }
   }
 
-  #write({ after, lists, counts, sizes, places }: Summary): void {
+  /** Stores a summary, each of whose arrays fills its buffer. */
+  #write({ after, lists, counts, bytes, sizes, places }: Summary): void {
     if (places.length === 0) return void this.#sql.run("DELETE FROM summaries WHERE after = ?", after);
     const { low, high } = findTopicRange(lists);
-    const bytes = sizes.reduce((sum, size) => sum + size, 0);
-    const blobs = [lists, counts, sizes, places].map((array) =>
-      new Uint8Array(array.buffer, array.byteOffset, array.byteLength)
-    );
-    const insert = "INSERT OR REPLACE INTO summaries VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
-    this.#sql.run(insert, after, places.length, bytes, low, high, ...blobs);
+    const total = sizes.reduce((sum, size) => sum + size, 0);
+    const blobs = [lists, counts, bytes, sizes, places].map(({ buffer }) => new Uint8Array(buffer));
+    const insert = "INSERT OR REPLACE INTO summaries VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
+    this.#sql.run(insert, after, places.length, total, low, high, ...blobs);
   }
 
   // Queries.
@@ -181,21 +179,22 @@ export class Summaries {
   /** Returns the counts of all stored events. */
   countAll(): Counts {
     return this.#sql.get(
-      `SELECT total(events) AS events, total(bytes) AS bytes FROM (SELECT events, bytes FROM summaries
-       UNION ALL SELECT 1, bytes FROM log WHERE seq > ${SUMMARIZED} AND removed = 0)`,
-    ) ?? { events: 0, bytes: 0 };
+      `SELECT total(events) AS events, total(size) AS size FROM (SELECT events, size FROM summaries
+       UNION ALL SELECT 1, size FROM log WHERE seq > ${SUMMARIZED} AND removed = 0)`,
+    ) ?? { events: 0, size: 0 };
   }
 
   /** Returns the counts of each topic with stored events, by its id. Yields after each chunk. It needs a snapshot. */
-  *countByTopic(): Generator<undefined, Map<number, Counts>> {
-    const totals = new Map<number, Counts>();
-    for (const { lists, counts, sizes } of this.#readAll()) {
+  *countByTopic(): Generator<undefined, Map<number, TopicTotals>> {
+    const totals = new Map<number, TopicTotals>();
+    for (const { lists, counts, bytes, sizes } of this.#readAll()) {
       for (let list = 0; list < lists.length; list++) {
         const topic = Math.abs(lists[list]);
         let total = totals.get(topic);
-        if (total === undefined) totals.set(topic, total = { events: 0, bytes: 0 });
+        if (total === undefined) totals.set(topic, total = { events: 0, bytes: 0, size: 0 });
         total.events += counts[list];
-        total.bytes += sizes[list];
+        total.bytes += bytes[list];
+        total.size += sizes[list];
       }
       yield;
     }
@@ -204,9 +203,9 @@ export class Summaries {
 
   /** Whether the summaries agree with the log. It needs a snapshot. */
   isConsistent(): boolean {
-    const describe = ({ lists, counts, sizes, places }: Summary) => {
+    const describe = ({ lists, counts, bytes, sizes, places }: Summary) => {
       let place = 0;
-      return Array.from(lists, (id, at) => `${id} ${sizes[at]} ${places.subarray(place, place += counts[at])}`)
+      return Array.from(lists, (id, at) => [id, bytes[at], sizes[at], places.subarray(place, place += counts[at])])
         .sort().join();
     };
     const { events } = this.#sql.get<Counts>("SELECT count(*) AS events FROM log WHERE removed = 0") ?? {};
@@ -230,20 +229,15 @@ export class Summaries {
   }
 
   #read(after: number): Summary | undefined {
-    const select = "SELECT lists, counts, sizes, places FROM summaries WHERE after = ?";
+    const select = "SELECT lists, bytes, sizes, counts, places FROM summaries WHERE after = ?";
     const [blobs] = this.#sql.allArrays<Uint8Array[]>(select, after);
     if (blobs === undefined) return undefined;
-    const [lists, counts, sizes, places] = blobs;
-    if (lists.length !== sizes.length || lists.length !== 4 * counts.length) {
+    const [lists, bytes, sizes] = blobs.slice(0, 3).map(toFloats);
+    const [counts, places] = blobs.slice(3).map(toShorts);
+    if ([counts, bytes, sizes].some(({ length }) => length !== lists.length)) {
       throw new CorruptDatabaseError("a summary of its events is invalid");
     }
-    return {
-      after,
-      lists: toFloats(lists),
-      counts: toShorts(counts),
-      sizes: toFloats(sizes),
-      places: toShorts(places),
-    };
+    return { after, lists, counts, bytes, sizes, places };
   }
 
   /**
@@ -261,12 +255,13 @@ export class Summaries {
         upTo,
         `[${[...topics]}]`,
       );
-    const [seqs, listIds, bytes]: number[][] = JSON.parse(row?.json ?? "[[],[],[]]");
+    const [seqs, listIds, bytes, sizes]: number[][] = JSON.parse(row?.json ?? "[[],[],[],[]]");
     const rowsByList = Map.groupBy(seqs.keys(), (row) => listIds[row]);
     const summary = {
       after,
       lists: new Float64Array(rowsByList.keys()),
       counts: new Uint16Array(rowsByList.size),
+      bytes: new Float64Array(rowsByList.size),
       sizes: new Float64Array(rowsByList.size),
       places: new Uint16Array(seqs.length),
     };
@@ -274,7 +269,8 @@ export class Summaries {
     for (const rows of rowsByList.values()) {
       for (const row of rows) {
         summary.places[place++] = seqs[row] - after;
-        summary.sizes[list] += bytes[row];
+        summary.bytes[list] += bytes[row];
+        summary.sizes[list] += sizes[row];
       }
       summary.counts[list++] = rows.length;
     }

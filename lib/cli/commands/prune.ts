@@ -26,12 +26,11 @@ const options = {
   keep: { value: "N", help: "remove all but the newest N events" },
   "max-bytes": {
     value: "BYTES",
-    help:
-      "remove the oldest events until the rest fits in BYTES; the payloads count, and BYTES is such as 64K, 100M or 1G",
+    help: "remove the oldest events until the rest fits in BYTES, such as 64K, 100M or 1G; retained events go last",
   },
   "keep-per-topic": { value: "N", help: "remove all but the newest N events of each topic" },
   "max-bytes-per-topic": { value: "BYTES", help: "remove the oldest events of each topic until it fits in BYTES" },
-  "keep-latest": { help: "always keep the last event of each topic" },
+  "keep-latest": { help: "keep the last event of each topic, like a retained one" },
   force: { help: "also remove events that a work group has not finished" },
   "dry-run": { help: "remove nothing, and print what would be removed" },
   ...HELP_OPTION,
@@ -46,12 +45,12 @@ expired events are removed, too, unless they replace a stored event. So are the 
 directory's tmp/ over an hour ago.
 
 A subscriber that had yet to receive a removed event gets a gap error, also if it resumes later by --cursor. Events
-dated in the future push out no others. The retained event of each topic stays: see ollie pub --retain.
+dated in the future push out no others. Only a limit of bytes removes the retained event of a topic: see ollie pub -r.
 
 Events that a work group has not finished stay, unless you give --force. \`ollie jobs BUS\` shows them.
 
-On most disks, each event of a directory takes 4 KB or more. So where payloads are small, give --keep as well as
---max-bytes.`,
+An event counts as its payload, topic and headers, and 256 bytes. On most disks, each event of a directory takes 4 KB or
+more. So where payloads are small, give --keep as well as --max-bytes.`,
   options,
   examples: [
     ["ollie prune --older-than 365d /tmp/a", "keep a year"],

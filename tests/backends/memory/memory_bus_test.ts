@@ -132,10 +132,12 @@ Deno.test("a bus refuses a retained event beyond maxQueueBytes, until another to
   const retain = (topic: string, bytes: number) =>
     bus.publish(topic, new Uint8Array(bytes), { headers: { retain: "true" } });
   await retain("a", 600);
-  await retain("a", 700);
+  await retain("a", 670);
   await assert.rejects(retain("b", 100), /^RefusedEventError: cannot retain "b": other retained events take 956 bytes/);
   await retain("a", 0);
   await retain("b", 100);
+  const headers = { retain: "true", filler: "x".repeat(700) };
+  await assert.rejects(bus.publish("c", "1", { headers }), /cannot retain "c"/);
 });
 
 Deno.test("a delayed event is not dated before its time if the clocks of the platform differ", async () => {

@@ -31,7 +31,7 @@ interface Store {
   readonly bus: Bus;
   /** Opens the store again, as another process would. */
   open(): Promise<Bus>;
-  prune(limits: PruneOptions): Promise<{ readonly bytes: number }>;
+  prune(limits: PruneOptions): Promise<{ readonly events: number }>;
 }
 
 /** Registers a test for a directory and a database, and for `mem:` if it needs no stored events. */
@@ -243,7 +243,7 @@ test("removes the expired events of a group without a worker, and lists their jo
   const { id } = await bus.publish("job", "x".repeat(1000), { ttlMs: 0 });
   await bus.publish("job", "x".repeat(1000), { ttlMs: 0 });
   await bus.groups?.cancel("ahead", [id]);
-  assert.equal((await prune({ maxBytes: 100 })).bytes, 2000);
+  assert.equal((await prune({ maxBytes: 300 })).events, 2);
   assert.deepEqual(await readTexts(bus), ["live"]);
   assert.deepEqual((await bus.groups?.list())?.map(({ expired }) => expired), [2, 2]);
   assert.equal((await bus.groups?.job("idle", id))?.state, "expired");
@@ -253,7 +253,7 @@ test("counts the bytes of an expired event that replaces another", async ({ bus,
   await bus.publish("valve", "open");
   await bus.publish("valve", "x".repeat(1000), { ttlMs: 0 });
   await bus.publish("other", "newest");
-  assert.equal((await prune({ keep: 2 })).bytes, 0);
-  assert.equal((await prune({ maxBytes: 100 })).bytes, 1004);
+  assert.equal((await prune({ keep: 2 })).events, 0);
+  assert.equal((await prune({ maxBytes: 1000 })).events, 2);
   assert.deepEqual(await readTexts(bus), ["newest"]);
 });

@@ -26,13 +26,13 @@ for (
   Deno.test(`prune limits each topic of ${store} by itself`, async () => {
     const table: [PrunePolicy, kept: string][] = [
       [{ keepPerTopic: 1 }, "0567"],
-      [{ maxBytesPerTopic: 2, keepPerTopic: 3 }, "0234567"],
+      [{ maxBytesPerTopic: 600, keepPerTopic: 3 }, "0234567"],
       [{ filter: "chat:*", keepPerTopic: 0 }, "25"],
-      [{ maxBytesPerTopic: 0, keepLatest: true }, "0567"],
+      [{ maxBytesPerTopic: 300, keepLatest: true }, "0567"],
       [{ keepPerTopic: 2, olderThanMs: 3_600_000 }, "0234567"],
       [{ keepPerTopic: 2, olderThanMs: 0 }, ""],
       [{ rules: [{ filter: "chat:a" }], keepPerTopic: 1 }, "014567"],
-      [{ rules: [{ filter: "chat:*", keepPerTopic: 2 }], maxBytes: 1 }, "034567"],
+      [{ rules: [{ filter: "chat:*", keepPerTopic: 2 }], maxBytes: 300 }, "034567"],
     ];
     for (const [policy, kept] of table) {
       using directory = temporaryDirectory();

@@ -17,17 +17,17 @@ Deno.test("ollie prune prints one line with what it has removed, or would remove
     return stdout;
   };
   const ahead = "; 1 event dated in the future stays";
-  assert.equal(await run("--keep", "7", "--dry-run"), `would remove 3 events (15 bytes)${ahead}\n`);
+  assert.equal(await run("--keep", "7", "--dry-run"), `would remove 3 events (786 bytes)${ahead}\n`);
   assert.equal(listNames(path).length, 11);
-  assert.equal(await run("--keep", "7"), `removed 3 events (15 bytes)${ahead}\n`);
-  assert.equal(await run("--max-bytes", "30"), `removed 1 event (5 bytes)${ahead}\n`);
+  assert.equal(await run("--keep", "7"), `removed 3 events (786 bytes)${ahead}\n`);
+  assert.equal(await run("--max-bytes", "1572"), `removed 1 event (262 bytes)${ahead}\n`);
   Deno.mkdirSync(`${path}/tmp`, { recursive: true });
   Deno.writeTextFileSync(`${path}/tmp/x`, "");
   Deno.utimeSync(`${path}/tmp/x`, 0, 0);
   assert.equal(await run("--older-than", "3650d"), `removed 0 events (0 bytes), and 1 file left in tmp/${ahead}\n`);
   assert.equal(
     await run("--older-than", "1s", "--keep", "2"),
-    `removed 6 events (30 bytes)${ahead}\n`,
+    `removed 6 events (1572 bytes)${ahead}\n`,
   );
 });
 
@@ -36,7 +36,7 @@ Deno.test("ollie prune --keep-latest keeps the last event of each topic", async 
   const { path } = directory;
   const events = ["a", "b", "a", "c"].map((topic, i) => nameAt(i, topic));
   make(path, events);
-  assert.equal((await ollie(["prune", "--keep", "1", "--keep-latest", path])).stdout, "removed 1 event (37 bytes)\n");
+  assert.equal((await ollie(["prune", "--keep", "1", "--keep-latest", path])).stdout, "removed 1 event (294 bytes)\n");
   assert.deepEqual(listNames(path), events.slice(1));
 });
 
@@ -47,7 +47,7 @@ Deno.test("ollie prune counts and removes only matching events when it has -e", 
   make(path, events, "");
   assert.equal(
     (await ollie(["prune", "-e", "a", "-e", "b", "--keep", "1", path])).stdout,
-    "removed 2 events (0 bytes)\n",
+    "removed 2 events (514 bytes)\n",
   );
   assert.deepEqual(listNames(path), events.toSpliced(1, 2));
 });
@@ -116,7 +116,7 @@ Deno.test("ollie prune --dry-run works in a directory that it may only read, and
   Deno.chmodSync(`${path}/events`, 0o555);
   Deno.chmodSync(path, 0o555);
   const dry = await ollie(["prune", "--dry-run", "--keep", "4", path], { under: AS_OTHERS });
-  assert.deepEqual([dry.code, dry.stdout], [0, `would remove 6 events (${6 * names[0].length} bytes)\n`]);
+  assert.deepEqual([dry.code, dry.stdout], [0, `would remove 6 events (${6 * (names[0].length + 257)} bytes)\n`]);
   const wet = await ollie(["prune", "--keep", "4", path], { under: AS_OTHERS });
   assert.deepEqual([wet.code, wet.stderr], [1, `ollie prune: cannot prune ${path}: permission denied\n`]);
   // An event that cannot be removed is not recorded as removed.
@@ -133,7 +133,7 @@ Deno.test("ollie prune keeps an event of pub --retain, and events --retained pri
   const { path } = directory;
   await callOllie(["pub", "-r", "-d", "keep", path, "lamp"]);
   make(path, names, "");
-  const { stdout } = await callOllie(["prune", "--older-than", "1ms", "--max-bytes", "1", path]);
-  assert.equal(stdout, "removed 10 events (0 bytes); 1 event published with --retain stays\n");
+  const { stdout } = await callOllie(["prune", "--older-than", "1ms", "--max-bytes", "300", path]);
+  assert.equal(stdout, "removed 10 events (2570 bytes); 1 event published with --retain stays\n");
   assert.equal((await callOllie(["events", "--retained", "-f", "text", path])).stdout, "lamp keep\n");
 });

@@ -90,8 +90,8 @@ for (const { name, open, prune } of STORES) {
       await bus.publish("a", text);
       await bus.publish("a", "x", { ttlMs: 0 });
     }
-    // The last event stays, since it replaces the others. So its byte counts.
-    for (const limits of [{ keep: 2 }, { maxBytes: 3 }, { keepPerTopic: 2 }]) {
+    // The last event stays, since it replaces the others. So its bytes count.
+    for (const limits of [{ keep: 2 }, { maxBytes: 850 }, { keepPerTopic: 2 }]) {
       assert.equal((await prune(path, { ...limits, dryRun: true })).events, 3);
     }
     assert.equal((await prune(path, { keep: 2 })).events, 3);

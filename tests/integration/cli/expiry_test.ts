@@ -10,7 +10,7 @@ for (const [name, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
     const bus = `${scheme}${directory.path}/bus`;
     await succeed("pub", "--ttl", "1h", "-d", "1", bus, "stays");
     await succeed("pub", "--ttl", "1ms", "-d", "1", bus, "gone");
-    assert.equal(await succeed("prune", bus), "removed 1 event (1 byte)\n");
+    assert.equal(await succeed("prune", bus), "removed 1 event (287 bytes)\n");
     await ollie(["pub", "--json", bus], { stdin: '{"topic":"gone","payload":1,"ttl":"1ms"}' });
     await ollie(["request", "-W", "1s", "-d", "1", bus, "gone.request"]);
     const countExpired = async () => parseInt((await succeed("prune", "--dry-run", bus)).replace(/^\D+/, ""));

@@ -20,7 +20,7 @@ Deno.test("ollie prune shows its progress on a terminal after a second, and clea
   };
   make(path, names, "x");
   const quick = await onTerminal(`${OLLIE_IN_SHELL} prune --keep 9 ${path}`);
-  assert.equal(quick, "removed 1 event (1 byte)\r\n");
+  assert.equal(quick, "removed 1 event (258 bytes)\r\n");
   const pidFile = `${path}/pid`;
   // On a busy machine, the command may remove the events before this test can stop it.
   for (let many = 30_000, isShown = false; !isShown; many *= 2) {

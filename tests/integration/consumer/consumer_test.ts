@@ -103,7 +103,7 @@ Deno.test("a program in Deno serves, links and prunes a bus with only the permis
   await says(deno("run", server, ...permissions, program, bus), directory.path, [
     "red",
     "session.abc123.state { up: true } true",
-    "{ events: 2, bytes: 8 }",
+    "{ events: 2, bytes: 530 }",
     "text/html; charset=utf-8 401",
   ]);
   assert.deepEqual(server.missing, []);

@@ -53,7 +53,7 @@ for (const [how, spell] of Object.entries(SPELLINGS)) {
     );
     assert.equal(code, 0, stderr);
     assert.deepEqual(stdout.trimEnd().split("\n"), [
-      ...["color red", "color green", "red", "green", "2", "removed 1 event (3 bytes)", "color green"],
+      ...["color red", "color green", "red", "green", "2", "removed 1 event (264 bytes)", "color green"],
       ".: deep link real real: bus copy cursor sub tokens",
     ]);
   });

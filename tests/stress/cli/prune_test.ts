@@ -50,7 +50,8 @@ Deno.test("an interrupted prune reports what it has removed, and has recorded it
   await until("the first removal", () => listNames(path).length < many.length);
   child.kill("SIGINT");
   const { code, stdout } = await within(child.output(), "the end");
-  const [, said] = /^removed (\d+) events \(\1 bytes\)\n$/.exec(new TextDecoder().decode(stdout)) ?? [];
+  const [, said, bytes] = /^removed (\d+) events \((\d+) bytes\)\n$/.exec(new TextDecoder().decode(stdout)) ?? [];
+  assert.equal(Number(bytes), 258 * Number(said));
   const left = listNames(path);
   assert.equal(left.length, many.length - Number(said));
   if (left.length > 1) assert.equal(code, 130);

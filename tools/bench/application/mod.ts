@@ -36,7 +36,7 @@ const MEASURES: readonly Measure[] = [
   ["peak memory", "MB", "full", ({ peakMemoryMb }) => peakMemoryMb],
 ];
 
-/** Rules that keep as many events as `keep` does. The age is so short that events expire during each load. */
+/** Rules that keep about as many events as `keep` does. The age is so short that events expire during each load. */
 const RETENTION_RULES = ["keep-per-topic=50", "older-than=2s", "max-bytes=15M"];
 
 /** Returns the median of a measure over the rounds that have run. */

@@ -17,6 +17,7 @@ import {
   EventTable,
   LOG_SCHEMA,
   MAX_INLINE_BYTES,
+  measureStoredEvent,
   type NewRow,
   readHeaderColumns,
   ROWS_PER_PAGE,
@@ -122,9 +123,12 @@ export class EventIndex extends EventTable<IndexDatabase> {
           }
           continue;
         }
-        const { headers } = loadedEvents?.get(name) ?? { headers: this.files.readHeaders(name) };
+        // The subscriber that reads the event reports a record in `via/` that cannot be read.
+        const { headers, via } = loadedEvents?.get(name) ??
+          { headers: this.files.readHeaders(name), via: tryOrUndefined(() => this.files.readVia(name)) };
+        const size = measureStoredEvent({ topic, payload: { length: info.size }, headers, via });
         const { isRetained, priority, expires } = readHeaderColumns(this.ids, name, headers);
-        rows.push({ seq: ++last, key: toSortKey(name), topic, bytes: info.size, isRetained, priority, expires });
+        rows.push({ seq: ++last, key: toSortKey(name), topic, bytes: info.size, size, isRetained, priority, expires });
       }
       this.insert(rows);
       return last;

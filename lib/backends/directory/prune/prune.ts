@@ -72,7 +72,7 @@ const TEMPORARY_NAME_PATTERN = new RegExp(`^${TEMPORARY_FILE_PREFIX}.*-[0-9a-f-]
  * await using bus = new DirectoryBus(path);
  * for (const color of ["red", "green", "blue"]) await bus.publish("color", color);
  * const { events, bytes } = await prune(path, { keep: 1 });
- * assert.deepEqual([events, bytes], [2, 8]);
+ * assert.deepEqual([events, bytes], [2, 530]);
  *
  * // Alerts stay, and of all other events the newest one.
  * for (const topic of ["alerts.fire", "size"]) await bus.publish(topic, "large");
@@ -342,14 +342,14 @@ class DirectoryPruning extends Pruner {
     const recordFailure = await this.#recordPruned(removals, index);
     const removed: string[] = [];
     try {
-      for (const { id: name, bytes } of slice) {
+      for (const { id: name, size } of slice) {
         signal?.throwIfAborted();
         onProgress?.({ phase: "removing", done: this.removed.events, total });
         if (!this.#remove("events", name)) continue;
         removed.push(name);
         if (this.options.isQuick) this.#removedIds.push(name);
         this.removed.events++;
-        this.removed.bytes += bytes;
+        this.removed.bytes += size;
         if (removed.length % REMOVALS_PER_TURN === 0) await this.timeSlice.yieldIfExpired();
       }
     } finally {

@@ -1,6 +1,6 @@
 /**
- * Removes old events from a stream: continuously by its limits, or once by a purge. Delayed events and the copies of
- * retained ones are in other streams, so they stay.
+ * Removes old events from a stream: continuously by its limits, or once by a purge. Delayed events are in another
+ * stream, so they stay. So do the copies of retained events, whose stream gets only the limit of bytes.
  *
  * @see https://docs.nats.io/nats-concepts/jetstream/streams
  * @module
@@ -9,6 +9,7 @@ import type { BusEvent } from "../../../core/event/event.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
+import { measureStoredEvent } from "../../store/event_table.ts";
 import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
 import type { RetentionOptions } from "../../store/retention/retention.ts";
 import { listRules } from "../../store/retention/rules.ts";
@@ -17,6 +18,7 @@ import { DiscardPolicy } from "../library.ts";
 import { filterToSubject, hasExactSubject } from "../subject.ts";
 import { GroupConsumer } from "../work/group_consumer.ts";
 import { StreamReplay } from "./replay.ts";
+import type { SideStream } from "./side_stream.ts";
 import type { Stream } from "./stream.ts";
 
 const KEEP_LATEST_UNSUPPORTED = "NATS cannot express keep-latest; leave it out, and publish with --retain instead";
@@ -28,10 +30,12 @@ const PER_TOPIC_UNSUPPORTED =
 /**
  * Sets the limits that a policy names. The other limits of the stream stay, since its operator may rely on them.
  *
+ * @param copies the stream of its retained events
  * @throws {BusError} If a stream cannot express the policy.
  */
-export async function limitStream(stream: Stream, { log, ...policy }: RetentionOptions): Promise<void> {
+export async function limitStream(stream: Stream, options: RetentionOptions, copies?: SideStream): Promise<void> {
   const { name, manager } = stream;
+  const { log, ...policy } = options;
   const createError = (reason: string) =>
     new BusError("unsupported", `cannot limit the stream ${JSON.stringify(name)}: ${reason}`);
   // No rule can follow one for all topics.
@@ -66,15 +70,17 @@ export async function limitStream(stream: Stream, { log, ...policy }: RetentionO
   await manager.streams.update(name, newConfig);
   // Publishers must learn the new duplicate window.
   await stream.fetchState();
+  if (copies && maxBytes !== undefined) await limitStream((await copies.open(true)).stream, { maxBytes });
 }
 
 /**
  * Purges the oldest events, up to the first one that is within all limits. It reads them first, since a purge knows
  * neither ages nor bytes.
  *
+ * @param copies the stream of its retained events
  * @throws {BusError} If a purge cannot express the options.
  */
-export async function purgeStream(stream: Stream, options: PruneOptions): Promise<Pruned> {
+export async function purgeStream(stream: Stream, options: PruneOptions, copies?: SideStream): Promise<Pruned> {
   const { name, manager, prefix } = stream;
   const { force, dryRun, signal, onProgress } = options;
   const createError = (reason: string) =>
@@ -91,6 +97,11 @@ export async function purgeStream(stream: Stream, options: PruneOptions): Promis
     throw createError(`NATS cannot express the filter ${JSON.stringify(filter)}; use * only for a whole segment`);
   });
 
+  const side = maxBytes < Infinity ? await copies?.open(false) : undefined;
+  // The topic of a copy begins with the prefix of its bus.
+  const filter = filters.map((own) => `${prefix}.${matchesAll(own) ? ">" : own}`);
+  const purgedCopies = side ? await purgeStream(side.stream, { filter, maxBytes, dryRun, signal }) : emptyResult;
+
   const { last } = await stream.fetchState();
   const matches = compileFilters(filters);
   async function* readEvents(headersOnly: boolean): AsyncGenerator<BusEvent> {
@@ -106,36 +117,37 @@ export async function purgeStream(stream: Stream, options: PruneOptions): Promis
 
   const remaining = { events: 0, bytes: 0 };
   if (keep < Infinity || maxBytes < Infinity) {
-    for await (const { payload } of readEvents(maxBytes === Infinity)) {
+    for await (const event of readEvents(maxBytes === Infinity)) {
       remaining.events++;
-      remaining.bytes += payload.length;
+      remaining.bytes += measureStoredEvent(event);
     }
   }
   const groups = force ? [] : await listGroupProgress(stream);
   const cutoffTime = Date.now() - olderThanMs;
-  const pruned = { ...emptyResult };
+  const pruned = { ...purgedCopies };
   // After a purge, a consumer of NATS 2.9 forgets all unacknowledged jobs, also those whose events stay.
   const deletesEach = !dryRun && groups.length > 0 && stream.connection.isVersion29;
   let lastPurged = 0;
-  for await (const { id, time, topic, payload } of readEvents(false)) {
-    if (remaining.events <= keep && remaining.bytes <= maxBytes && parseEpochMs(time) >= cutoffTime) break;
+  for await (const event of readEvents(false)) {
+    const size = measureStoredEvent(event);
+    if (remaining.events <= keep && remaining.bytes <= maxBytes && parseEpochMs(event.time) >= cutoffTime) break;
     remaining.events--;
-    remaining.bytes -= payload.length;
-    const { sequence } = parseEventId(id);
+    remaining.bytes -= size;
+    const { sequence } = parseEventId(event.id);
     // The events after an unfinished job stay, too. Subscribers notice a gap only at the start of a stream.
-    if (pruned.unfinished > 0 || groups.some((group) => sequence > group.lastFinished && group.matches(topic))) {
+    if (pruned.unfinished > 0 || groups.some((group) => sequence > group.lastFinished && group.matches(event.topic))) {
       pruned.unfinished++;
       continue;
     }
     pruned.events++;
-    pruned.bytes += payload.length;
+    pruned.bytes += size;
     lastPurged = sequence;
     if (deletesEach) await manager.streams.deleteMessage(name, sequence, false);
   }
   if (deletesEach) return pruned;
-  if (signal?.aborted) return emptyResult;
+  if (signal?.aborted) return purgedCopies;
   if (dryRun || lastPurged === 0) return pruned;
-  for (const filter of subjects) await manager.streams.purge(name, { filter, seq: lastPurged + 1 });
+  for (const subject of subjects) await manager.streams.purge(name, { filter: subject, seq: lastPurged + 1 });
   return pruned;
 }
 

@@ -49,7 +49,7 @@ export interface PruneProgress {
 export interface Pruned {
   /** Number of events. */
   readonly events: number;
-  /** Bytes of their payloads. */
+  /** Their bytes, as `maxBytes` counts them. */
   readonly bytes: number;
   /** Number of files in a directory's `tmp/` that killed writers have left. */
   readonly orphans: number;
@@ -108,7 +108,7 @@ export abstract class Pruner implements PruneRun {
    * The expired events that no limit removes or counts, each with the bytes that do not count either. A dry run has
    * reported such an event already. One that hides another event stays, so its bytes count, and push out that event.
    */
-  readonly #exempt = new Map<number, { readonly row: Row; readonly bytes: number }>();
+  readonly #exempt = new Map<number, { readonly row: Row; readonly size: number }>();
 
   constructor(options: RunOptions) {
     this.options = options;
@@ -164,8 +164,8 @@ export abstract class Pruner implements PruneRun {
       const hiding = new Set(await this.#runSteps(table.findHiding(rows)));
       const batch = rows.filter((row) => !hiding.has(row));
       if (batch.length > 0) await this.removeBatch(batch, table, undefined);
-      for (const row of hiding) this.#exempt.set(row.seq, { row, bytes: 0 });
-      if (this.options.dryRun) batch.forEach((row) => this.#exempt.set(row.seq, { row, bytes: row.bytes }));
+      for (const row of hiding) this.#exempt.set(row.seq, { row, size: 0 });
+      if (this.options.dryRun) batch.forEach((row) => this.#exempt.set(row.seq, { row, size: row.size }));
       await this.reportStep();
     }
   }
@@ -183,14 +183,12 @@ export abstract class Pruner implements PruneRun {
    *
    * If events dated in the future counted as the newest, they would push out all others. So the others count by date,
    * without them. One dated in the future is in excess if it exceeds a limit together with those that arrived later.
-   *
-   * @param futureKey the key from which on events are dated in the future
    */
-  *#findExcess(table: EventTable, events: RuleEvents, futureKey: string): Generator<undefined, void> {
-    const { rule: { keep = Infinity, maxBytes = Infinity }, quotas, appliesToAll } = events;
-    for (const { row, bytes } of this.#exempt.values()) {
+  *#findExcess(table: EventTable, events: RuleEvents): Generator<undefined, void> {
+    const { rule: { keep = Infinity, maxBytes = Infinity }, quotas, appliesToAll, futureKey } = events;
+    for (const { row, size } of this.#exempt.values()) {
       const quota = events.findQuota(row);
-      if (quota !== undefined) { for (const counts of [quota.stored, quota.present]) subtractRow(counts, { bytes }); }
+      if (quota !== undefined) { for (const counts of [quota.stored, quota.present]) subtractRow(counts, { size }); }
     }
     for (const rows of events.read(futureKey, () => true)) {
       for (const row of rows) if (!this.#exempt.has(row.seq)) subtractRow(events.findQuota(row)?.present, row);
@@ -199,7 +197,7 @@ export abstract class Pruner implements PruneRun {
     const skewed = [...quotas.values()].filter(({ stored, present }) => present.events < stored.events);
     yield* this.#markExcess(events, "arrival", new Map(skewed.map((quota) => [quota, { ...quota.stored }])));
     const shared = appliesToAll && this.#exempt.size === 0 ? quotas.get(0) : undefined;
-    if (shared === undefined || shared.present.bytes > maxBytes) {
+    if (shared === undefined || shared.present.size > maxBytes) {
       const left = new Map(quotas.values().map((quota) => [quota, { ...quota.present }]));
       return yield* this.#markExcess(events, "date", left);
     }
@@ -210,25 +208,34 @@ export abstract class Pruner implements PruneRun {
     }
   }
 
-  /** Subtracts the oldest events from the counts of some quotas, until all are within the limits. */
+  /**
+   * Subtracts the oldest events from the counts of some quotas, until all are within the limits. The size of an event
+   * that goes last is not subtracted, so it pushes out later events.
+   */
   *#markExcess(events: RuleEvents, order: "date" | "arrival", left: Map<Quota, Counts>): Generator<undefined, void> {
-    const isOver = (quota: Quota) => events.exceeds(left.get(quota) ?? { events: 0, bytes: 0 });
+    const { maxBytes = Infinity } = events.rule;
+    const isOver = (quota: Quota) => events.exceeds(left.get(quota) ?? { events: 0, size: 0 });
+    // An expired event stays for as long as the event that it hides.
+    const heldTopics = new Set<number>();
     for (const rows of events.read(order === "date" ? "" : 0, isOver)) {
       for (const row of rows) {
         const quota = events.findQuota(row);
-        if (quota === undefined || !isOver(quota)) continue;
+        if (quota === undefined || !isOver(quota) || (order === "date" && row.key > events.futureKey)) continue;
         const exempt = this.#exempt.get(row.seq);
-        subtractRow(left.get(quota), { bytes: row.bytes - (exempt?.bytes ?? 0) }, exempt ? 0 : 1);
+        const isHeld = maxBytes < Infinity && (exempt ? heldTopics.has(row.topicId) : events.goesLast(row));
+        if (isHeld) heldTopics.add(row.topicId);
+        subtractRow(left.get(quota), { size: isHeld ? 0 : row.size - (exempt?.size ?? 0) }, exempt ? 0 : 1);
         if (order === "date") quota.lastKey = row.key;
         else quota.lastSeq = row.seq;
       }
       yield;
     }
+    for (const [quota, { size }] of left) quota.excessBytes = Math.max(quota.excessBytes, size - maxBytes);
   }
 
   /** Yields the events that are beyond a limit, by date, with `undefined` after each page. */
-  *#selectBeyondLimits(table: EventTable, events: RuleEvents, futureKey: string): Generator<Row | undefined> {
-    const { olderThanMs } = events.rule;
+  *#selectBeyondLimits(table: EventTable, events: RuleEvents): Generator<Row | undefined> {
+    const { rule: { olderThanMs }, futureKey } = events;
     const isExcess = (row: Row) => row.key <= (events.findQuota(row)?.lastKey ?? "");
     // The keys up to this one have been read.
     let readKey = "";
@@ -269,10 +276,8 @@ export abstract class Pruner implements PruneRun {
     using snapshot = new DisposableStack();
     snapshot.use(table.database.snapshot());
     const events = new RuleEvents(table, rule, earlierRules);
-    // No skew is allowed here: a clock that is seconds ahead would push out the new events of a busy bus.
-    const futureKey = table.ids.toKeyPrefix(formatEpochMs(Date.now() + 1));
     await this.#runSteps(events.count());
-    await this.#runSteps(this.#findExcess(table, events, futureKey));
+    await this.#runSteps(this.#findExcess(table, events));
     snapshot.dispose();
 
     const quotas = [...events.quotas.values()];
@@ -284,35 +289,31 @@ export abstract class Pruner implements PruneRun {
     const batch: Row[] = [];
     const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, expectedRemovals) : undefined;
     let isUnfinished: ((row: Row) => boolean) | undefined;
-    let latest: Set<number> | undefined;
     const lastReadSeq = this.#findLastReadSeq(table);
-    for (const row of this.#selectBeyondLimits(table, events, futureKey)) {
+    for (const row of this.#selectBeyondLimits(table, events)) {
       if (batch.length >= this.maxBatchRows) await flush();
       if (row === undefined) {
         await this.reportStep();
         continue;
       }
       if (this.#exempt.has(row.seq)) continue;
-      if (row.isRetained) {
-        // An event that clears a topic can be removed only after the earlier ones.
-        if (row.bytes === 0) await flush();
-        if (table.isEffectiveRetained(row)) {
-          this.removed.retained++;
-          continue;
-        }
-      }
-      if (rule.keepLatest) {
-        latest ??= new Set(
-          (await this.#runSteps(table.findLatest(rule.filters, table.head().seq))).map(({ seq }) => seq),
-        );
-        if (latest.has(row.seq)) continue;
+      const quota = events.findQuota(row);
+      const goesLast = events.goesLast(row);
+      const isSpared = goesLast && (quota === undefined || quota.excessBytes <= 0);
+      if (goesLast && quota !== undefined) quota.excessBytes -= row.size;
+      const isRetained = table.isEffectiveRetained(row);
+      // The newest retained event can be removed only after the earlier ones, or one of those would take its place.
+      const isHiding = () => isRetained && !this.options.dryRun && table.hasOtherRetained(row);
+      if (!isSpared && isHiding()) await flush();
+      if (isSpared || isHiding()) {
+        if (isRetained) this.removed.retained++;
+        continue;
       }
       isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table);
       if (isUnfinished(row)) this.removed.unfinished++;
       else if (row.seq > lastReadSeq) this.hasUnread = true;
       else {
         batch.push(row);
-        const quota = events.findQuota(row);
         if (quota !== undefined && quota.removed < quota.present.events) quota.removed++;
       }
     }
@@ -358,8 +359,8 @@ function readAge(table: EventTable, { id }: Row): { readonly ageMs: number; read
   return { ageMs: Date.now() - written, storedMs: Date.now() - arrived };
 }
 
-function subtractRow(counts: Counts | undefined, { bytes }: Pick<Row, "bytes">, events = 1): void {
+function subtractRow(counts: Counts | undefined, { size }: Pick<Row, "size">, events = 1): void {
   if (counts === undefined) return;
   counts.events -= events;
-  counts.bytes -= bytes;
+  counts.size -= size;
 }

@@ -7,10 +7,11 @@
  * @module
  */
 import { compileFilters, filterCovers, toFilterList } from "../../../core/filter/filter.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { EventTable, Row, RowQuery } from "../event_table.ts";
 import type { Counts } from "../summaries.ts";
 
-/** Limits of a bus. An event over any of them is removed, unless it is the retained one of its topic. */
+/** Limits of a bus. An event over any of them is removed. Only a limit of bytes removes a retained event. */
 export interface PruneLimits {
   /**
    * Maximum age of an event in milliseconds. Both its date and the time when it was written to this bus must be older.
@@ -19,13 +20,16 @@ export interface PruneLimits {
   readonly olderThanMs?: number;
   /** Maximum number of events. The newest stay. */
   readonly keep?: number;
-  /** Maximum bytes of all payloads together. The newest events stay. */
+  /**
+   * Maximum bytes of all events together. An event counts as its payload, its topic, its headers and `via` as JSON, and
+   * 256 bytes. The oldest events are removed first, and retained events after all others.
+   */
   readonly maxBytes?: number;
   /** Maximum number of events of each topic. Its rule cannot have `keep` or `maxBytes`, which topics share. */
   readonly keepPerTopic?: number;
-  /** Maximum bytes of the payloads of each topic. Its rule cannot have `keep` or `maxBytes`. */
+  /** Maximum bytes of the events of each topic. Its rule cannot have `keep` or `maxBytes`. */
   readonly maxBytesPerTopic?: number;
-  /** Whether the last event of each topic stays, even beyond the limits. `@default {false}` */
+  /** Whether the last event of each topic stays as a retained event does. `@default {false}` */
   readonly keepLatest?: boolean;
 }
 
@@ -98,6 +102,8 @@ export interface Quota {
   lastKey: string;
   /** The number up to which the events dated in the future exceed a limit. */
   lastSeq: number;
+  /** The bytes by which the events that go last exceed the limit by themselves. */
+  excessBytes: number;
   /** Number of its events that the run has removed. */
   removed: number;
 }
@@ -109,31 +115,39 @@ export class RuleEvents {
   readonly rule: Rule;
   /** Whether it applies to all topics. */
   readonly appliesToAll: boolean;
+  /** The key after which events are dated in the future. */
+  readonly futureKey: string;
   readonly #earlierFilters: readonly string[];
   readonly #table: EventTable;
   readonly #end: ReturnType<EventTable["readEnd"]>;
   /** The ids of its topics; `undefined` for all. */
   #topics: Set<number> | undefined;
+  /** With `keepLatest`, the number of the last event of each of its topics. */
+  readonly #latest = new Set<number>();
 
   /** @param earlierRules the rules before it. Make the object in a snapshot, and call {@linkcode count} there. */
   constructor(table: EventTable, rule: Rule, earlierRules: readonly Rule[]) {
     this.rule = rule;
     this.#table = table;
     this.#end = table.readEnd();
+    // No skew is allowed here: a clock that is seconds ahead would push out the new events of a busy bus.
+    this.futureKey = table.ids.toKeyPrefix(formatEpochMs(Date.now() + 1));
     this.#earlierFilters = earlierRules.flatMap(({ filters }) => filters);
     this.appliesToAll = earlierRules.length === 0 && rule.filters.includes(">");
   }
 
   /** Finds its topics and quotas, in short steps. */
   *count(): Generator<undefined, void> {
-    const { appliesToAll, rule: { filters, olderThanMs, isPerTopic } } = this;
+    const { appliesToAll, rule: { filters, olderThanMs, isPerTopic, keepLatest } } = this;
+    const latest = keepLatest ? yield* this.#table.findLatest(filters, this.#end.upTo) : [];
+    for (const { seq } of latest) this.#latest.add(seq);
     const addQuota = (key: number, stored: Counts) =>
-      this.quotas.set(key, { stored, present: { ...stored }, lastKey: "", lastSeq: 0, removed: 0 });
+      this.quotas.set(key, { stored, present: { ...stored }, lastKey: "", lastSeq: 0, excessBytes: 0, removed: 0 });
     if (appliesToAll && !isPerTopic) return void addQuota(0, this.#table.readTotals());
     const matches = compileFilters(filters);
     const matchesEarlierRule = compileFilters(this.#earlierFilters);
     const topics = this.#topics = new Set<number>();
-    const total = { events: 0, bytes: 0 };
+    const total = { events: 0, size: 0 };
     for (const [id, counts] of yield* this.#table.countByTopic()) {
       if (isPerTopic && olderThanMs === undefined && !this.exceeds(counts)) continue;
       if (!appliesToAll) {
@@ -144,14 +158,19 @@ export class RuleEvents {
       topics.add(id);
       if (isPerTopic && this.exceeds(counts)) addQuota(id, counts);
       total.events += counts.events;
-      total.bytes += counts.bytes;
+      total.size += counts.size;
     }
     if (!isPerTopic) addQuota(0, total);
   }
 
   /** Whether some events exceed `keep` or `maxBytes`. */
-  exceeds({ events, bytes }: Counts): boolean {
-    return events > (this.rule.keep ?? Infinity) || bytes > (this.rule.maxBytes ?? Infinity);
+  exceeds({ events, size }: Counts): boolean {
+    return events > (this.rule.keep ?? Infinity) || size > (this.rule.maxBytes ?? Infinity);
+  }
+
+  /** Whether an event is the state of its topic, which only a limit of bytes removes, after all other events. */
+  goesLast(row: Row): boolean {
+    return this.#latest.has(row.seq) || (row.bytes > 0 && this.#table.isEffectiveRetained(row));
   }
 
   /** Returns the quota that an event counts against; `undefined` if it has none, or belongs to another rule. */

@@ -22,7 +22,7 @@ async function pruneAfter(batches: readonly string[][], limits: PruneLimits): Pr
 
 Deno.test("prune removes events dated in the future when later arrivals fill the limit", async () => {
   assert.deepEqual(await pruneAfter([AHEAD, PRESENT], { keep: 4 }), [...PRESENT, AHEAD[2]]);
-  assert.deepEqual(await pruneAfter([AHEAD, PRESENT], { maxBytes: 2 }), PRESENT.slice(1));
+  assert.deepEqual(await pruneAfter([AHEAD, PRESENT], { maxBytes: 600 }), PRESENT.slice(1));
   assert.deepEqual(await pruneAfter([AHEAD], { keep: 1 }), [AHEAD[2]]);
 });
 

@@ -7,6 +7,9 @@ import { listNames, make, nameAt } from "../bus_files.ts";
 
 const HOUR_MS = 3_600_000;
 
+/** The bytes that each event counts: ten of its payload, one of its topic, and 256. */
+const SIZE = 267;
+
 /** Prunes a new directory with these events, each with a payload of ten bytes. Returns the removed ones. */
 async function listRemoved(names: readonly string[], limits: PruneLimits): Promise<string[]> {
   using bus = temporaryDirectory();
@@ -23,11 +26,11 @@ Deno.test("each limit selects the oldest events beyond it", async () => {
     [{ keep: 10 }, 0],
     [{ keep: 7 }, 3],
     [{ keep: 0 }, 10],
-    [{ maxBytes: 100 }, 0],
-    [{ maxBytes: 99 }, 1],
-    [{ maxBytes: 9 }, 10],
-    [{ keep: 7, maxBytes: 50 }, 5],
-    [{ keep: 3, maxBytes: 50 }, 7],
+    [{ maxBytes: 10 * SIZE }, 0],
+    [{ maxBytes: 10 * SIZE - 1 }, 1],
+    [{ maxBytes: SIZE - 1 }, 10],
+    [{ keep: 7, maxBytes: 5 * SIZE }, 5],
+    [{ keep: 3, maxBytes: 5 * SIZE }, 7],
     [{ olderThanMs: HOUR_MS }, 10],
     [{ olderThanMs: Date.now() }, 0],
   ];
@@ -42,7 +45,8 @@ Deno.test("the last event of each topic stays if the caller asks for it", async 
   const table: [PruneLimits, string[]][] = [
     [{ keep: 1 }, [a, otherA, c]],
     [{ keep: 3 }, [a, otherA]],
-    [{ maxBytes: 0 }, [a, otherA, c]],
+    [{ maxBytes: 3 * SIZE }, [a, otherA, c]],
+    [{ maxBytes: 2 * SIZE }, names.slice(0, 4)],
     [{ olderThanMs: HOUR_MS }, [a, otherA, c]],
     [{}, []],
   ];

@@ -17,6 +17,7 @@ Deno.test("prune removes the oldest events beyond each limit, and beyond several
   const recent = [nameAgo(4000), nameAgo(3000), nameAgo(2000)];
   const all = [...old, ...recent];
   const ten = "0123456789";
+  const size = ten.length + "n".length + 256;
   for (
     const [limits, stay] of [
       [{}, 5],
@@ -26,13 +27,13 @@ Deno.test("prune removes the oldest events beyond each limit, and beyond several
       [{ keep: 4 }, 4],
       [{ keep: 5 }, 5],
       [{ keep: 1 }, 1],
-      [{ maxBytes: 50 }, 5],
-      [{ maxBytes: 49 }, 4],
-      [{ maxBytes: 10 }, 1],
-      [{ maxBytes: 9 }, 0],
-      [{ olderThanMs: HOUR_MS, keep: 4, maxBytes: 45 }, 3],
-      [{ olderThanMs: HOUR_MS, keep: 2, maxBytes: 45 }, 2],
-      [{ olderThanMs: HOUR_MS, keep: 2, maxBytes: 15 }, 1],
+      [{ maxBytes: 5 * size }, 5],
+      [{ maxBytes: 5 * size - 1 }, 4],
+      [{ maxBytes: size }, 1],
+      [{ maxBytes: size - 1 }, 0],
+      [{ olderThanMs: HOUR_MS, keep: 4, maxBytes: 4.5 * size }, 3],
+      [{ olderThanMs: HOUR_MS, keep: 2, maxBytes: 4.5 * size }, 2],
+      [{ olderThanMs: HOUR_MS, keep: 2, maxBytes: 1.5 * size }, 1],
     ] as const
   ) {
     using directory = temporaryDirectory();
@@ -41,7 +42,7 @@ Deno.test("prune removes the oldest events beyond each limit, and beyond several
       const past = new Date(Date.now() - 1000);
       for (const name of all) Deno.utimeSync(`${directory.path}/events/${name}`, past, past);
     }
-    const expected = { events: 5 - stay, bytes: 10 * (5 - stay), orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
+    const expected = { events: 5 - stay, bytes: size * (5 - stay), orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
     assert.deepEqual(await prune(directory.path, { ...limits, dryRun: true }), expected, JSON.stringify(limits));
     assert.deepEqual(listNames(directory.path), all);
     assert.deepEqual(await prune(directory.path, limits), expected, JSON.stringify(limits));

@@ -16,7 +16,7 @@ const SENSORS = { filter: "sensor.>", keep: 1 };
 Deno.test("prune applies the first rule that matches an event", async () => {
   const table: [PrunePolicy, removed: number[]][] = [
     [SENSORS, [1, 3]],
-    [{ filter: ["sensor.a", "log"], maxBytes: 20 }, [1, 2]],
+    [{ filter: ["sensor.a", "log"], maxBytes: 600 }, [1, 2]],
     [{ filter: "sensor.*", keep: 0, keepLatest: true }, [1]],
     [{ filter: [], keep: 0 }, []],
     [{ rules: [SENSORS, { keep: 3 }] }, [0, 1, 3]],

@@ -63,7 +63,7 @@ for (const [what, options, payload] of DISKS) {
       assert.deepEqual(await readStored(path, { from: "start" }), names);
       fillRest(disk.path);
       const { events, bytes } = await prune(path, { keep: 10 });
-      assert.deepEqual([events, bytes], [names.length - 10, payload.length * (names.length - 10)]);
+      assert.deepEqual([events, bytes], [names.length - 10, (payload.length + 257) * (names.length - 10)]);
       assert.deepEqual(listNames(path), names.slice(-10));
       await using bus = new DirectoryBus(path);
       Deno.removeSync(`${path}/events/${(await bus.publish("other", payload)).id}`);

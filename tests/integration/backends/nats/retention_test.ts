@@ -18,13 +18,25 @@ testOnNats("prune purges the events of a stream beyond each limit", STREAM, asyn
   assert.equal((await bus.prune({ olderThanMs: 3_600_000 })).events, 0);
   assert.equal((await bus.prune({ keep: 1, dryRun: true })).events, 5);
   const { stdout, stderr } = await ollie(["prune", "--stream", "EVENTS", "-e", "b", "--keep", "1", server.url()]);
-  assert.deepEqual([stdout, stderr], ["removed 2 events (4 bytes)\n", ""]);
+  assert.deepEqual([stdout, stderr], ["removed 2 events (518 bytes)\n", ""]);
   assert.deepEqual(await storedTexts(bus), ["a1", "a2", "a3", "b3"]);
-  await bus.prune({ maxBytes: 5 });
+  await bus.prune({ maxBytes: 518 });
   assert.deepEqual(await storedTexts(bus), ["a3", "b3"]);
   await bus.prune({ olderThanMs: 1 });
   assert.deepEqual(await storedTexts(bus), []);
 });
+
+for (const method of ["prune", "setRetention"] as const) {
+  testOnNats(`${method} limits the bytes of the headers and the retained events of a stream`, STREAM, async (bus) => {
+    const headers = { retain: "true", filler: "x".repeat(4000) };
+    for (const topic of "abcde") await bus.publish(topic, topic, { headers });
+    for (const text of "123") await bus.publish("plain", text, { headers: { ...headers, retain: "false" } });
+    await bus[method]({ maxBytes: 10_000 });
+    assert.deepEqual(await storedTexts(bus), ["2", "3"]);
+    const retained = bus.subscribe(">", { from: "retained", until: "now" });
+    assert.deepEqual((await Array.fromAsync(retained, ({ topic }) => topic)).sort(), ["d", "e"]);
+  });
+}
 
 testOnNats("prune spares the unfinished jobs of a stream unless it is forced", STREAM, async (bus) => {
   await publishSix(bus);

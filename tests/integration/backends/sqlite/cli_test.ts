@@ -29,7 +29,7 @@ Deno.test("the subcommands share a database behind a symbolic link, with nothing
     "red sqlite:",
     "green sqlite:",
     "2",
-    "removed 1 event (3 bytes)",
+    "removed 1 event (264 bytes)",
     "alarm\t1",
     "color\t1",
     '["sqlite",2]',
