@@ -21,6 +21,8 @@ export interface TopicPermissions<Topic> {
 export interface TokenPermissions extends TopicPermissions<string | TypeAndId> {
   /** Permissions with wildcards. Never build these from a user's input. */
   readonly filters?: TopicPermissions<string>;
+  /** The highest priority that the client may give an event, from 0 to 100. `@default {0}` */
+  readonly priority?: number;
   /** Names of work groups, or `true` for every group. */
   readonly work?: readonly string[] | true;
   /** Whether the client may link buses. */
@@ -47,13 +49,15 @@ const PREFIXES = [["publish", "pub="], ["subscribe", "sub="], ["schedule", "sche
  * ```
  */
 export function formatPermissions(permissions: TokenPermissions): string[] {
-  const { filters, work = [], link } = permissions;
+  const { filters, priority, work = [], link } = permissions;
   if (work !== true) work.forEach(checkGroupName);
   return [
     ...PREFIXES.flatMap(([action, prefix]) => [
       ...permissions[action]?.map((topic) => prefix + formatTopic(topic)) ?? [],
       ...filters?.[action]?.map((filter) => prefix + formatFilter(filter)) ?? [],
     ]),
+    // Without `Number`, a string could add further permissions.
+    ...priority === undefined ? [] : [`priority=${Number(priority)}`],
     ...(work === true ? ["*"] : work).map((group) => `work=${group}`),
     ...link ? ["link"] : [],
   ];

@@ -13,6 +13,7 @@ Deno.test("formatPermissions writes each kind of permission", () => {
     "pub=a pub=a.* sub=b sub=> schedule=c schedule=c:* work=g link",
   );
   assert.deepEqual(formatPermissions({ work: true }), ["work=*"]);
+  assert.deepEqual(formatPermissions({ publish: ["a"], priority: 5 }), ["pub=a", "priority=5"]);
 });
 
 Deno.test("formatPermissions refuses a name that would allow more than itself", () => {

@@ -32,6 +32,7 @@ const options = {
   pub: { value: "FILTER", many: true, help: "allow to publish events that match FILTER" },
   sub: { value: "FILTER", many: true, help: "allow to receive events that match FILTER" },
   schedule: { value: "FILTER", many: true, help: "allow to delay or repeat events that match FILTER; goes with --pub" },
+  priority: { value: "N", help: "allow priorities of jobs up to N, at most 100 (default: 0); goes with --pub" },
   groups: { value: "GROUP", many: true, help: "allow jobs of the work group GROUP; * means all groups" },
   link: { help: "allow ollie link to copy events to the hub" },
   "secret-file": {
@@ -117,12 +118,13 @@ export async function run(args: readonly string[]): Promise<number> {
 
 /** Formats the options as fields of a line in the token file. */
 function formatPermissions(
-  { topics, pub, sub, schedule, groups, link, expires }: OptionValues<typeof options>,
+  { topics, pub, sub, schedule, priority, groups, link, expires }: OptionValues<typeof options>,
 ): string[] {
   return [
     ...[...topics, ...pub].map((filter) => `pub=${parseFilter(filter)}`),
     ...[...topics, ...sub].map((filter) => `sub=${parseFilter(filter)}`),
     ...schedule.map((filter) => `schedule=${parseFilter(filter)}`),
+    ...priority === undefined ? [] : [`priority=${priority}`],
     ...groups.map((group) => `work=${group}`),
     ...link ? ["link"] : [],
     ...expires === undefined ? [] : [`expires=${parseExpires(expires)}`],

@@ -20,7 +20,7 @@ export const FILE_OPTIONS = {
   tokens: {
     value: "FILE",
     help: "accept only clients with a token of FILE; ollie token writes it; a line is TOKEN NAME [pub=FILTER]... " +
-      "[sub=FILTER]... [schedule=FILTER]... [work=GROUP]... [link] [expires=TIME], " +
+      "[sub=FILTER]... [schedule=FILTER]... [priority=N] [work=GROUP]... [link] [expires=TIME], " +
       "and TOKEN NAME alone allows everything; # begins a comment",
   },
   jwks: {

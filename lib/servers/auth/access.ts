@@ -7,7 +7,7 @@
 import type { Bus, ProducerSequence } from "../../core/bus/bus.ts";
 import { REPLY_TO } from "../../core/bus/request.ts";
 import type { EventHeaders } from "../../core/event/event.ts";
-import { PUBLISHED_BY } from "../../core/event/headers.ts";
+import { MAX_PRIORITY, parsePriority, PRIORITY_HEADER, PUBLISHED_BY } from "../../core/event/headers.ts";
 import { DIRECT_TOPIC, REPLY_PREFIX, RESERVED_PREFIX, typeAndIdToTopic } from "../../core/event/topic.ts";
 import { compileFilters, filterCovers, toFilterList } from "../../core/filter/filter.ts";
 import { findAnnouncedTopic, isAnnouncement } from "../../core/work/announcements.ts";
@@ -29,6 +29,12 @@ export interface AccessOptions {
    * @default none if `publish` is given, else all topics
    */
   readonly schedule?: readonly string[];
+  /**
+   * The highest priority that the client may give an event, from 0 to 100.
+   *
+   * @default 0 if `publish` is given, else 100
+   */
+  readonly priority?: number;
   /**
    * Filters that the client may subscribe to.
    *
@@ -64,6 +70,9 @@ export interface AccessOptions {
   readonly secrets?: readonly string[];
 }
 
+/** The name of all clients without a token, on a server that has tokens. No token can have it. */
+export const ANONYMOUS = "anonymous";
+
 /** Maximum number of filters that an error names. */
 const MAX_LISTED_FILTERS = 5;
 
@@ -98,7 +107,7 @@ function parseRecipient(topic: string): string | undefined {
 export class Access {
   /** The name of the client, if it is known. */
   readonly name: string | undefined;
-  /** The name as it is written in a topic, such as `Ann%20Lee`. No other name is written so. */
+  /** The name as it is written in a topic, such as `Ann%20Lee`. An anonymous client has none. */
   readonly recipient: string | undefined;
   /** Whether the client may report the buses that an event has been on. */
   readonly mayLink: boolean;
@@ -106,6 +115,8 @@ export class Access {
   readonly expires: number | undefined;
   /** Whether the client may do everything, also report the buses that an event has been on. It has no limits. */
   readonly mayDoEverything: boolean;
+  /** The highest priority that the client may give an event. */
+  readonly maxPriority: number;
   readonly #mayPublish: (topic: string) => boolean;
   readonly #maySchedule: (topic: string) => boolean;
   readonly #subscribeFilters: readonly string[];
@@ -124,7 +135,9 @@ export class Access {
   constructor(options: AccessOptions) {
     const { name, publish = [">"], subscribe = [">"], work = ["*"], link = false, expires, secrets = [] } = options;
     this.name = name;
-    this.recipient = name === undefined ? undefined : parseRecipient(typeAndIdToTopic({ type: "direct", id: name }));
+    // An event for all anonymous clients would not be private.
+    const isUser = name !== undefined && name !== ANONYMOUS;
+    this.recipient = isUser ? parseRecipient(typeAndIdToTopic({ type: "direct", id: name })) : undefined;
     this.mayLink = link;
     this.expires = expires;
     this.#mayPublish = compileFilters(publish);
@@ -137,6 +150,7 @@ export class Access {
     const coversAllTopics = [">", "*"].some((all) => this.#subscribeFilters.includes(all)) &&
       this.#mayPublish(RESERVED_PREFIX);
     this.mayDoEverything = coversAllTopics && this.mayWork("*") && link;
+    this.maxPriority = options.priority ?? (this.mayDoEverything || options.publish === undefined ? MAX_PRIORITY : 0);
   }
 
   /** The secrets with which the client signs its webhooks. A getter keeps them out of JSON and logs. */
@@ -170,7 +184,7 @@ export class Access {
 
   /**
    * The prefix of the topics of the answers to this client. It has a hash of the name, so that it is the same on each
-   * hub, fits in a topic, and does not begin another inbox. Clients without a name share one. It needs `node:crypto`.
+   * hub, fits in a topic, and does not begin another inbox. Anonymous clients share one. It needs `node:crypto`.
    */
   get inbox(): string {
     return this.#inbox ??= REPLY_PREFIX +
@@ -301,7 +315,7 @@ export function chainVerifiers(verifiers: readonly TokenVerifier[]): TokenVerifi
  * @param access the permissions of the client; `undefined` if the server has no tokens
  * @param bus where the event is published
  * @returns `undefined` if there are none
- * @throws {BusError} If the client may not read the topic in {@linkcode REPLY_TO}.
+ * @throws {BusError} If the client may not read the topic in {@linkcode REPLY_TO}, or not use the priority.
  */
 export function setPublisherHeader(
   headers: EventHeaders | undefined,
@@ -312,8 +326,24 @@ export function setPublisherHeader(
   if (headers === undefined) return name === undefined ? undefined : { [PUBLISHED_BY]: name };
   const entries = Object.entries(headers).filter(([header]) => header.toLowerCase() !== PUBLISHED_BY);
   for (const [header, value] of entries) if (header.toLowerCase() === REPLY_TO) checkReplyTopic(value, access);
+  const refusal = findPriorityRefusal(headers, access);
+  if (refusal !== undefined) throw new BusError("forbidden", refusal);
   if (name !== undefined) entries.push([PUBLISHED_BY, name]);
   return entries.length === 0 ? undefined : Object.fromEntries(entries);
+}
+
+/** Returns why a client may not use the priority in some headers, whose names may be in any letter case. */
+export function findPriorityRefusal(headers: EventHeaders | undefined, access: Access | undefined): string | undefined {
+  for (const header in headers) {
+    const priority = header.toLowerCase() === PRIORITY_HEADER ? parsePriority(headers[header]) ?? 0 : 0;
+    if (access === undefined || priority <= access.maxPriority) continue;
+    return `${formatClientName(access)} may not use the priority ${priority}: its token needs priority=${priority}`;
+  }
+}
+
+/** Names a client in an error. */
+export function formatClientName({ name = ANONYMOUS }: Access): string {
+  return name === ANONYMOUS ? "a client without a token" : name;
 }
 
 /** A responder publishes with its own rights, so it could be made to answer the request of another client. */

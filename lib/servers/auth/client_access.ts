@@ -15,7 +15,7 @@ import { isLoopback } from "../../platform/network/address.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
 import { readCookieToken, readHeaderToken, readUrlToken, TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
-import { Access, type TokenVerifier } from "./access.ts";
+import { Access, ANONYMOUS, formatClientName, type TokenVerifier } from "./access.ts";
 import { ClientLimiter } from "./limiter.ts";
 
 /**
@@ -77,7 +77,7 @@ export class ClientAccess {
   constructor(verifier: TokenVerifier | undefined, anonymous: boolean, limiter: ClientLimiter = new ClientLimiter()) {
     this.limiter = limiter;
     this.#verifier = verifier;
-    this.#anonymousAccess = anonymous ? new Access({}) : undefined;
+    this.#anonymousAccess = anonymous ? new Access({ name: ANONYMOUS, schedule: [], priority: 0 }) : undefined;
   }
 
   /**
@@ -246,6 +246,7 @@ export class ClientAccess {
 async function verifyToken(verifier: TokenVerifier | undefined, token: string): Promise<Access | string> {
   let refusal = "this hub does not know that token, or it has expired; ask its operator for one";
   const access = await verifier?.authenticate(token, (reason) => refusal = `${TOKEN_REFUSAL_PREFIX}${reason}`);
+  if (access?.name === ANONYMOUS) return `${TOKEN_REFUSAL_PREFIX}the name "${ANONYMOUS}" is reserved; use another`;
   return access ?? refusal;
 }
 
@@ -345,9 +346,4 @@ export function checkMayWork(access: Access | undefined, group: string): void {
   if (access?.mayWork(group) === false) {
     throw new HttpError(403, `${formatClientName(access)} may not work in the group ${JSON.stringify(group)}`);
   }
-}
-
-/** Names a client in an error. */
-export function formatClientName({ name }: Access): string {
-  return name ?? "a client without a token";
 }

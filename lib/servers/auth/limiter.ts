@@ -181,7 +181,7 @@ class Usage implements LimitedUser {
 
 /**
  * The limits of the names with restricted tokens. Servers of one bus that share an instance count together. A full
- * token and a client without a name have no limits.
+ * token has no limits. Beside tokens, all clients without one have the name `anonymous`.
  *
  * @example
  * ```ts

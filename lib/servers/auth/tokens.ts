@@ -3,13 +3,14 @@
  *
  * @module
  */
+import { parsePriority } from "../../core/event/headers.ts";
 import { checkFilter, FilterError } from "../../core/filter/filter.ts";
 import { checkGroupName } from "../../core/work/work.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { normalizeTime } from "../../platform/time/parse.ts";
-import { Access, type AccessOptions, type TokenVerifier } from "./access.ts";
+import { Access, type AccessOptions, ANONYMOUS, type TokenVerifier } from "./access.ts";
 import { decodeStandardKey, STANDARD_SECRET_PREFIX } from "./webhook_signature.ts";
 
 /**
@@ -39,9 +40,9 @@ export class Tokens implements TokenVerifier {
 
   /**
    * Parses a file of tokens. A line is `TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]...
-   * [work=GROUP]... [link] [expires=TIME]`. Without a permission, the token allows everything. `ollie token` writes
-   * `sha256:` and a hash for TOKEN. A line with only `pub=` may have `secret=SECRET`, in percent-encoding, with which
-   * its webhooks are signed. Empty lines and lines that begin with `#` count as comments.
+   * [priority=N] [work=GROUP]... [link] [expires=TIME]`. Without a permission, the token allows everything.
+   * `ollie token` writes `sha256:` and a hash for TOKEN. A line with only `pub=` may have `secret=SECRET`, in
+   * percent-encoding, with which its webhooks are signed. Empty lines and lines that begin with `#` count as comments.
    *
    * @param text the content of the file
    * @throws {TokensError} If a line has another form, or the text is blank, since a program may have failed to write
@@ -82,7 +83,7 @@ export class TokensError extends Error {
 
 /** The form of a line, for errors. */
 const LINE_SYNTAX =
-  "TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]... [work=GROUP]... [link] [expires=TIME]";
+  "TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]... [priority=N] [work=GROUP]... [link] [expires=TIME]";
 
 /** The characters that both a header and a subprotocol can hold: those of an RFC 7230 token. */
 const TOKEN_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
@@ -152,6 +153,7 @@ export function parseTokenLine(line: string): TokenLine | undefined {
   if (/[:*>]/.test(name)) {
     throw new TokensError(`the name ${JSON.stringify(name)} has one of :*>; use another name`);
   }
+  if (name === ANONYMOUS) throw new TokensError(`the name "${name}" is for clients without a token; use another name`);
   const hash = hashed ?? hashToken(token);
   return { hash, id: hash.slice(0, 8), access: parseAccess(name, words), permissions: selectPermissions(words) };
 }
@@ -203,24 +205,29 @@ function parseExpiry(text: string): number {
  *
  * @throws {TokensError} If a word is not a permission.
  */
-export function parsePermissions(
-  words: readonly string[],
-): Pick<AccessOptions, "publish" | "subscribe" | "schedule" | "work" | "link"> {
+export function parsePermissions(words: readonly string[]): Omit<AccessOptions, "name" | "expires" | "secrets"> {
   const parseFilters = (kind: string) => extractValues(kind, words).map((filter) => validateFilter(kind, filter));
-  const unknownWord = words.find((word) => word !== "link" && !/^(pub|sub|schedule|work)=/.test(word));
+  const unknownWord = words.find((word) => word !== "link" && !/^(pub|sub|schedule|priority|work)=/.test(word));
   if (unknownWord !== undefined) {
     throw new TokensError(
       `${JSON.stringify(unknownWord)} is not a permission; ` +
-        "write pub=FILTER, sub=FILTER, schedule=FILTER, work=GROUP or link",
+        "write pub=FILTER, sub=FILTER, schedule=FILTER, priority=N, work=GROUP or link",
     );
   }
   try {
     const [publish, subscribe, work] = [parseFilters("pub"), parseFilters("sub"), extractValues("work", words)];
     for (const group of work) if (group !== "*") checkGroupName(group);
-    return { publish, subscribe, schedule: parseFilters("schedule"), work, link: words.includes("link") };
+    const priority = extractValues("priority", words).map(parseMaxPriority).sort((a, b) => a - b).at(-1);
+    return { publish, subscribe, schedule: parseFilters("schedule"), priority, work, link: words.includes("link") };
   } catch (error) {
     throw error instanceof FilterError || error instanceof BusError ? new TokensError(error.message) : error;
   }
+}
+
+function parseMaxPriority(text: string): number {
+  const priority = parsePriority(text);
+  if (priority !== undefined && priority >= 0) return priority;
+  throw new TokensError(`${JSON.stringify(text)} is not a highest priority; write an integer from 0 to 100`);
 }
 
 /** Returns the texts after `KIND=` in the words of a kind. */

@@ -10,7 +10,7 @@ import type { Timer } from "../../platform/time/clock.ts";
 import { EnvelopeError } from "../../protocols/hub/envelope.ts";
 import { formatHubMessage } from "../../protocols/hub/message.ts";
 import { type PresenceMember, subtractMembers } from "../../protocols/hub/presence.ts";
-import type { Access } from "../auth/access.ts";
+import { type Access, ANONYMOUS } from "../auth/access.ts";
 import { createFrame, type Frame } from "./delivery/frames.ts";
 
 /**
@@ -138,8 +138,8 @@ function sendReports(room: Room): void {
   }
 }
 
-function toMember({ id, name }: PresenceSession): PresenceMember {
-  return name === undefined ? { id: `connection:${id}`, name: "" } : { id: `user:${name}`, name };
+function toMember({ id, name = ANONYMOUS }: PresenceSession): PresenceMember {
+  return name === ANONYMOUS ? { id: `connection:${id}`, name: "" } : { id: `user:${name}`, name };
 }
 
 function findRefusal({ access }: PresenceSession, topic: string): string | undefined {

@@ -18,7 +18,7 @@ import type { FilterOwner } from "../shared/filter_quota.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import { Outbox } from "./outbox.ts";
 import { PacketStream, type PacketStreamOptions } from "./packet_stream.ts";
-import { authorizeTopic, ClientPublisher, createWill, RECEIVE_MAXIMUM, TOPIC_ALIAS_MAXIMUM } from "./publisher.ts";
+import { ClientPublisher, createWill, RECEIVE_MAXIMUM, toEvent, TOPIC_ALIAS_MAXIMUM } from "./publisher.ts";
 import type { Session, SessionOwner, Sessions, Will } from "./sessions.ts";
 import { ClientSubscriber } from "./subscriber.ts";
 
@@ -100,6 +100,8 @@ export class MqttConnection implements FilterOwner, SessionOwner {
    */
   #waitingSince = Infinity;
   #keepAliveMs = 0;
+  /** When the server last handled a CONNECT or a PINGREQ, on the same clock. */
+  #pingedAt = Infinity;
   /** The client identifier, once the CONNECT has arrived. */
   #clientId: string | undefined;
   /** The name of the session, and the session itself, once this connection has asked for it. */
@@ -175,7 +177,8 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   }
 
   /**
-   * Closes the connection if it has exceeded a time limit. The server calls it about once a second.
+   * Closes the connection if it has exceeded a time limit, and keeps a throttled client from doing so. The server calls
+   * it about once a second.
    *
    * @param now the value of `performance.now()`
    */
@@ -186,7 +189,19 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       this.#drop("the client has read nothing for a minute");
     } else if (this.#keepAliveMs > 0 && now - this.#waitingSince > 1.5 * this.#keepAliveMs) {
       this.#fail(new MqttError(Reason.keepAliveTimeout, "the client was silent for longer than its keep alive"));
+    } else if (this.#mayHaveUnreadPing(now)) {
+      // A client that has left may still have unread messages, so only the reader closes the connection.
+      this.#packets.send({ cmd: "pingresp" }).catch(() => {});
     }
+  }
+
+  /**
+   * Whether a PINGREQ may wait behind messages. Without an answer, the client would reconnect and lose them. It must be
+   * due, since any packet resets the socket of a client that has published and left.
+   */
+  #mayHaveUnreadPing(now: number): boolean {
+    const isBehind = this.#waitingSince === Infinity || this.#packets.hasNextPublish;
+    return isBehind && this.#keepAliveMs > 0 && now - this.#pingedAt > this.#keepAliveMs / 2;
   }
 
   async #serve(): Promise<void> {
@@ -276,7 +291,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     }
     const { access, watchAccess } = await this.#host.logIn(password);
     if (this.#isClosing) return undefined;
-    if (will !== undefined) authorizeTopic(will, access);
+    if (will !== undefined) toEvent(will, this.#host, access);
     const assignedClientIdentifier = packet.clientId === "" ? crypto.randomUUID() : undefined;
     const id = assignedClientIdentifier ?? packet.clientId;
     // Clients with other tokens cannot take over the session. The name in a token has no space.
@@ -325,6 +340,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     // A closure would keep this connection in memory for as long as the will waits.
     this.#will = createWill(packet, client, this.#host.logIn.bind(undefined, password));
     this.#keepAliveMs = keepalive * 1000;
+    this.#pingedAt = performance.now();
     await this.#packets.send({
       cmd: "connack",
       sessionPresent: isPresent,
@@ -376,6 +392,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       case "unsubscribe":
         return handlers.subscriber.unsubscribe(packet);
       case "pingreq":
+        this.#pingedAt = performance.now();
         return this.#packets.send({ cmd: "pingresp" });
       case "disconnect":
         return this.#disconnect(packet, handlers);

@@ -15,7 +15,7 @@ import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
 import { checkLength, toBusTopic } from "../../protocols/mqtt/topic.ts";
 import { type Access, setPublisherHeader } from "../auth/access.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
-import type { Session, Will } from "./sessions.ts";
+import type { Will } from "./sessions.ts";
 
 /**
  * Maximum bytes of a client's messages that the bus has not answered. Beyond that, the server does not read from the
@@ -29,43 +29,29 @@ export const RECEIVE_MAXIMUM = 1000;
 /** Maximum topic alias of a client. */
 export const TOPIC_ALIAS_MAXIMUM = 16;
 
-/**
- * Returns the topic of a message that a client may publish.
- *
- * @param message It is as the client has sent it.
- * @param access permissions of the client; `undefined` allows everything
- * @throws {MqttError} If it may not publish the message.
- * @throws {TopicError} If a bus cannot have the topic.
- */
-export function authorizeTopic({ topic: name }: Message, access: Access | undefined): string {
-  const topic = toBusTopic(name);
-  checkTopic(topic);
-  if (access?.mayPublish(topic) === false) {
-    throw new MqttError(Reason.notAuthorized, `the client may not publish ${JSON.stringify(name)}`);
-  }
-  return topic;
-}
-
-/** The parts of a client that publishing needs. They do not refer to its connection. */
-interface PublishContext {
-  readonly host: Pick<ClientHost, "bus" | "capabilities" | "report">;
-  readonly id: string;
-  readonly session: Session;
-}
+/** The parts of the server that make an event. They do not refer to a connection. */
+type PublishHost = Pick<ClientHost, "bus" | "capabilities">;
 
 /**
  * Returns the event of a message.
  *
- * @throws {MqttError} If the client may not publish it.
+ * @param access permissions of the client; `undefined` allows everything
+ * @param origin the client identifier, if the event must name it
+ * @throws {MqttError} If the client may not publish on the topic.
+ * @throws {BusError} If it may not send one of the properties.
  * @throws {TopicError} If a bus cannot have the topic.
  */
-function toEvent(message: Message, { host, id, session }: PublishContext, access: Access | undefined): BatchEvent {
-  const { bus, capabilities } = host;
-  const flags = capabilities.hasHeaders ? flagsToHeaders(message, session.hasUsedNoLocal ? id : undefined) : {};
-  const headers = setPublisherHeader({ ...propertiesToHeaders(message), ...flags }, access, bus);
+export function toEvent(message: Message, host: PublishHost, access: Access | undefined, origin?: string): BatchEvent {
+  const topic = toBusTopic(message.topic);
+  checkTopic(topic);
+  if (access?.mayPublish(topic) === false) {
+    throw new MqttError(Reason.notAuthorized, `the client may not publish ${JSON.stringify(message.topic)}`);
+  }
+  const flags = host.capabilities.hasHeaders ? flagsToHeaders(message, origin) : {};
+  const headers = setPublisherHeader({ ...propertiesToHeaders(message), ...flags }, access, host.bus);
   // A copy, since the payload would keep its whole packet in memory.
   const payload = typeof message.payload === "string" ? message.payload : new Uint8Array(message.payload);
-  return { topic: authorizeTopic(message, access), payload, options: { headers } };
+  return { topic, payload, options: { headers } };
 }
 
 /**
@@ -77,7 +63,7 @@ function toEvent(message: Message, { host, id, session }: PublishContext, access
  */
 export function createWill(
   { will, length = 0 }: Mqtt.IConnectPacket,
-  { host: { bus, capabilities, report }, id, session }: PublishContext,
+  { host: { bus, capabilities, report }, id, session }: ConnectedClient,
   getCurrentAccess: () => Promise<{ readonly access: Access | undefined }>,
 ): Will | undefined {
   return will && {
@@ -86,7 +72,8 @@ export function createWill(
     async publish() {
       try {
         const { access } = await getCurrentAccess();
-        const { topic, payload, options } = toEvent(will, { host: { bus, capabilities, report }, id, session }, access);
+        const origin = session.hasUsedNoLocal ? id : undefined;
+        const { topic, payload, options } = toEvent(will, { bus, capabilities }, access, origin);
         await bus.publish(topic, payload, options);
       } catch (error) {
         report(`cannot publish the will of ${JSON.stringify(id)}: ${errorMessage(error)}`);
@@ -143,7 +130,8 @@ export class ClientPublisher {
   }
 
   async #addToBatch(message: Message): Promise<Published> {
-    const index = this.#batch.push(toEvent(message, this.#client, this.#client.access)) - 1;
+    const { host, access, id, session } = this.#client;
+    const index = this.#batch.push(toEvent(message, host, access, session.hasUsedNoLocal ? id : undefined)) - 1;
     return unwrapResult((await this.#results.promise)[index]);
   }
 

@@ -18,8 +18,7 @@ import { WORKER_LOST_REASON } from "../../core/work/rules.ts";
 import { FINISHED_JOB_STATES, type Jobs, type WorkRequest } from "../../core/work/work.ts";
 import { WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import type { Access } from "../auth/access.ts";
-import { formatClientName } from "../auth/client_access.ts";
+import { type Access, formatClientName } from "../auth/access.ts";
 
 /**
  * Time for which a job waits after a client could not read it, in milliseconds. It doubles with each such job in a row:

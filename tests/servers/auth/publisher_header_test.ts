@@ -55,7 +55,7 @@ const FORGERS: Record<string, (bus: Bus, options: ServerOptions, token?: string)
 
 const CLIENTS: [client: string, options: ServerOptions, token?: string, name?: string][] = [
   ["a client with a token has its name", { port: 0, tokens }, "secret", "ann"],
-  ["an anonymous client has no name", { port: 0, tokens, anonymous: true }],
+  ["a client without a token is anonymous", { port: 0, tokens, anonymous: true }, undefined, "anonymous"],
   ["a client of a server without tokens has no name", { port: 0 }],
 ];
 

@@ -174,7 +174,8 @@ export const BUS_ERRORS = {
 const KEY_EXPECTED =
   `1 to ${MAX_DEDUPLICATION_CHARACTERS} characters; send a text that no other event of the topic has`;
 
-const PRIORITY_DESCRIPTION = `Work groups run the highest priority first: ${PRIORITY_RANGE}. The default is 0.`;
+const PRIORITY_DESCRIPTION = `Work groups run the highest priority first: ${PRIORITY_RANGE}. The default is 0. ` +
+  "For more, a restricted token needs `priority=N`.";
 
 const JSON_CONTENT = { "application/json": describe(v.unknown(), "Any JSON.", { n: 5 }) };
 

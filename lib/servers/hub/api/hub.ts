@@ -19,7 +19,7 @@ import {
 } from "./schemas.ts";
 import * as v from "./valibot.ts";
 
-const CLIENT_NAME = describeOptional(v.string(), "The name that belongs to the client's token.", "alice");
+const CLIENT_NAME = describeOptional(v.string(), "The name of the client's token, or `anonymous`.", "alice");
 
 /** A client in a list. */
 export const CONNECTION = defineModel(

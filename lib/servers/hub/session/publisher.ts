@@ -14,8 +14,9 @@ import { Queue } from "../../../platform/async/queue.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import type { Timer } from "../../../platform/time/clock.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
-import { scopeDeduplicationId } from "../../auth/access.ts";
+import { findPriorityRefusal, scopeDeduplicationId } from "../../auth/access.ts";
 import { type ClientEvent, measureEvent } from "../../auth/limiter.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
@@ -23,6 +24,9 @@ import type { ClientSession } from "./session.ts";
 
 /** Beyond so many bytes, the transport `ws` reads no further event from the client. */
 const HIGH_WATER_BYTES = 1024 * 1024;
+
+/** Interval of the answers to pings that the hub has not read. A worker on Iroh gives up after 8 s of silence. */
+const PONG_INTERVAL_MS = 1000;
 
 /** A batch takes no further event beyond so many bytes, so that the events of other clients come in between. */
 const MAX_BATCH_BYTES = 64 * 1024;
@@ -52,6 +56,7 @@ export class ClientPublisher {
   #drained: Promise<void> | undefined;
   /** Exists once the client has had to wait for its rate. Aborting it ends that for good. */
   #throttle: AbortController | undefined;
+  #pongTimer: Timer | undefined;
   #producerId: string | undefined;
   /** Whether the client has several producers, as a relay has. Not all of them may send their events again. */
   #hasOtherProducers = false;
@@ -122,6 +127,9 @@ export class ClientPublisher {
   /** Publishes the queued events as soon as the client's limits allow it, and the bus has capacity. */
   flush(): void {
     if (!this.#isDraining && this.#queue.size > 0) this.#drained = this.#drainQueue();
+    if (this.backpressure === undefined || !this.#isRestricted) return;
+    // The client's pings wait behind its events, which its rate may delay for longer than its heartbeat allows.
+    this.#pongTimer ??= setInterval(() => this.#session.sendHeartbeat(), PONG_INTERVAL_MS);
   }
 
   get #isRestricted(): boolean {
@@ -176,6 +184,8 @@ export class ClientPublisher {
     if (this.#producerId !== undefined && throttledProducers.get(this.#producerId) === supersede) {
       throttledProducers.delete(this.#producerId);
     }
+    clearInterval(this.#pongTimer);
+    this.#pongTimer = undefined;
     this.#isDraining = false;
   }
 
@@ -187,13 +197,15 @@ export class ClientPublisher {
     return last.follows === undefined ? next.follows === undefined : next.follows === (last.ref ?? NaN);
   }
 
-  /** A throttled event can wait for hours, in which the token may lose its topic. */
+  /** A throttled event can wait for hours, in which the token may lose a right. */
   #findRefusal({ topic, options }: QueuedEvent): Error | undefined {
     const { access } = this.#session;
     if (this.#throttle === undefined || access === undefined) return undefined;
-    if (access.mayPublish(topic) && (!isScheduled(options) || access.maySchedule(topic))) return undefined;
-    const action = `${isScheduled(options) ? "schedule" : "publish"} ${JSON.stringify(topic)}`;
-    return new RefusedEventError(`${access.name} may not ${action} any more`, { code: "forbidden" });
+    const action = isScheduled(options) ? "schedule" : "publish";
+    const refusal = access.mayPublish(topic) && (action === "publish" || access.maySchedule(topic))
+      ? findPriorityRefusal(options.headers, access)
+      : `${access.name} may not ${action} ${JSON.stringify(topic)} any more`;
+    return refusal === undefined ? undefined : new RefusedEventError(refusal, { code: "forbidden" });
   }
 
   /** Publishes and answers a batch. Returns the `ref` of its last event, unless an event has failed. */

@@ -40,7 +40,13 @@ import { isClientMessageType, listClientMessageTypes, readMembers } from "../../
 import { parsePresenceTopic } from "../../../protocols/hub/presence.ts";
 import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";
 import { hasFoundingForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
-import { type Access, scopeDeduplicationId, scopeProducer, setPublisherHeader } from "../../auth/access.ts";
+import {
+  type Access,
+  findPriorityRefusal,
+  scopeDeduplicationId,
+  scopeProducer,
+  setPublisherHeader,
+} from "../../auth/access.ts";
 import { checkMaySchedule } from "../../auth/client_access.ts";
 import type { LimitedUser } from "../../auth/limiter.ts";
 import { type ConnectionStatus, truncateFilterList } from "../../shared/connection_status.ts";
@@ -273,8 +279,8 @@ export class ClientRequests implements FilterOwner {
     const message = this.#assembler.add(fragment, bytes);
     if (message !== undefined) return this.#receiveMessage(message.text, message.size);
     this.#context.messageQuota.add(bytes);
-    // The client's own ping would wait behind the rest of its message. Any queued frame is a sign of life, too.
-    if (this.session.queuedBytes === 0) this.session.sendControl("__pong", null);
+    // The client's own ping would wait behind the rest of its message.
+    this.session.sendHeartbeat();
   }
 
   #receiveMessage(data: unknown, bytes: number): void {
@@ -460,15 +466,13 @@ export class ClientRequests implements FilterOwner {
       throw new EnvelopeError(`${this.#clientName} may not publish ${JSON.stringify(topic)}`, { code: "forbidden" });
     }
     checkMaySchedule(this.session.access, topic, { due, cron });
-    if (via !== undefined && !this.#mayLink) {
+    if (via !== undefined) {
+      const refusal = this.#mayLink
+        ? findPriorityRefusal(content.headers, this.session.access)
+        : `cannot publish ${JSON.stringify(topic)} with "via": ${this.#clientName} is not a link; ` +
+          "the operator of this hub can add the word link to its token";
       // Not refused permanently: the link retries until the operator trusts it, and does not skip the event.
-      return this.session.sendError(
-        "forbidden",
-        `cannot publish ${JSON.stringify(topic)} with "via": ${this.#clientName} is not a link; ` +
-          "the operator of this hub can add the word link to its token",
-        topic,
-        ref,
-      );
+      if (refusal !== undefined) return this.session.sendError("forbidden", refusal, topic, ref);
     }
     const originalTime = this.#mayLink && envelope.time !== undefined ? normalizeTime(envelope.time) : undefined;
     const deduplicationId = scopeDeduplicationId(this.session.access, envelope.deduplication_id);

@@ -349,6 +349,11 @@ export class ClientSession implements HubConnection {
     this.sendError(code, reason, topic, ref, true);
   }
 
+  /** Answers a ping that the hub has yet to read. Any queued frame is a sign of life, too. */
+  sendHeartbeat(): void {
+    if (this.queuedBytes === 0) this.sendControl("__pong", null);
+  }
+
   /** Reports an event that cannot be read, in its place, if the client may receive it. */
   sendUnreadable(error: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
     const { event } = error;

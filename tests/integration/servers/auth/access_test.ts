@@ -27,11 +27,11 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
       ["\n\n", "the file is empty; add a token with ollie token add, or write a comment, which begins with #"],
       [
         "a alice\n\nb",
-        "line 3: the name after the token is missing; write TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]... [work=GROUP]... [link] [expires=TIME]",
+        "line 3: the name after the token is missing; write TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]... [priority=N] [work=GROUP]... [link] [expires=TIME]",
       ],
       [
         "a pub=color",
-        "line 1: the name after the token is missing; write TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]... [work=GROUP]... [link] [expires=TIME]",
+        "line 1: the name after the token is missing; write TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]... [priority=N] [work=GROUP]... [link] [expires=TIME]",
       ],
       ["a/b alice", "line 1: a token has only letters, digits and -._~!#$%&'*+^`|"],
       ["é alice", "line 1: a token has only letters, digits and -._~!#$%&'*+^`|"],
@@ -40,11 +40,11 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
       ["a alice\r\n# between\r\na bob", "line 3: an earlier line has the same token; remove one"],
       [
         "a alice read=color",
-        'line 1: "read=color" is not a permission; write pub=FILTER, sub=FILTER, schedule=FILTER, work=GROUP or link',
+        'line 1: "read=color" is not a permission; write pub=FILTER, sub=FILTER, schedule=FILTER, priority=N, work=GROUP or link',
       ],
       [
         "a alice color",
-        'line 1: "color" is not a permission; write pub=FILTER, sub=FILTER, schedule=FILTER, work=GROUP or link',
+        'line 1: "color" is not a permission; write pub=FILTER, sub=FILTER, schedule=FILTER, priority=N, work=GROUP or link',
       ],
       ["a alice expires=soon", 'line 1: "soon" is not a time; write one such as 2027-12-24T18:00Z'],
       [
@@ -90,7 +90,7 @@ Deno.test("--anonymous accepts a client without a token, but refuses one with a 
   ]);
   using peer = await RawWebSocket.connect(hub.port);
   await peer.say({ type: "__subscribe", payload: { topic: "direct:alice" } });
-  assert.match((await peer.hear()).payload.reason, /^this connection may not subscribe to "direct:alice"$/);
+  assert.match((await peer.hear()).payload.reason, /^anonymous may not subscribe to "direct:alice"$/);
   await peer.subscribe(">");
   await peer.say({ type: "direct:alice", payload: 1 }, { type: "color", payload: 2 });
   // If the hub had sent the first event to this client, it would have arrived first.
