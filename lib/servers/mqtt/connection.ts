@@ -94,13 +94,8 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   readonly #host: ConnectionHost;
   readonly #packets: PacketStream;
   readonly #acceptedAt = performance.now();
-  /**
-   * When the connection began to wait for the next packet, on the clock of `performance.now()`. `Infinity` while it
-   * handles one.
-   */
-  #waitingSince = Infinity;
   #keepAliveMs = 0;
-  /** When the server last handled a CONNECT or a PINGREQ, on the same clock. */
+  /** When the server last handled a CONNECT or a PINGREQ, on the clock of `performance.now()`. */
   #pingedAt = Infinity;
   /** The client identifier, once the CONNECT has arrived. */
   #clientId: string | undefined;
@@ -187,7 +182,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       this.#drop(CONNECT_TIMEOUT_REASON);
     } else if (now - this.#packets.writingSince > WRITE_TIMEOUT_MS) {
       this.#drop("the client has read nothing for a minute");
-    } else if (this.#keepAliveMs > 0 && now - this.#waitingSince > 1.5 * this.#keepAliveMs) {
+    } else if (this.#keepAliveMs > 0 && now - this.#packets.readingSince > 1.5 * this.#keepAliveMs) {
       this.#fail(new MqttError(Reason.keepAliveTimeout, "the client was silent for longer than its keep alive"));
     } else if (this.#mayHaveUnreadPing(now)) {
       // A client that has left may still have unread messages, so only the reader closes the connection.
@@ -200,7 +195,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
    * due, since any packet resets the socket of a client that has published and left.
    */
   #mayHaveUnreadPing(now: number): boolean {
-    const isBehind = this.#waitingSince === Infinity || this.#packets.hasNextPublish;
+    const isBehind = this.#packets.readingSince === Infinity;
     return isBehind && this.#keepAliveMs > 0 && now - this.#pingedAt > this.#keepAliveMs / 2;
   }
 
@@ -210,9 +205,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       if (first === undefined) return;
       const handlers = await this.#connect(first);
       while (handlers !== undefined && !this.#isClosing) {
-        this.#waitingSince = performance.now();
         const packet = await this.#packets.read();
-        this.#waitingSince = Infinity;
         // Handle no packet after `#releaseSession`, since nothing would cancel a new subscription.
         if (packet === undefined || this.#isClosing) return;
         await this.#handlePacket(packet, handlers);

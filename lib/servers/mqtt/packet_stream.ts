@@ -57,6 +57,7 @@ export class PacketStream {
   #queuedBytes = 0;
   #writing: Promise<void> | undefined;
   #writingSince = Infinity;
+  #readingSince = Infinity;
   #isClosed = false;
 
   /** @param drop closes the connection, for a reason */
@@ -71,6 +72,11 @@ export class PacketStream {
   /** When the current write began, on the clock of `performance.now()`; `Infinity` if there is none. */
   get writingSince(): number {
     return this.#writingSince;
+  }
+
+  /** When the wait for the next packet began, on the same clock; `Infinity` while the server is busy with one. */
+  get readingSince(): number {
+    return this.#readingSince;
   }
 
   /** Whether the next packet is a short PUBLISH that has arrived completely. */
@@ -109,6 +115,7 @@ export class PacketStream {
   async read(maxBytes: number = this.#options.maxPacketBytes): Promise<Mqtt.Packet | undefined> {
     const { maxSubscriptions } = this.#options;
     let received = 0;
+    this.#readingSince = performance.now();
     try {
       for (;;) {
         const { bytes } = this.#input;
@@ -122,6 +129,7 @@ export class PacketStream {
             );
           }
           if (bytes.length >= headerBytes + remainingLength) {
+            this.#readingSince = Infinity;
             // Thousands of clients can complete a packet at the same time.
             if (isTurnOver()) await waitForTurn();
             this.#input.consume(headerBytes + remainingLength);

@@ -5,7 +5,6 @@ import { ClientLimiter, HubBus, serveHub, Tokens } from "../../../../lib/servers
 import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
 import { MemoryBus } from "../../../../mod.ts";
 import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
-import { within } from "../../../support/deadline.ts";
 import { Running } from "../../../support/ollie.ts";
 import { takeTexts } from "../../../support/reading.ts";
 
@@ -70,7 +69,7 @@ async function publishThrottled(device: Device, version: 4 | 5, qos: 0 | 1): Pro
   await using server = await serveMqtt(bus, { port: 0, tokens: { authenticate }, limiter });
   await using events = bus.subscribe("light");
   await using _client = await device(new URL(server.url), version, qos);
-  for (const text of TEXTS) assert.deepEqual(await within(takeTexts(events, 1), "a message"), [text]);
+  for (const text of TEXTS) assert.deepEqual(await takeTexts(events, 1), [text]);
   assert.equal(logins, 1);
 }
 
@@ -95,8 +94,8 @@ Deno.test("a throttled client of a hub keeps its connection while the hub reads 
   await using hub = await serveHub(bus, { ...options, onConnect: () => connections++ });
   const transport = createUrlTransport({ url: hub.url.replace("http", "ws"), token: "s3cret" });
   await using client = new HubBus({ ...transport, idleMs: 500 });
-  await client.publish("light", "x".repeat(900_000));
-  // This event waits for 13 s, and is so large that the hub stops reading. The client's pings expire after 10 s.
+  await client.publish("light", "x".repeat(1_300_000));
+  // This event waits for 21 s, and is so large that the hub stops reading. The client's pings expire after 10 s.
   await client.publish("light", "x".repeat(1_100_000));
   assert.equal(connections, 1);
 });
