@@ -17,12 +17,11 @@ const KEEP_ALIVE = 5;
 const TEXTS = Array.from({ length: 190 }, (_, index) => `${index}`);
 
 const PAHO_PROGRAM = `
-import os, sys, paho.mqtt.client as mqtt
+import sys, paho.mqtt.client as mqtt
 port, transport, version, qos = sys.argv[1:]
 client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, protocol=int(version), transport=transport)
 client.username_pw_set("lamp", "s3cret")
 client.on_connect = lambda *_: [client.publish("light", index, int(qos)) for index in range(${TEXTS.length})]
-client.on_disconnect = lambda *_: os._exit(1)
 client.connect("127.0.0.1", int(port), ${KEEP_ALIVE})
 client.loop_forever()`;
 
@@ -44,8 +43,15 @@ function createPahoDevice(transport: string): Device {
 
 function createMqttJsDevice(scheme: string): Device {
   return async ({ host }, protocolVersion, qos) => {
-    const options = { protocolVersion, keepalive: KEEP_ALIVE, username: "lamp", password: "s3cret" };
+    const options = {
+      protocolVersion,
+      keepalive: KEEP_ALIVE,
+      reconnectPeriod: 100,
+      username: "lamp",
+      password: "s3cret",
+    };
     const { client } = await TestClient.connect(`${scheme}://${host}`, options);
+    client.on("error", () => {});
     for (const text of TEXTS) client.publish("light", text, { qos });
     return { [Symbol.asyncDispose]: () => client.endAsync(true) };
   };
