@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { SingleFlight } from "../../platform/async/single_flight.ts";
+import { FairSingleFlight } from "../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { createIncreasingClock, systemClock } from "../../platform/time/clock.ts";
 import type { EventHead, EventParts } from "../event/event.ts";
@@ -25,7 +25,7 @@ export interface AuthoredEvent extends DelayedEvent {
   readonly size?: number;
 }
 
-const listings = new WeakMap<DelayedEvents, SingleFlight>();
+const listings = new WeakMap<DelayedEvents, FairSingleFlight>();
 
 /** Lists the delayed events of a bus, and reads each for its author. Callers that wait at the same time share that. */
 export async function listWithAuthors(
@@ -34,7 +34,7 @@ export async function listWithAuthors(
   if (later === undefined) return [];
   // A hub names the authors itself, also in its list.
   if (!capabilities.publishedBy) return await later.list();
-  const singleFlight = listings.get(later) ?? new SingleFlight();
+  const singleFlight = listings.get(later) ?? new FairSingleFlight();
   listings.set(later, singleFlight);
   return await singleFlight.runShared("", async () => {
     const events: AuthoredEvent[] = [];

@@ -75,7 +75,7 @@ export class Account {
 
   /** Resolves when the account has paid its debt. */
   async sitOut(): Promise<void> {
-    const { debtMs } = this;
+    const debtMs = Math.max(0, this.debtMs);
     await sleep(debtMs);
     // Any client meets a slow moment of the server now and then.
     if ((this.#unreportedMs += debtMs) < 1000) return;

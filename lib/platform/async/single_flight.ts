@@ -5,13 +5,14 @@
  * @module
  */
 import { runForAll } from "./fair_share.ts";
+import { Semaphore } from "./semaphore.ts";
 
 /** Serializes tasks, and coalesces pending ones with the same key. */
 export class SingleFlight {
   /** Resolves when all tasks so far have ended. */
   #lastTask: Promise<unknown> = Promise.resolve();
   /** Tasks that have yet to begin. Callers that come until then share them. */
-  readonly #pendingByKey = new Map<string, Promise<unknown>>();
+  readonly #pendingByKey = new Map<string, { result?: Promise<unknown> }>();
 
   /**
    * Returns the result of a task that begins after this call.
@@ -20,21 +21,29 @@ export class SingleFlight {
    * @param task runs unless another one with this key waits
    */
   runShared<Result>(key: string, task: () => Promise<Result>): Promise<Result> {
-    const pending = this.#pendingByKey.get(key);
-    // Each key belongs to one type.
-    if (pending !== undefined) return pending as Promise<Result>;
-    const result = this.runExclusive(() => {
-      this.#pendingByKey.delete(key);
-      return task();
+    const pending = this.#pendingByKey.get(key) ?? {};
+    this.#pendingByKey.set(key, pending);
+    // Each caller queues, since the first one need not have the first turn.
+    return this.runExclusive(() => {
+      if (pending.result === undefined) this.#pendingByKey.delete(key);
+      // Each key belongs to one type.
+      return (pending.result ??= task()) as Promise<Result>;
     });
-    this.#pendingByKey.set(key, result);
-    return result;
   }
 
   /** Runs a task that no caller shares, after all earlier ones. */
   runExclusive<Result>(task: () => Promise<Result>): Promise<Result> {
-    const done = runForAll(() => this.#lastTask.then(task));
+    const done = this.#lastTask.then(task);
     this.#lastTask = done.catch(() => {});
     return done;
+  }
+}
+
+/** A {@linkcode SingleFlight} for the clients of a server. Their accounts take turns, and none holds up a task. */
+export class FairSingleFlight extends SingleFlight {
+  readonly #mutex = new Semaphore(1);
+
+  override runExclusive<Result>(task: () => Promise<Result>): Promise<Result> {
+    return this.#mutex.run(() => runForAll(task));
   }
 }

@@ -265,7 +265,11 @@ export class ClientLimiter {
     return this.#findUsage(access);
   }
 
-  /** Charges the further time of a client to its name. A client without limits gets an account of its own. */
+  /**
+   * Charges the further time of a client to its name. A client without limits gets an account of its own.
+   *
+   * @ignore Only a server has clients.
+   */
   assignAccount(client: Client, access: Access | undefined): void {
     client.account = this.#findUsage(access)?.account ?? client.ownAccount;
   }

@@ -7,7 +7,7 @@ import type { Bus, Published } from "../../core/bus/bus.ts";
 import { unwrapResult } from "../../core/bus/publish/batch.ts";
 import { markText } from "../../core/event/event.ts";
 import { compileFilters, toFilterList } from "../../core/filter/filter.ts";
-import { Semaphore } from "../../platform/async/semaphore.ts";
+import { FairSingleFlight } from "../../platform/async/single_flight.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { throttleLog } from "../../platform/network/accept.ts";
@@ -81,7 +81,7 @@ export class NtfyServer {
   readonly #memory: MemoryBudget;
   readonly #access: ClientAccess;
   /** Serializes replacements; otherwise two that replace the same scheduled message would both stay. */
-  readonly #replaceMutex = new Semaphore(1);
+  readonly #replacements = new FairSingleFlight();
 
   /** @param options the bus, and which clients may use it */
   constructor(options: NtfyServerOptions) {
@@ -219,7 +219,7 @@ export class NtfyServer {
     const sequenceId = headers?.[SEQUENCE_HEADER];
     if (sequenceId === undefined || headers?.[REMOVAL_HEADER] === "message_clear") return await publish();
     if (due !== undefined) await checkCanReadScheduled(bus, "replace scheduled messages by their sequence id");
-    return await this.#replaceMutex.run(async () => {
+    return await this.#replacements.runExclusive(async () => {
       const replaced = await findReplacedIds(bus, topic, sequenceId, access);
       // If the bus refuses the new message, the old one must stay.
       const published = await publish();

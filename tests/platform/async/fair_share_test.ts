@@ -10,7 +10,7 @@ import {
   waitForTurn,
 } from "../../../lib/platform/async/fair_share.ts";
 import { Semaphore } from "../../../lib/platform/async/semaphore.ts";
-import { SingleFlight } from "../../../lib/platform/async/single_flight.ts";
+import { FairSingleFlight } from "../../../lib/platform/async/single_flight.ts";
 import { PausedAccount } from "../../support/turns.ts";
 
 let now = 1000;
@@ -77,6 +77,6 @@ Deno.test("a shared loop goes on while the client that has started it sits out",
   await runFor(new Client(paused), async () => {
     for (let steps = 0; steps < 100; steps++, now++) if (isTimeSliceOver()) await yieldToEventLoop();
     await runForAll(waitForTurn);
-    await new SingleFlight().runShared("a listing", waitForTurn);
+    await new FairSingleFlight().runShared("a listing", waitForTurn);
   });
 });

@@ -5,6 +5,7 @@
  */
 import type { Bus } from "../../../core/bus/bus.ts";
 import type { GroupStatus } from "../../../core/work/work.ts";
+import { runForAll } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
@@ -166,7 +167,7 @@ export class GroupMetrics {
    * @param maySee whether the client may see a group
    */
   async list(maySee: (group: string) => boolean): Promise<readonly Metric[]> {
-    if (performance.now() >= this.#nextRefreshAt) this.#pendingRefresh ??= this.#refresh();
+    if (performance.now() >= this.#nextRefreshAt) this.#pendingRefresh ??= runForAll(() => this.#refresh());
     if (this.#pendingRefresh !== undefined) await waitAtMost(REFRESH_TIMEOUT_MS, this.#pendingRefresh);
     const groups = this.#groups.filter(({ name }) => maySee(name)).slice(0, MAX_GROUPS);
     if (groups.length === 0) return [];

@@ -9,7 +9,7 @@ import { type PublishResult, unwrapResult } from "../../../core/bus/publish/batc
 import { adaptTextMark } from "../../../core/event/event.ts";
 import { REPLY_PREFIX } from "../../../core/event/topic.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
-import { SingleFlight } from "../../../platform/async/single_flight.ts";
+import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -112,7 +112,7 @@ export class HubServer {
   readonly #limits: BodyLimits;
   readonly #workRoutes: WorkRoutes;
   readonly #groupMetrics: GroupMetrics;
-  readonly #singleFlight = new SingleFlight();
+  readonly #singleFlight = new FairSingleFlight();
   #unpublishedBytes = 0;
   #closed: Promise<void> | undefined;
   #onAllClosed: (() => void) | undefined;

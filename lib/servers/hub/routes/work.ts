@@ -6,7 +6,7 @@
 import { type LeaseAction, shortenReason } from "../../../core/work/job.ts";
 import { JOB_STATES, type JobDetails, type JobStatus, type WorkGroups } from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
-import { SingleFlight } from "../../../platform/async/single_flight.ts";
+import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
@@ -46,9 +46,9 @@ const JOBS_PER_TURN = 256;
 export class WorkRoutes {
   readonly #limits: BodyLimits;
   readonly #jobs: HttpJobs;
-  readonly #singleFlight = new SingleFlight();
+  readonly #singleFlight = new FairSingleFlight();
   /** Searches take turns, so that they hold one payload in memory between them. */
-  readonly #searches = new SingleFlight();
+  readonly #searches = new FairSingleFlight();
 
   /** @param log receives messages for the operator */
   constructor(limits: BodyLimits, log: (message: string) => void) {

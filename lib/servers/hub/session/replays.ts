@@ -10,7 +10,7 @@ import type { Replay } from "./replay.ts";
 import { SentEvents } from "./sent_events.ts";
 import type { ClientSession } from "./session.ts";
 
-/** Maximum number of replays with an end that a client has at once. Each reads the bus by itself until its end. */
+/** Maximum number of replays with an end that a client has at once. Each can hold a page of the bus until its end. */
 const MAX_BOUNDED_REPLAYS = 100;
 
 /** Maximum number of replays that send stored events at once. Each holds a page of the bus in memory. */
