@@ -161,7 +161,11 @@ export function formatPermissionTable(): string {
   const rows = PERMISSION_CASES.map(({ args, retained, flags }) =>
     `| \`ollie ${args}\` | ${retained} | \`${formatFlags(flags).join(" ")}\` |`
   );
-  return ["| command | once it has begun, it may | from source, it needs |", "| --- | --- | --- |", ...rows].join("\n");
+  return [
+    "| command | once it has begun, it may | from source, as a user other than root, it needs |",
+    "| --- | --- | --- |",
+    ...rows,
+  ].join("\n");
 }
 
 if (import.meta.main) console.log(formatPermissionTable());

@@ -9,7 +9,7 @@
  */
 import { getParentDirectory, ignoreNotFound, statLikelyMissing } from "../../platform/files/paths.ts";
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
-import { caller, checkPath, createCheckedDirectories } from "../../platform/files/trust.ts";
+import { caller, checkPath, confirmPath, createCheckedDirectories } from "../../platform/files/trust.ts";
 import { createDirectory, inheritPermissions } from "../../platform/files/writer.ts";
 
 /** A subdirectory of a bus, or `.` for the bus itself. Check a parent before its children. */
@@ -42,10 +42,10 @@ export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): 
   }
   if (!info.isDirectory) throw new Deno.errors.NotADirectory(`${path} is not a directory`);
   const key = `${info.ino} ${info.uid} ${info.mode} ${path}`;
-  if (!caller.isConfined && !checkedDirectories.has(key)) {
-    checkPath(busPath);
+  if (!checkedDirectories.has(key)) {
+    confirmPath(busPath);
     // Only root refuses a subdirectory that others can change.
-    if (!caller.uid && (info.uid !== 0 || isSharedDirectory(info))) checkPath(path);
+    if (!caller.isConfined && !caller.uid && (info.uid !== 0 || isSharedDirectory(info))) checkPath(path);
     if (checkedDirectories.size >= MAX_CHECKED_DIRECTORIES) checkedDirectories.clear();
     checkedDirectories.add(key);
   }

@@ -17,6 +17,7 @@
 import "../../platform/time/register_croner.ts";
 export { DirectoryBus, type DirectoryBusOptions } from "./directory_bus.ts";
 export type { DirectoryOptions } from "./backend.ts";
+export { trustPath } from "../../platform/files/trust.ts";
 export { prune } from "./prune/prune.ts";
 export type { PruneLimits, PrunePolicy, PruneRule } from "../store/retention/rules.ts";
 export type { BusSummary, TopicCount } from "../../core/bus/catalog.ts";

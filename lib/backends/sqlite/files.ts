@@ -23,7 +23,7 @@ import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { describeNetworkFileSystem, isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { getParentDirectory, ignoreNotFound } from "../../platform/files/paths.ts";
 import { NotRegularFileError, openRegularFile } from "../../platform/files/regular_file.ts";
-import { checkPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
+import { confirmPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import {
   copyPermissions,
   createDirectory,
@@ -65,8 +65,8 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
   if (create) createDatabase(requestedPath);
   const path = Deno.realPathSync(requestedPath);
   // Another user may have taken the name since the first check.
-  checkPath(requestedPath);
-  checkPath(path);
+  confirmPath(requestedPath);
+  confirmPath(path);
   const file = Deno.lstatSync(path);
   if (!file.isFile) throw new NotRegularFileError(file);
   checkLocalFileSystem(path, path, file);

@@ -12,6 +12,7 @@
  * @module
  */
 export { SqliteBus, type SqliteBusOptions } from "./sqlite_bus.ts";
+export { trustPath } from "../../platform/files/trust.ts";
 export { prune } from "./prune.ts";
 export type { Pruned, PruneOptions, PruneProgress } from "../store/retention/pruning.ts";
 export type { Retention, RetentionOptions } from "../store/retention/retention.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { resolveParentSegments } from "../../platform/files/paths.ts";
+import { resolveParentSegments } from "../../platform/files/trust.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { addToken, listTokens, revokeTokens } from "../../servers/auth/token_file.ts";

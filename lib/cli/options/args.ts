@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { resolveParentSegments } from "../../platform/files/paths.ts";
+import { resolveParentSegments } from "../../platform/files/trust.ts";
 import { HelpRequest, UsageError } from "../errors.ts";
 import { importModule } from "../modules.ts";
 import type { Choices, Command, Option, OptionTable, OptionValues } from "./command.ts";

@@ -5,7 +5,8 @@
  * @module
  */
 import { checkDirectorySupport, isPath, quoteAddress } from "../../core/bus/address.ts";
-import { ignoreNotFound, resolveParentSegments } from "../../platform/files/paths.ts";
+import { ignoreNotFound } from "../../platform/files/paths.ts";
+import { resolveParentSegments } from "../../platform/files/trust.ts";
 import { UsageError } from "../errors.ts";
 import { importModule } from "../modules.ts";
 import { confineIfExposed, listWrittenFiles } from "../sandbox/written_files.ts";

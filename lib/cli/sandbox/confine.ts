@@ -91,7 +91,7 @@ function hasOtherWriters(path: string, otherPath: string): boolean {
   return ["", "/events", "/tmp"].some((part) => {
     const [bus, other] = [path, otherPath].map((path) => tryOrUndefined(() => inspectPath(path + part)));
     const isAlike = (["uid", "gid", "mode"] as const).every((key) => bus?.info?.[key] === other?.info?.[key]);
-    return bus?.isExposed !== false && !(isAlike && other?.isExposed);
+    return (bus === undefined || bus.exposedPath !== undefined) && !(isAlike && other?.exposedPath !== undefined);
   });
 }
 

@@ -9,7 +9,7 @@ import type { BusAccess } from "../../core/bus/backend.ts";
 import { resolvePath } from "../../platform/files/paths.ts";
 import { caller, createCheckedDirectories } from "../../platform/files/trust.ts";
 import { formatUrlHostPort } from "../../platform/network/address.ts";
-import { formatMissingPermission } from "../../platform/runtime/errors.ts";
+import { errorReason, formatMissingPermission } from "../../platform/runtime/errors.ts";
 import { CommandError } from "../errors.ts";
 import type { StartMessage } from "./worker.ts";
 import { checkFiles, listWrittenFiles } from "./written_files.ts";
@@ -40,12 +40,11 @@ async function prepareBus(address: string): Promise<string> {
   }
   if (path === undefined) return address;
   try {
-    // The worker may not read the parent, from which the directory inherits, and cannot sync it.
+    // The worker may not read the parents. So it can neither check them, nor inherit from them, nor sync them.
     createCheckedDirectories(path);
-  } catch {
-    // The worker meets the same failure, and reports it.
+  } catch (cause) {
+    throw new CommandError(`cannot make the bus ${path}: ${errorReason(cause, path)}`, { cause });
   }
-  // Another user may have created it first.
   checkFiles(listWrittenFiles(address));
   // Deno checks some calls against the path as it is written, and others against the path without links.
   return `dir:${resolvePath(path)}`;

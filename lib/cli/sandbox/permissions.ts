@@ -4,6 +4,7 @@
  * @module
  */
 import type { BusAccess } from "../../core/bus/backend.ts";
+import { identifyCaller } from "../../platform/files/trust.ts";
 
 /** A kind of permission. The types of Deno do not list the last one yet. */
 export type PermissionKind = Deno.PermissionName | "import";
@@ -30,6 +31,8 @@ export function listRequiredPermissions({ files = [], sockets = [], hosts = [] }
  * @param kept the kinds that the subcommand needs
  */
 export function dropPermissionsExcept(...kept: PermissionKind[]): void {
+  // Later checks of paths may no longer ask for the user or read the environment.
+  identifyCaller();
   // The index of a directory needs `--allow-sys=statfs`. Deno cannot narrow a wider permission to that.
   if (kept.includes("read") && Deno.permissions.querySync({ name: "sys" }).state !== "granted") kept.push("sys");
   for (const name of PERMISSION_KINDS) {

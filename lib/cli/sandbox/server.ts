@@ -8,7 +8,7 @@ import { findBackend } from "../../backends/registry.ts";
 import { redactSecrets } from "../../core/bus/address.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
 import { formatMissingStream } from "../../core/bus/capabilities.ts";
-import { resolveParentSegments } from "../../platform/files/paths.ts";
+import { resolveParentSegments } from "../../platform/files/trust.ts";
 import { formatUrlHostPort, isLoopback, joinHostPort } from "../../platform/network/address.ts";
 import { freezeProxySettings, listRequiredHosts } from "../../platform/network/proxy.ts";
 import { serveSocketCalls } from "../../platform/network/socket_calls.ts";

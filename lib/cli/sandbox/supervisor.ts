@@ -8,7 +8,7 @@
  */
 import { type BusOptions, locateBus } from "../../backends/registry.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
-import { caller, identifyCaller } from "../../platform/files/trust.ts";
+import { caller } from "../../platform/files/trust.ts";
 import { readProxyVariables } from "../../platform/network/proxy.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { CommandError } from "../errors.ts";
@@ -43,7 +43,6 @@ export async function readServedBus(
   backendFlags: BackendFlags,
   values: { readonly retention?: readonly string[]; readonly "no-sync"?: boolean } = {},
 ): Promise<ServedBus> {
-  identifyCaller();
   const options: BusOptions = await readBusOptions(address, backendFlags);
   return {
     address,

@@ -5,7 +5,7 @@
  */
 import { isPath, parseDatabasePath } from "../../core/bus/address.ts";
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
-import { checkPath, identifyCaller, inspectPath, UntrustedPathError } from "../../platform/files/trust.ts";
+import { checkPath, inspectPath, UntrustedPathError } from "../../platform/files/trust.ts";
 import { CommandError } from "../errors.ts";
 import { importModule } from "../modules.ts";
 import type { WrittenFile } from "./confine.ts";
@@ -48,20 +48,17 @@ export function checkFiles(files: readonly WrittenFile[]): void {
 
 /** Inspects a file and the subdirectories of a bus. Returns whether one of them is exposed. */
 function inspectFile({ kind, path }: WrittenFile, inspect: typeof inspectPath): boolean {
-  identifyCaller();
   try {
-    const { isExposed, info } = inspect(path);
-    if (isExposed || kind !== "directory" || !info?.isDirectory) return isExposed;
+    const { exposedPath, info } = inspect(path);
+    if (exposedPath !== undefined || kind !== "directory" || !info?.isDirectory) return exposedPath !== undefined;
     // The owner of a bus may open only its subdirectories to others.
     return Deno.readDirSync(path).some(({ name, isDirectory }) => {
       if (!isDirectory) return false;
       const part = Deno.lstatSync(`${path}/${name}`);
-      return (part.uid !== info.uid || isSharedDirectory(part)) && inspect(`${path}/${name}`).isExposed;
+      return (part.uid !== info.uid || isSharedDirectory(part)) && inspect(`${path}/${name}`).exposedPath !== undefined;
     });
   } catch (cause) {
-    if (cause instanceof UntrustedPathError) {
-      throw new CommandError(`cannot use ${path}: ${cause.message}`, { cause });
-    }
+    if (cause instanceof UntrustedPathError) throw new CommandError(`cannot use ${path}: ${cause.message}`, { cause });
     // Another user can cause a failure here, so stay on the safe side. The use of the file reports it.
     return true;
   }

@@ -35,17 +35,6 @@ export function ignoreNotFound<Result>(action: () => Result): Result | undefined
   }
 }
 
-/**
- * Resolves the links before each `..` of a path. For the system, `link/..` is the parent of the link's target. Deno
- * drops both names instead, unless the program holds every permission.
- *
- * @param path a path that a user has written
- * @see https://man7.org/linux/man-pages/man7/path_resolution.7.html
- */
-export function resolveParentSegments(path: string): string {
-  return path.split(/(?=\/\.\.(?:\/|$))/).reduce((before, rest) => resolvePath(before) + rest);
-}
-
 /** Returns the absolute path of a file without links; the same text if that fails, which its next use reports. */
 export function resolvePath(path: string): string {
   return tryOrUndefined(() => Deno.realPathSync(path)) ?? path;
@@ -69,6 +58,12 @@ export function toAbsolutePath(path: string): string {
   const directory = ignoreNotFound(() => Deno.cwd());
   if (directory === undefined) throw new Deno.errors.NotFound(CWD_REMOVED_REASON);
   return `${directory}/${path}`;
+}
+
+/** Returns an absolute path without `.`, `..` and needless slashes; an empty text for the root. It follows no link. */
+export function normalizePath(path: string): string {
+  return toAbsolutePath(path).split("/").filter((name) => name !== "" && name !== ".")
+    .reduce((parent, name) => name === ".." ? parent.slice(0, parent.lastIndexOf("/")) : `${parent}/${name}`, "");
 }
 
 /** Returns a path if it exists, or else its nearest parent that does; an empty text if it has none. */

@@ -1,11 +1,13 @@
 /**
- * Finds out whether other users can change where a path leads. They could then redirect a write to any directory, since
- * Deno cannot open a file relative to a directory. Root uses such a path only in a thread that Landlock confines.
+ * The one check of each path that Ollie trusts. It finds out whether other users have prepared a path, or can change
+ * where it leads. They could then redirect a write to any directory, since Deno cannot open a file relative to a
+ * directory. Root writes to such a path only in a thread that Landlock confines.
  *
  * @module
  */
 import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
-import { getParentDirectory, statLikelyMissing, toAbsolutePath } from "./paths.ts";
+import { getParentDirectory, normalizePath, resolvePath, statLikelyMissing, toAbsolutePath } from "./paths.ts";
+import { isSameInode } from "./regular_file.ts";
 import {
   createDirectories,
   GROUP_WRITE,
@@ -22,6 +24,20 @@ const MAX_LINKS = 40;
 /** Stands for a group or for all users, in the place of a user id. */
 const SEVERAL_USERS = -1;
 
+/** The paths of open file descriptors, such as that of `<(COMMAND)`. The parent process has chosen their files. */
+const DESCRIPTOR_PATH = /^\/(?:dev\/stdin|(?:dev|proc\/self)\/fd\/\d+)$/;
+
+/**
+ * The use of a path. Each use refuses a name that another user has taken in a directory such as `/tmp`, and a link that
+ * another user may have planted.
+ *
+ * - `"write"`, for a bus or a cursor, also refuses an exposed path to root, unless Landlock confines it.
+ * - `"read"`, for tokens or a key, also refuses a taken name where the sticky bit is missing. It follows the links of
+ *   root in such a directory, since Kubernetes mounts a ConfigMap that way.
+ * - `"run"`, for a program, refuses each exposed path.
+ */
+export type PathUse = "write" | "read" | "run";
+
 /** The user of a thread. A thread passes it to those that it starts, which may lack the permissions to ask. */
 export interface Caller {
   uid?: number;
@@ -29,6 +45,8 @@ export interface Caller {
   sudoUid?: number;
   /** Whether Landlock confines the writes of the thread. */
   isConfined?: boolean;
+  /** The paths that the user trusts, normalized; `undefined` until the environment is read. */
+  trustedPaths?: string[];
 }
 
 /** The user of this thread, as far as it is known yet. */
@@ -37,6 +55,11 @@ export const caller: Caller = {};
 /** Another user has prepared a path, or could redirect it. */
 export class UntrustedPathError extends Error {
   override name = "UntrustedPathError";
+
+  /** @param path the path that the user must trust to get through */
+  constructor(reason: string, remedy: string, path: string) {
+    super(`${reason}; ${remedy}, or trust it with OLLIE_TRUSTED_PATHS=${path} (in a program: trustPath)`);
+  }
 }
 
 /** The result of {@linkcode inspectPath}. */
@@ -45,23 +68,61 @@ export interface InspectedPath {
   readonly path: string;
   /** The file; `undefined` if it is missing, or cannot be inspected. */
   readonly info?: Deno.FileInfo;
-  /** Whether another user can change the file, or replace it or a directory above it. */
-  readonly isExposed: boolean;
-  /** Whether a directory above it is missing, and another user could create it, as in `/tmp`. */
-  readonly lacksParent?: boolean;
+  /** The first component that another user can change. The path is exposed if it has one. */
+  readonly exposedPath?: string;
+  /** The first component that is missing, if any user could create it, as in `/tmp`. */
+  readonly vacantPath?: string;
 }
 
-/** Asks for the user of this thread, if Deno allows that. Call it before the process drops its permissions. */
+/** Asks for the user of this thread and the trusted paths, as far as Deno allows that. */
 export function identifyCaller(): void {
-  if (caller.uid !== undefined || Deno.permissions.querySync({ name: "sys", kind: "uid" }).state !== "granted") return;
-  caller.uid = Deno.uid() ?? undefined;
-  if (Deno.permissions.querySync({ name: "env", variable: "SUDO_UID" }).state !== "granted") return;
-  caller.sudoUid = Number(Deno.env.get("SUDO_UID") ?? 0);
+  if (caller.trustedPaths !== undefined) return;
+  caller.trustedPaths = [];
+  const isGranted = (query: Deno.PermissionDescriptor) => Deno.permissions.querySync(query).state === "granted";
+  const readVariable = (variable: string) => isGranted({ name: "env", variable }) ? Deno.env.get(variable) : undefined;
+  if (isGranted({ name: "sys", kind: "uid" })) caller.uid = Deno.uid() ?? undefined;
+  caller.sudoUid = Number(readVariable("SUDO_UID") ?? 0);
+  // An entry that cannot be resolved must not stop the subcommands that do not use it.
+  const paths = tryOrUndefined(() => readVariable("OLLIE_TRUSTED_PATHS"))?.split(":") ?? [];
+  for (const path of paths) if (path !== "") tryOrUndefined(() => trustPath(path));
+}
+
+/**
+ * Treats a path and all files below it as this user's own, whatever their owners and modes. It does for this thread
+ * what `OLLIE_TRUSTED_PATHS` does, and holds for each bus, cursor, socket and key there. Each user who can change those
+ * files can then redirect the writes of this program.
+ *
+ * @param path a file or a directory, which may be missing
+ *
+ * @example
+ * ```ts
+ * import { DirectoryBus, trustPath } from "@ollie/ollie/directory";
+ *
+ * const volume = Deno.makeTempDirSync();
+ * Deno.chmodSync(volume, 0o777);
+ * trustPath(volume);
+ * await using bus = new DirectoryBus(`${volume}/bus`);
+ * await bus.publish("color", "red");
+ * ```
+ */
+export function trustPath(path: string): void {
+  identifyCaller();
+  caller.trustedPaths?.push(normalizePath(path));
+  // SQLite and the worker of a server use the path without links.
+  caller.trustedPaths?.push(normalizePath(inspectPath(path).path));
+}
+
+/** Whether the user has named a path, or a directory above it, as trusted. */
+export function isTrustedPath(path: string): boolean {
+  return caller.trustedPaths?.some((trusted) => isWithin(normalizePath(path), trusted)) ?? false;
+}
+
+function isWithin(path: string, directory: string | undefined): boolean {
+  return directory !== undefined && `${path}/`.startsWith(`${directory}/`);
 }
 
 /** Returns the caller's user id, or else that of a new file at a path; `undefined` if it may not write there. */
 function findUserId(path: string): number | undefined {
-  identifyCaller();
   for (let directory = path; caller.uid === undefined && hasDenoPermission("write", directory);) {
     try {
       caller.uid = probeUserId(directory);
@@ -82,99 +143,153 @@ function tryStat(path: string, mayReadAll = false): Deno.FileInfo | undefined {
 /**
  * Resolves a path name by name. It skips the directories that Deno does not let this program read.
  *
- * @throws {UntrustedPathError} If another user has taken its name in a directory such as `/tmp`, or can have planted a
- * link to a place that is not that user's own.
+ * @throws {UntrustedPathError} If another user has taken one of its names in a directory such as `/tmp`, or can have
+ * planted a link to a place that is not that user's own.
  */
-export function inspectPath(userPath: string): InspectedPath {
-  if (Deno.build.os === "windows") return { path: userPath, isExposed: false };
+export function inspectPath(userPath: string, use: PathUse = "write"): InspectedPath {
+  if (Deno.build.os === "windows" || (use === "read" && DESCRIPTOR_PATH.test(userPath))) return { path: userPath };
+  identifyCaller();
   const absolute = toAbsolutePath(userPath);
   const root = tryStat("/");
+  let links = 0;
+  let isTrusted = false;
+  let exposedPath: string | undefined;
+  let vacantPath: string | undefined;
   // In a user namespace, the files of the system's root have another owner.
-  const isForeign = (uid: number) => uid !== 0 && uid !== root?.uid && uid !== (findUserId(absolute) ?? uid);
+  const isForeign = (uid: number, directory: string) =>
+    !isTrusted && uid !== 0 && uid !== root?.uid && uid !== (findUserId(absolute) ?? findUserId(directory) ?? uid);
   const isOpen = ({ mode, gid }: Deno.FileInfo) => {
-    const bits = mode ?? 0;
+    const bits = isTrusted ? 0 : mode ?? 0;
     // Many systems give each user a group with the same id, and the umask 002.
-    const isOwnGroup = () => gid !== 0 && (bits & SETGID_BIT) === 0 && gid === findUserId(absolute);
+    const isOwnGroup = () => use !== "run" && gid !== 0 && (bits & SETGID_BIT) === 0 && gid === findUserId(absolute);
     return (bits & OTHERS_WRITE) !== 0 || ((bits & GROUP_WRITE) !== 0 && !isOwnGroup());
   };
-  let links = 0;
-  let isExposed = false;
-  let lacksParent = false;
 
-  /** `users` are the others who can change where the path leads, from the root directory down. */
-  function walk(target: string, isComplete: boolean): { path: string; info?: Deno.FileInfo; users: number[] } {
+  /**
+   * Resolves `target`, after which the path continues with `rest`. `users` are the others who can change where `target`
+   * leads, from the root directory down.
+   */
+  function walk(target: string, rest: string[]): { path: string; info?: Deno.FileInfo; users: number[] } {
+    isTrusted ||= isTrustedPath([target, ...rest].join("/"));
     let [path, info] = ["", root];
     let users: number[] = [];
     const names = target.split("/").filter((name) => name !== "" && name !== ".");
     for (const [i, name] of names.entries()) {
-      const isLast = isComplete && i === names.length - 1;
+      const remaining = [...names.slice(i + 1), ...rest];
       if (name === "..") {
-        ({ path, info, users } = walk(path.slice(0, path.lastIndexOf("/")), isLast));
+        ({ path, info, users } = walk(path.slice(0, path.lastIndexOf("/")), remaining));
         continue;
       }
-      const [parent, parentMode] = [path, info?.mode ?? 0];
+      const [parent, parentOwner, parentMode] = [path || "/", info?.uid, info?.mode ?? 0];
       const isSticky = (parentMode & STICKY_BIT) !== 0;
-      if (info !== undefined && !isSticky && isOpen(info)) users.push(SEVERAL_USERS);
+      const isPublic = (parentMode & OTHERS_WRITE) !== 0 && (isSticky || use === "read");
+      if (info !== undefined && !isSticky && use !== "read" && isOpen(info)) {
+        users.push(SEVERAL_USERS);
+        exposedPath ??= parent;
+      }
       path += `/${name}`;
-      info = tryStat(path, root !== undefined);
-      lacksParent ||= isSticky && !isLast && info === undefined;
+      // A file below a missing directory has appeared meanwhile, and the owner of that directory is unknown.
+      info = isWithin(path, vacantPath) ? undefined : tryStat(path, root !== undefined);
+      if (isPublic && info === undefined) vacantPath = path;
       const owner = info?.uid ?? 0;
-      if (isForeign(owner)) {
+      if (isForeign(owner, parent)) {
         users.push(owner);
-        if (isLast && isSticky && (parentMode & OTHERS_WRITE) !== 0 && owner !== caller.sudoUid) {
-          throw new UntrustedPathError(
-            `${path} belongs to the user ${owner}, and any user can take a name in ${parent}; choose another path`,
-          );
+        exposedPath ??= path;
+        if (isPublic && owner !== parentOwner && owner !== caller.sudoUid) {
+          const reason = `${path} belongs to the user ${owner}, and any user can take a name in ${parent}`;
+          throw new UntrustedPathError(reason, "choose another path", path);
         }
       }
-      isExposed ||= users.length > 0;
       if (!info?.isSymlink) continue;
       if (++links > MAX_LINKS) throw new Error("there are too many levels of symbolic links; name their target");
       const text = Deno.readLinkSync(path);
-      const resolved = walk(text.startsWith("/") ? text : `${parent}/${text}`, isLast);
+      const resolved = walk(text.startsWith("/") ? text : `${parent}/${text}`, remaining);
       if (users.some((user) => user === SEVERAL_USERS || user !== resolved.users[0])) {
-        throw new UntrustedPathError(`${path} is a symbolic link that another user may have created; name its target`);
+        const reason = `${path} is a symbolic link that another user may have created`;
+        throw new UntrustedPathError(reason, "name its target", path);
       }
       ({ path, info, users } = resolved);
     }
     return { path, info, users };
   }
 
-  const { path, info } = walk(absolute, true);
-  return { path: path || "/", info, lacksParent, isExposed: isExposed || (info !== undefined && isOpen(info)) };
+  const { path, info } = walk(absolute, []);
+  if (info !== undefined && isOpen(info)) exposedPath ??= path || "/";
+  return { path: path || "/", info, exposedPath, vacantPath };
 }
 
 /**
- * Checks a path at which this thread will write.
+ * Checks a path before this thread uses it.
  *
- * @throws {UntrustedPathError} As {@linkcode inspectPath} does, or if it is exposed and root is not confined.
+ * @throws {UntrustedPathError} As {@linkcode inspectPath} does, or if it is exposed and the use forbids that.
  */
-export function checkPath(userPath: string): InspectedPath {
-  const inspected = inspectPath(userPath);
-  const { path, isExposed } = inspected;
-  if (isExposed && !caller.isConfined && hasDenoPermission("write", userPath) && findUserId(path) === 0) {
-    throw new UntrustedPathError(
-      `other users can change ${path}, and Landlock does not confine root here; run this as one of them, with sudo -u`,
-    );
-  }
-  return inspected;
+export function checkPath(userPath: string, use: PathUse = "write"): InspectedPath {
+  const inspected = inspectPath(userPath, use);
+  const { path, exposedPath } = inspected;
+  if (exposedPath === undefined || use === "read") return inspected;
+  const reason = `other users can change ${exposedPath}`;
+  if (use === "run") throw new UntrustedPathError(reason, "make it yours alone with chown and chmod go-w", exposedPath);
+  if (caller.isConfined || !hasDenoPermission("write", userPath) || findUserId(path) !== 0) return inspected;
+  throw new UntrustedPathError(`${reason}, and Landlock does not confine root`, "use sudo -u USER", exposedPath);
+}
+
+/**
+ * Checks a path that this thread has just found, created or opened. Another user may have taken its name since an
+ * earlier check, and may withdraw the file during this one.
+ *
+ * @param file the file, if it is open
+ * @throws {UntrustedPathError} As {@linkcode checkPath} does.
+ * @throws {Deno.errors.NotFound} If the file is no longer there.
+ */
+export function confirmPath(userPath: string, file?: Deno.FsFile, use: PathUse = "write"): void {
+  const { info, exposedPath, vacantPath } = checkPath(userPath, use);
+  const isRemoved = info === undefined && (vacantPath ?? exposedPath) !== undefined;
+  const isReplaced = info !== undefined && file !== undefined && !isSameInode(info, file.statSync());
+  if (isRemoved || isReplaced) throw new Deno.errors.NotFound("another process has removed or replaced it; try again");
+}
+
+/**
+ * Reads a file whose content Ollie trusts, such as tokens or a key. It may be a pipe.
+ *
+ * @throws {UntrustedPathError} As {@linkcode checkPath} does.
+ */
+export async function readTrustedFile(path: string): Promise<string> {
+  // To open a planted pipe would block.
+  checkPath(path, "read");
+  using file = await Deno.open(resolveParentSegments(path));
+  confirmPath(path, file, "read");
+  // Unlike `Deno.readTextFile`, this drops the byte order mark that some editors on Windows write.
+  return new TextDecoder().decode(await new Response(file.readable).arrayBuffer());
+}
+
+/**
+ * Resolves the links before each `..` of a path. For the system, `link/..` is the parent of the link's target. Deno
+ * drops both names instead, unless the program holds every permission.
+ *
+ * @param path a path that a user has written
+ * @see https://man7.org/linux/man-pages/man7/path_resolution.7.html
+ */
+export function resolveParentSegments(path: string): string {
+  return path.split(/(?=\/\.\.(?:\/|$))/).reduce((before, rest) => {
+    // A planted link must stay in the path, so that the check before its use refuses it.
+    const inspected = tryOrUndefined(() => inspectPath(before));
+    return (inspected?.info === undefined ? before : resolvePath(inspected.path)) + rest;
+  });
 }
 
 /** Checks a file that will be replaced, as {@linkcode checkPath} does. Returns its target if it is a link. */
 export function resolveTrustedSymlink(path: string): string {
-  const { path: target, lacksParent } = checkPath(path);
-  if (lacksParent) throw new UntrustedPathError(`its directory is missing; create ${getParentDirectory(path)}`);
+  const { path: target, vacantPath = target } = checkPath(path);
+  if (vacantPath !== target) throw new Error(`its directory is missing; create ${getParentDirectory(path)}`);
   return tryStat(path)?.isSymlink ? target : path;
 }
 
 /** Creates a directory and its missing parents. It checks each one afterwards, since another user may be faster. */
 export function createCheckedDirectories(userPath: string): void {
-  const { path, info, lacksParent } = checkPath(userPath);
+  const { path, info, vacantPath } = checkPath(userPath);
   if (info !== undefined) return;
   const parent = getParentDirectory(path);
-  if (lacksParent && hasDenoPermission("write", parent)) createCheckedDirectories(parent);
+  if (isWithin(parent, vacantPath) && hasDenoPermission("write", parent)) createCheckedDirectories(parent);
   createDirectories(userPath);
-  if (checkPath(userPath).info === undefined && Deno.build.os !== "windows" && hasDenoPermission("read", path)) {
-    throw new UntrustedPathError(`another process has removed ${path}; choose another path`);
-  }
+  confirmPath(userPath);
 }

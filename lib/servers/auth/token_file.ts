@@ -5,7 +5,7 @@
  * @module
  */
 import { openLocked, readLocked, writeLocked } from "../../platform/files/locked_file.ts";
-import { resolveTrustedSymlink } from "../../platform/files/trust.ts";
+import { confirmPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { hashToken, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
 
@@ -90,6 +90,7 @@ export async function revokeTokens(path: string, nameOrId: string): Promise<read
 async function rewriteTokenFile(path: string, change: (text?: string, info?: Deno.FileInfo) => string): Promise<void> {
   const target = resolveTrustedSymlink(path);
   using file = await openLocked(target);
+  if (file !== undefined) confirmPath(target, file);
   const oldInfo = file?.statSync();
   const oldText = file && readLocked(file);
   const text = change(oldText, oldInfo);

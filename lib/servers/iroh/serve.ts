@@ -8,7 +8,7 @@ import { bindEndpoint, formatIrohError, IrohStream } from "../../backends/iroh/e
 import { type Endpoint, type Incoming, loadIroh } from "../../backends/iroh/library.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
-import { checkPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
+import { readTrustedFile, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit } from "../../platform/files/writer.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { ServedHub } from "../hub/serve.ts";
@@ -176,11 +176,8 @@ async function readKeyFile(path: string): Promise<Uint8Array> {
     } catch (error) {
       if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
     }
-    // Another user may have created the file since the first check.
-    checkPath(path);
-    const info = await Deno.stat(path);
-    const text = await Deno.readTextFile(path);
-    if (hasModeBit(info, GROUP_AND_OTHER_BITS)) {
+    const text = await readTrustedFile(path);
+    if (hasModeBit(await Deno.stat(path), GROUP_AND_OTHER_BITS)) {
       throw new Error(`other users may read it; make a new key, or chmod 600 ${path}`);
     }
     if (!KEY_PATTERN.test(text)) throw new Error("it does not have 64 hexadecimal digits; name a new file");

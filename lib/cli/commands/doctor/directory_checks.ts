@@ -10,6 +10,7 @@ import { mayBeCopiedByLink, parseNameTime } from "../../../backends/directory/na
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
+import { isTrustedPath } from "../../../platform/files/trust.ts";
 import { GROUP_WRITE, OTHERS_WRITE, STICKY_BIT } from "../../../platform/files/writer.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
@@ -120,6 +121,7 @@ function checkIdentity(path: string): Finding | undefined {
  * elsewhere.
  */
 function checkSymlinkSafety(path: string): Finding {
+  if (isTrustedPath(path)) return ok("links", "OLLIE_TRUSTED_PATHS trusts each user who can change the bus");
   const mode = Deno.statSync(path).mode ?? 0;
   if ((mode & OTHERS_WRITE) !== 0 && (mode & STICKY_BIT) === 0) {
     return problem(

@@ -208,6 +208,7 @@ const EXIT_STATUS: Choices = {
 const ENVIRONMENT: Choices = {
   OLLIE_BUS: "the address of the bus that a subcommand uses, unless its BUS gives one",
   OLLIE_9P: "the address of the 9P server that ollie 9p uses, unless --address gives one",
+  OLLIE_TRUSTED_PATHS: "paths to treat as your own, although other users can change them, separated by colons",
   NOTIFY_SOCKET: "where ollie hub, serve9p, mqtt and ntfy notify a service manager, such as systemd, that they listen",
   "OLLIE_TOPIC, OLLIE_ID": "the topic and the id of the event that a command of ollie work handles",
   "OLLIE_GROUP, OLLIE_ATTEMPT": "the work group of that command, and the number of the attempt, from 1 on",

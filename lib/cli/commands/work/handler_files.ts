@@ -12,7 +12,8 @@
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
-import { isSharedDirectory, openRegularFile } from "../../../platform/files/regular_file.ts";
+import { openRegularFile } from "../../../platform/files/regular_file.ts";
+import { caller, confirmPath } from "../../../platform/files/trust.ts";
 import { errorMessage, errorReason } from "../../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkOperands, parseArgs } from "../../options/args.ts";
@@ -65,7 +66,8 @@ export function resolveHandlerDirectory(directory: string, bus: string | undefin
   const ownBus = bus === undefined ? undefined : resolvePath(bus);
   const isDirectory = (path: string) => ignoreNotFound(() => Deno.statSync(path))?.isDirectory === true;
   if (!isDirectory(path)) throw createError("it is not a directory; name the directory that has the files");
-  for (const parent of [path, ...listParents(path)]) {
+  for (const { index } of `${path}/`.matchAll(/\//g)) {
+    const parent = path.slice(0, index) || "/";
     // A user may have a directory `events` for other purposes.
     const isOtherBus = isBusDirectory(parent) && ["tmp", "index"].some((part) => isDirectory(`${parent}/${part}`));
     if (parent !== ownBus && !isOtherBus) continue;
@@ -141,17 +143,16 @@ function readHandlerFiles(directory: string, problems: Map<string, string>): Map
       problems.set(path, problem);
     }
   }
-  const uid = libc().getuid();
+  caller.uid ??= libc().getuid();
   const entries = readOrReport(directory, () => {
-    checkParents(directory, uid);
-    checkOwnership(directory, uid);
+    checkHandlerPath(directory);
     return [...Deno.readDirSync(directory)];
   });
   const handlers = new Map<string, Handler>();
   for (const { name, isDirectory } of entries ?? []) {
     const path = `${directory}/${name}`;
     if (isDirectory || name.startsWith(".")) continue;
-    const handler = readOrReport(path, () => readHandlerFile(path, uid));
+    const handler = readOrReport(path, () => readHandlerFile(path));
     if (handler !== undefined) handlers.set(path, handler);
   }
   return handlers;
@@ -160,7 +161,7 @@ function readHandlerFiles(directory: string, problems: Map<string, string>): Map
 /**
  * Reads the options of a handler. Returns `undefined` for another file, since notes and data may be beside handlers.
  */
-function readHandlerFile(path: string, uid: number): Handler | undefined {
+function readHandlerFile(path: string): Handler | undefined {
   const { isSymlink, isFile, mode } = Deno.lstatSync(path);
   if (!isSymlink && ((mode ?? 0) & EXECUTABLE) === 0) {
     if (isFile && readOptionLines(path).length > 0) {
@@ -168,7 +169,7 @@ function readHandlerFile(path: string, uid: number): Handler | undefined {
     }
     return undefined;
   }
-  checkOwnership(path, uid);
+  checkHandlerPath(path);
   const options = readOptionLines(path);
   if (options.length === 0) {
     throw new UsageError('its first lines have no options; write a comment such as "# ollie: -g resize -e image.*"');
@@ -187,45 +188,12 @@ function readOptionLines(path: string): string[] {
   return lines.flatMap((line) => OPTIONS_LINE.exec(line)?.[1] ?? []);
 }
 
-/** The bit of a directory in which users can rename and remove only their own files, as in `/tmp`. */
-const STICKY = 0o1000;
-
-const ROOT_UID = 0;
-
 /**
- * Checks that a file or directory belongs to a user or to root, and that no other user can write to it.
+ * Checks that no other user can change or replace a handler or its directory.
  *
- * @param uid id of the user
- * @throws {CommandError} If it is a link, or another user can change it.
+ * @throws {Error} If it is a link, or another user can change it.
  */
-function checkOwnership(path: string, uid: number): void {
-  const info = Deno.lstatSync(path);
-  if (info.isSymlink) throw new CommandError("it is a symbolic link");
-  if (info.uid !== uid && info.uid !== ROOT_UID) {
-    throw new CommandError(`it belongs to the user ${info.uid}, and ollie runs as ${uid}`);
-  }
-  if (isSharedDirectory(info)) throw new CommandError(`other users may write to it; remedy: chmod go-w ${path}`);
-}
-
-/**
- * Checks that no other user can replace a directory by another one.
- *
- * @param path the directory, without links
- * @param uid id of the user
- * @throws {CommandError} If one of its parent directories allows that.
- */
-function checkParents(path: string, uid: number): void {
-  for (const parent of listParents(path)) {
-    const info = Deno.statSync(parent);
-    const hasTrustedOwner = info.uid === uid || info.uid === ROOT_UID;
-    const isSticky = ((info.mode ?? 0) & STICKY) !== 0;
-    if (!hasTrustedOwner || (isSharedDirectory(info) && !isSticky)) {
-      throw new CommandError(`other users may replace it in ${parent}; remedy: chmod go-w ${parent}, or chmod +t`);
-    }
-  }
-}
-
-/** Lists the directories above an absolute path, the nearest first. */
-function listParents(path: string): string[] {
-  return Array.from(path.matchAll(/\//g), ({ index }) => path.slice(0, index) || "/").reverse();
+function checkHandlerPath(path: string): void {
+  if (Deno.lstatSync(path).isSymlink) throw new CommandError("it is a symbolic link");
+  confirmPath(path, undefined, "run");
 }

@@ -21,7 +21,7 @@ import { writeAllSync } from "../../../platform/encoding/bytes.ts";
 import { type BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { breakHardLink, openLocked, readLocked, writeLocked } from "../../../platform/files/locked_file.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
-import { caller, resolveTrustedSymlink } from "../../../platform/files/trust.ts";
+import { caller, confirmPath, resolveTrustedSymlink } from "../../../platform/files/trust.ts";
 import {
   copyPermissions,
   hasDenoPermission,
@@ -74,6 +74,7 @@ export class CursorFile implements Cursor {
     try {
       cursor = new CursorFile(resolveTrustedSymlink(path));
       cursor.#file = await openLocked(cursor.#path);
+      if (cursor.#file !== undefined) confirmPath(cursor.#path, cursor.#file);
       const text = cursor.#file === undefined ? RESERVED_TEXT : readLocked(cursor.#file);
       if (text === RESERVED_TEXT) cursor.#appendedLines = Infinity;
       else {

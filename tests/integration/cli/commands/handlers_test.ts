@@ -75,7 +75,8 @@ Deno.test("a file that others could change, or that has no options, is not run a
   const link = `${handlers.path}/handlers/link`;
   Deno.symlinkSync(target, link);
   const expected = [
-    `${shared} is not run: other users may write to it; remedy: chmod go-w ${shared}`,
+    `${shared} is not run: other users can change ${shared}; make it yours alone with chown and chmod go-w, ` +
+    `or trust it with OLLIE_TRUSTED_PATHS=${shared} (in a program: trustPath)`,
     `${plain} is not run: its first lines have no options; write a comment such as "# ollie: -g resize -e image.*"`,
     `${wrong} is not run: unknown option --job; did you mean --jobs?`,
     `${still} is not run: it is not executable; remedy: chmod +x ${still}`,
@@ -89,16 +90,12 @@ Deno.test("a file that others could change, or that has no options, is not run a
 });
 
 Deno.test("ollie work runs no file from a directory that others could change or replace", async () => {
-  for (
-    const [where, mode, message] of [
-      ["/handlers", 0o1777, "other users may write to it"],
-      ["", 0o777, "other users may replace it in "],
-    ] as const
-  ) {
+  for (const [where, mode] of [["/handlers", 0o1777], ["", 0o777]] as const) {
     await using handlers = new Handlers();
     handlers.put("good", "#!/bin/sh\n# ollie: -g g\necho run\n");
     Deno.chmodSync(`${handlers.path}${where}`, mode);
     const line = await handlers.running.stderr.next() ?? "";
+    const message = `other users can change ${handlers.path}${where};`;
     assert(line.startsWith(`ollie work: ${handlers.path}/handlers is not run: ${message}`), line);
     Deno.chmodSync(`${handlers.path}${where}`, 0o755);
     assert.match(await handlers.running.stderr.next() ?? "", /good works on the group g$/);

@@ -47,10 +47,8 @@ Deno.test("ollie work runs no handler of another user", async () => {
     `${directory.path}/handlers`,
     `${directory.path}/bus`,
   ]);
-  assert.equal(
-    await worker.stderr.next(),
-    `ollie work: ${handler} is not run: it belongs to the user 1000, and ollie runs as 0`,
-  );
+  const line = await worker.stderr.next() ?? "";
+  assert(line.startsWith(`ollie work: ${handler} is not run: other users can change ${handler};`), line);
 });
 
 Deno.test("a user who may not open the database of the groups learns whose it is", async () => {
