@@ -41,7 +41,8 @@ async function prepareBus(address: string): Promise<string> {
   if (path === undefined) return address;
   try {
     // The worker may not read the parents. So it can neither check them, nor inherit from them, nor sync them.
-    createCheckedDirectories(path);
+    // Without this permission, the start of the worker fails, and names the flag.
+    if (Deno.permissions.querySync({ name: "read", path }).state === "granted") createCheckedDirectories(path);
   } catch (cause) {
     throw new CommandError(`cannot make the bus ${path}: ${errorReason(cause, path)}`, { cause });
   }
