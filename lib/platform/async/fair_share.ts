@@ -42,8 +42,8 @@ const LONG_TURN_MS = 10;
 /** The longer turns of all limited accounts divide one share. Otherwise a few accounts could fill the loop with them. */
 const MAX_SHORT_TURN_MS = 2 * TIME_SLICE_MS;
 
-/** When the long turns of the limited accounts will be paid for, on the clock of `performance.now()`. */
-let longTurnsPaidAt = 0;
+/** The limited accounts that have yet to earn a longer turn. */
+const longTurnDebtors = /* @__PURE__ */ new Set<Account>();
 
 /** Pays for the time of the event loop. */
 export class Account {
@@ -70,12 +70,11 @@ export class Account {
 
   /** How long the account must sit out, in milliseconds; 0 or less if it need not. */
   get debtMs(): number {
-    return this.isLimited ? this.#paidAt - BURST_MS - performance.now() : 0;
+    return this.#paidAt - BURST_MS - performance.now();
   }
 
-  /** Resolves when the account has paid its debt. */
-  async sitOut(): Promise<void> {
-    const debtMs = Math.max(0, this.debtMs);
+  /** Waits while the account earns some milliseconds. */
+  async sitOut(debtMs: number): Promise<void> {
     await sleep(debtMs);
     // Any client meets a slow moment of the server now and then.
     if ((this.#unreportedMs += debtMs) < 1000) return;
@@ -85,10 +84,12 @@ export class Account {
 
   /** Charges a turn that has just ended. */
   chargeTurn(startedAt: number): void {
-    const elapsedMs = performance.now() - startedAt;
-    const isLong = elapsedMs > MAX_SHORT_TURN_MS;
-    this.#paidAt = Math.max(this.#paidAt, startedAt, isLong ? longTurnsPaidAt : 0) + elapsedMs / this.#share;
-    if (isLong) longTurnsPaidAt = this.#paidAt;
+    let elapsedMs = performance.now() - startedAt;
+    if (elapsedMs > MAX_SHORT_TURN_MS) {
+      for (const debtor of longTurnDebtors) if (debtor.#paidAt < startedAt) longTurnDebtors.delete(debtor);
+      elapsedMs *= longTurnDebtors.add(this).size;
+    }
+    this.#paidAt = Math.max(this.#paidAt, startedAt) + elapsedMs / this.#share;
   }
 }
 
@@ -166,12 +167,19 @@ export class FairQueue {
     return { account, taskCount };
   }
 
-  /** Takes the next accounts out of the queue while they are in debt. Calls `onReturn` when one is back. */
-  suspendDebtors(onReturn: () => void): void {
-    for (let account; (account = this.#readyAccounts.first) !== undefined && account.debtMs > 0;) {
-      const debtor = account;
+  /**
+   * Takes the next accounts out of the queue while they are in debt.
+   *
+   * @param minDebtMs the time that each limited account must sit out at least; 0 or less for none
+   * @param onReturn is called when an account is back
+   */
+  suspendDebtors(minDebtMs: number, onReturn: () => void): void {
+    while (this.#readyAccounts.first?.isLimited) {
+      const account = this.#readyAccounts.first;
+      const debtMs = Math.max(account.debtMs, minDebtMs);
+      if (debtMs <= 0) return;
       this.#readyAccounts.shift();
-      debtor.sitOut().then(() => this.#readyAccounts.push(debtor)).then(onReturn);
+      account.sitOut(debtMs).then(() => this.#readyAccounts.push(account)).then(onReturn);
     }
   }
 }
@@ -182,7 +190,7 @@ const longTurns = /* @__PURE__ */ new FairQueue();
 /** The turn that is under way. It ends on the clock of `performance.now()`. */
 let turn: { readonly account: Account; readonly endsAt: number } | undefined;
 
-/** When the next long turn may begin while short ones wait, on the same clock. */
+/** When the next long turn may begin while short ones wait, or for a limited account, on the same clock. */
 let nextLongTurnAt = 0;
 
 let isDispatching = false;
@@ -236,16 +244,14 @@ async function dispatchTurns(): Promise<void> {
     await new Promise<void>(queueTimeSlice);
     const sliceEnd = performance.now() + TIME_SLICE_MS;
     do await runTurn(shortTurns); while (shortTurns.size > 0 && performance.now() < sliceEnd);
-    const startedAt = performance.now();
-    if (longTurns.size === 0 || (shortTurns.size > 0 && startedAt < nextLongTurnAt)) continue;
-    await runTurn(longTurns);
-    nextLongTurnAt = 2 * performance.now() - startedAt;
+    if (shortTurns.size === 0 || performance.now() >= nextLongTurnAt) await runTurn(longTurns);
   }
   isDispatching = false;
 }
 
 async function runTurn(queue: FairQueue): Promise<void> {
-  queue.suspendDebtors(dispatchTurns);
+  // Another client may wait for its disk or its socket, and not for a turn.
+  queue.suspendDebtors(queue === longTurns ? nextLongTurnAt - performance.now() : 0, dispatchTurns);
   const accountCount = queue.size;
   const next = queue.resumeNext();
   if (next === undefined) return;
@@ -257,5 +263,6 @@ async function runTurn(queue: FairQueue): Promise<void> {
   // The task may pass through many promises. Node's next tick comes after all of them.
   await new Promise<void>(storage === undefined ? queueTimeSlice : getNodeProcess().nextTick);
   turn = undefined;
+  if (queue === longTurns) nextLongTurnAt = 2 * performance.now() - startedAt;
   if (account.isLimited) account.chargeTurn(startedAt);
 }

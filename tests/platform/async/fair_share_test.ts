@@ -18,8 +18,8 @@ performance.now = () => now;
 
 /** An account whose pauses pass at once, and move the clock. */
 class InstantAccount extends Account {
-  override sitOut(): Promise<void> {
-    now += this.debtMs;
+  override sitOut(debtMs: number): Promise<void> {
+    now += debtMs;
     return Promise.resolve();
   }
 }

@@ -9,9 +9,6 @@ import { writeAll } from "../../../tests/servers/hub/bytes_reader.ts";
 import { encodeFrame, envelopeFrame, OPCODE, RawWebSocket } from "../../../tests/servers/hub/raw_websocket.ts";
 import { sleep } from "../interrupt.ts";
 
-/** A name may have 100 connections. One is left for its publisher. */
-const CONNECTIONS = 99;
-
 const FAR_FUTURE = "2999-01-01T00:00:00Z";
 
 /** The loads by their labels. */
@@ -23,7 +20,11 @@ export const LOADS: Readonly<Record<string, (user: HostileUser) => Promise<unkno
   },
   "WebSocket pings": (user) => user.flood(encodeFrame({ opcode: OPCODE.ping })),
   "`__ping`s": (user) => user.flood(encode({ type: "__ping", payload: 1 })),
-  "large JSON": (user) => user.flood(encode({ type: "__ping", payload: 1, junk: Array(300_000).fill({}) })),
+  "large JSON"(user) {
+    // With more, the hub would drop connections for their memory before it has parsed anything.
+    user.connectionCount = 4;
+    return user.flood(encode({ type: "__ping", payload: 1, junk: Array(300_000).fill({}) }));
+  },
   "forbidden events": (user) => user.flood(encode({ type: "forbidden", payload: 1 })),
   "events beyond the rate": (user) => user.flood(encode({ type: user.room, payload: 1 })),
   "pages of history": (user) => user.flood(encode({ type: "__history", payload: { topic: user.room, limit: 1000 } })),
@@ -53,7 +54,7 @@ export const LOADS: Readonly<Record<string, (user: HostileUser) => Promise<unkno
   "HTTP requests": (user) => user.repeatRequest(`/history/${user.room}`),
   async "new connections"(user) {
     user.connected.resolve();
-    await repeat(async () => {
+    await user.repeat(async () => {
       for (;;) await user.connect().then((socket) => socket[Symbol.dispose](), () => {});
     });
   },
@@ -76,6 +77,8 @@ class HostileUser {
   readonly room: string;
   readonly mqttPort: number;
   readonly connected = Promise.withResolvers<void>();
+  /** A name may have 100 connections. One is left for its publisher. */
+  connectionCount = 99;
   readonly #port: number;
 
   constructor(name: string, port: number, mqttPort: number) {
@@ -89,9 +92,14 @@ class HostileUser {
     return RawWebSocket.connect(this.#port, { headers: { Authorization: `Bearer ${this.name}` } });
   }
 
+  /** Runs a task for each connection. */
+  repeat<Result>(task: () => Promise<Result>): Promise<Result[]> {
+    return Promise.all(Array.from({ length: this.connectionCount }, task));
+  }
+
   /** Opens all connections, and then uses each. They pause for `readPauseMs` after each read. */
   async openAll(use: (socket: RawWebSocket) => Promise<void>, readPauseMs = 0): Promise<void> {
-    const sockets = await repeat(() => this.connect());
+    const sockets = await this.repeat(() => this.connect());
     this.connected.resolve();
     for (const { connection } of sockets) discardInput(connection, readPauseMs);
     await Promise.allSettled(sockets.map(use));
@@ -126,7 +134,7 @@ class HostileUser {
 
   /** Opens all connections without a handshake, and sends the same bytes on each. */
   async sendOnAll(port: number, parts: readonly Uint8Array[]): Promise<void> {
-    const connections = await repeat(() => Deno.connect({ port }));
+    const connections = await this.repeat(() => Deno.connect({ port }));
     this.connected.resolve();
     for (const connection of connections) discardInput(connection);
     await Promise.all(connections.map((connection) => writeAll(connection, Buffer.concat(parts))));
@@ -135,10 +143,6 @@ class HostileUser {
 
 function encode(envelope: unknown): Uint8Array {
   return encodeFrame(envelopeFrame(envelope));
-}
-
-function repeat<Result>(task: () => Promise<Result>): Promise<Result[]> {
-  return Promise.all(Array.from({ length: CONNECTIONS }, task));
 }
 
 const discarded = new Uint8Array(65_536);

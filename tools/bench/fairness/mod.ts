@@ -1,12 +1,13 @@
 /** The time that a user of a hub waits for live events and for pages of history, while other names flood the hub. */
 import { Spoke } from "../../../lib/spoke/mod.ts";
+import { OLLIE } from "../../../tests/support/ollie.ts";
 import { freePort } from "../../../tests/support/ports.ts";
 import { sleep } from "../interrupt.ts";
 import { DENO_RUN, measureMs, median, type Row } from "../measure.ts";
 import { NatsServer } from "../nats_server.ts";
 import { NATS_SERVER, requirePrograms } from "../peers.ts";
 import { startRedis } from "../redis.ts";
-import { LOAD_CORE, pinToCore, startOllie } from "../server.ts";
+import { LOAD_CORE, pinToCore, Server } from "../server.ts";
 import { LOADS } from "./loads.ts";
 
 /** How long a load runs once it has connected, in milliseconds. The measurement also covers the connecting. */
@@ -87,7 +88,8 @@ export async function measureWaits(
   Deno.writeTextFileSync(tokens, names.map((name) => `${name} ${name} ${rights(name)}\n`).join(""), { mode: 0o600 });
   const mqttPort = await freePort();
   const options = ["--listen=127.0.0.1:0", "--transport=ws", `--mqtt=127.0.0.1:${mqttPort}`, `--tokens=${tokens}`];
-  const { port, pid } = stack.use(await startOllie("hub", ...options, ...await store(directory, stack)));
+  const command = [...OLLIE, "hub", ...options, ...await store(directory, stack)];
+  const { port, pid } = stack.use(await Server.start(command, "stderr", {}, "any core"));
   // A hub that stops would first publish the whole backlog of the load.
   stack.defer(() => Deno.kill(pid, "SIGKILL"));
   const connect = (token: string) => new Spoke(`ws://127.0.0.1:${port}/`, { token });
