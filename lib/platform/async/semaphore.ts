@@ -43,7 +43,7 @@ export class Semaphore {
 }
 
 /** Number of events that a limited account may have in flight at a bus, to publish or to read. */
-export const WINDOW_EVENTS = 64;
+export const WINDOW_EVENTS = 32;
 
 const windows = /* @__PURE__ */ new WeakMap<Account, Semaphore>();
 
@@ -59,4 +59,9 @@ export function runInWindow<Result>(events: number, request: () => Promise<Resul
   const window = windows.get(account) ?? new Semaphore(WINDOW_EVENTS);
   windows.set(account, window);
   return window.run(request, events);
+}
+
+/** Returns the number of events that a request of the running task may have: `max`, or one window. */
+export function fitToWindow(max: number): number {
+  return getClient()?.account.isLimited ? WINDOW_EVENTS : max;
 }

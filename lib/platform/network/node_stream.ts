@@ -19,6 +19,9 @@ import { closeStream, type DuplexStream } from "./byte_stream.ts";
 const MIN_READ_BYTES = 512;
 const MAX_READ_BYTES = 16 * 1024;
 
+/** Maximum bytes of a read for a limited account. They can be hundreds of pings, which take milliseconds. */
+const MAX_LIMITED_READ_BYTES = 2048;
+
 /** Larger chunks are never copied, and count against the send budget. */
 const LARGE_CHUNK_BYTES = 64 * 1024;
 
@@ -88,9 +91,9 @@ export class NodeStream extends Duplex {
     if (count === null) return void this.push(null);
     const chunk = Buffer.from(this.#readBuffer.subarray(0, count));
     const { length } = this.#readBuffer;
-    this.#resizeReadBuffer(
-      count === length ? Math.min(2 * length, MAX_READ_BYTES) : count < length / 8 ? MIN_READ_BYTES : length,
-    );
+    const maxBytes = this.client.account.isLimited ? MAX_LIMITED_READ_BYTES : MAX_READ_BYTES;
+    if (count === length) this.#resizeReadBuffer(Math.min(2 * length, maxBytes));
+    else if (count < length / 8) this.#resizeReadBuffer(MIN_READ_BYTES);
     this.bytesRead += count;
     await runFor(this.client, () => this.#pushInTurn(chunk));
   }

@@ -7,7 +7,7 @@ import type { Published } from "../../core/bus/bus.ts";
 import { type BatchEvent, MAX_BATCH_SIZE, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { checkTopic } from "../../core/event/topic.ts";
-import { runInWindow } from "../../platform/async/semaphore.ts";
+import { fitToWindow, runInWindow } from "../../platform/async/semaphore.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { flagsToHeaders, type Message, propertiesToHeaders } from "../../protocols/mqtt/message.ts";
@@ -125,7 +125,7 @@ export class ClientPublisher {
       this.#publishingBytes -= bytes;
     });
     const isFull = this.#publishingBytes > MAX_PUBLISHING_BYTES;
-    if (isFull || this.#batch.length === MAX_BATCH_SIZE || !packets.hasNextPublish) this.flush();
+    if (isFull || this.#batch.length >= fitToWindow(MAX_BATCH_SIZE) || !packets.hasNextPublish) this.flush();
     if (isFull) await this.#acknowledged;
   }
 

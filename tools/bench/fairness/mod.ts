@@ -14,7 +14,7 @@ import { LOADS } from "./loads.ts";
 const LOAD_MS = 5000;
 
 /** Time between two measurements, in milliseconds. */
-const PAUSE_MS = 20;
+const PAUSE_MS = 100;
 
 /** Number of events that each room has at the start. */
 const STORED_EVENTS = 300;

@@ -18,6 +18,7 @@ import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
+import { fitToWindow } from "../../../platform/async/semaphore.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { parsePlainJson } from "../../../platform/encoding/json.ts";
 import { ERROR_CODE_HEADER } from "../../../platform/errors/bus_error.ts";
@@ -97,9 +98,10 @@ async function publishLines(
   let worstFailure: HttpError | undefined;
   let answers = "";
   const toFailure = (error: Error) => toHttpError(error, options.log);
-  for (let start = 0; start < lines.length; start += MAX_BATCH_SIZE) {
+  const batchSize = fitToWindow(MAX_BATCH_SIZE);
+  for (let start = 0; start < lines.length; start += batchSize) {
     const group: (PublishRequest | HttpError)[] = [];
-    for (const line of lines.slice(start, start + MAX_BATCH_SIZE)) {
+    for (const line of lines.slice(start, start + batchSize)) {
       if (isTurnOver()) await waitForTurn();
       const deduplication_id = key && `${key} line ${start + group.length + 1}`;
       group.push(await readLine(line, { ...defaults, deduplication_id }, options).catch(toFailure));

@@ -9,8 +9,9 @@
  */
 import { createSkippedError, MAX_BATCH_SIZE } from "../../../core/bus/publish/batch.ts";
 import { isScheduled } from "../../../core/bus/publish/options.ts";
-import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
+import { getClient, isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
+import { fitToWindow } from "../../../platform/async/semaphore.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -177,7 +178,7 @@ export class ClientPublisher {
       answered.then(() => this.#inFlight.delete(answered));
       if (first.follows !== undefined) this.#chainEnd = answered;
       // The batch may wait for its name's window, or for a count of schedules. No later event may overtake it.
-      if (this.#isRestricted) await answered;
+      if (getClient()?.account.isLimited || (this.#isRestricted && isScheduled(first.options))) await answered;
       // Yield for fairness: other clients may have waited on the same backpressure.
       if (this.#queue.size > 0) await (isTurnOver() ? waitForTurn() : undefined);
     }
@@ -192,7 +193,7 @@ export class ClientPublisher {
   /** Whether an event may join a batch. That has the events of one chain, or unchained ones, or one schedule. */
   #canJoin(batch: readonly QueuedEvent[], bytes: number, next: QueuedEvent): boolean {
     const last = batch[batch.length - 1];
-    if (batch.length === MAX_BATCH_SIZE || bytes + next.bytes > MAX_BATCH_BYTES) return false;
+    if (batch.length >= fitToWindow(MAX_BATCH_SIZE) || bytes + next.bytes > MAX_BATCH_BYTES) return false;
     if ([last, next].some((event) => isScheduled(event.options) || this.#findRefusal(event))) return false;
     return last.follows === undefined ? next.follows === undefined : next.follows === (last.ref ?? NaN);
   }
