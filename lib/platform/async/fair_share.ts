@@ -33,6 +33,9 @@ import { sleep } from "./timers.ts";
 /** Time by which an account may be ahead of its share, in milliseconds. */
 const BURST_MS = 20;
 
+/** Time that the waiting accounts divide, and then their tasks, in milliseconds. So short tasks finish soon. */
+const ROUND_MS = 20;
+
 /** Shortest turn, in milliseconds. The events of a turn leave in one write, which takes longer than all else. */
 const MIN_TURN_MS = 0.25;
 
@@ -257,8 +260,7 @@ async function runTurn(queue: FairQueue): Promise<void> {
   if (next === undefined) return;
   const { account, taskCount } = next;
   const startedAt = performance.now();
-  // Waiting tasks divide a time slice, so that short tasks finish soon.
-  const shortTurnMs = Math.max(MIN_TURN_MS, TIME_SLICE_MS / accountCount / taskCount);
+  const shortTurnMs = Math.max(MIN_TURN_MS, Math.min(TIME_SLICE_MS, ROUND_MS / accountCount) / taskCount);
   turn = { account, endsAt: startedAt + (queue === longTurns ? LONG_TURN_MS : shortTurnMs) };
   // The task may pass through many promises. Node's next tick comes after all of them.
   await new Promise<void>(storage === undefined ? queueTimeSlice : getNodeProcess().nextTick);
