@@ -259,6 +259,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     if (this.#openingSession === undefined) return;
     this.#handlers?.unwatchAccess();
     await this.#handlers?.subscriber.end();
+    await this.#handlers?.publisher.submitted;
     await this.#host.sessions.release(this.#sessionKey, (await this.#openingSession).session, this.#will);
   }
 

@@ -84,6 +84,8 @@ export function createWill(
 
 /** Publishes for one client. */
 export class ClientPublisher {
+  /** Resolves when the bus has been given the flushed messages. Until then, they wait for their name's window. */
+  submitted: Promise<void> = Promise.resolve();
   readonly #client: ConnectedClient;
   readonly #sendsReasonStrings: boolean;
   /** The topic names by their aliases. */
@@ -139,7 +141,15 @@ export class ClientPublisher {
   flush(): void {
     if (this.#batch.length === 0) return;
     const batch = this.#batch.splice(0);
-    this.#results.resolve(runInWindow(batch.length, () => this.#client.host.bus.publishBatch(batch)));
+    const { resolve } = this.#results;
+    this.submitted = this.submitted.then(() =>
+      new Promise((onSubmitted) =>
+        resolve(runInWindow(batch.length, () => {
+          onSubmitted();
+          return this.#client.host.bus.publishBatch(batch);
+        }))
+      )
+    );
     this.#results = Promise.withResolvers();
   }
 
