@@ -15,7 +15,7 @@ export const LIMIT_OPTION = {
   limit: {
     value: "LIMITS",
     many: true,
-    help: "change the LIMITS of each name with a restricted token, such as events=20; " +
+    help: "change the LIMITS of each name with a restricted token, such as events=20 or cpu=10; " +
       `the defaults are ${DEFAULTS.replaceAll(",", ", ")}. Events and bytes are a second, ` +
       "cpu is a percentage of the server's time, and none lifts a limit. " +
       "With name=NAME, LIMITS are for that name alone. Can be repeated",

@@ -48,7 +48,7 @@ import type { ServedBus } from "./worker.ts";
 export const ACCESS_OPTIONS = {
   ...FILE_OPTIONS,
   ...LIMIT_OPTION,
-  anonymous: { help: "also accept clients without a token; beside tokens, they share the limits of one name" },
+  anonymous: { help: "also accept clients without a token; beside tokens, they are one restricted name" },
   "allow-origin": {
     value: "ORIGIN",
     many: true,

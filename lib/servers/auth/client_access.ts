@@ -77,7 +77,9 @@ export class ClientAccess {
   constructor(verifier: TokenVerifier | undefined, anonymous: boolean, limiter: ClientLimiter = new ClientLimiter()) {
     this.limiter = limiter;
     this.#verifier = verifier;
-    this.#anonymousAccess = anonymous ? new Access({ name: ANONYMOUS, schedule: [], priority: 0 }) : undefined;
+    this.#anonymousAccess = anonymous
+      ? new Access({ name: ANONYMOUS, schedule: [], work: [], priority: 0 })
+      : undefined;
   }
 
   /**

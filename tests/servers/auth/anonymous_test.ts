@@ -42,6 +42,13 @@ Deno.test("an anonymous client cannot schedule an event", async () => {
   assert.deepEqual(await bus.later.list(), []);
 });
 
+Deno.test("an anonymous client cannot make a work group, whose jobs would keep their events", async () => {
+  await using served = await serve({});
+  assert.match(await post(`${served.hub.url}/work/pin?wait=0`, ""), /^403 .*may not work in the group/);
+  await assert.rejects(served.client.work("pin", "chat").ready, { code: "forbidden" });
+  assert.deepEqual(await served.bus.groups.list(), []);
+});
+
 Deno.test("anonymous clients share one rate on all interfaces", async () => {
   await using served = await serve({ bytes: 1 });
   await using mqtt = await TestClient.connect(served.mqtt.url);

@@ -23,8 +23,9 @@ for (const [published, expected] of [[["1"], ["1"]], [["1", "2"], ["2", "1", "2"
     beforeSearch(bus, () => published.forEach((text) => bus.publish("a", text, RETAINED)));
     using client = await PacketClient.connect(served.url);
     await client.subscribe("a");
+    assert.deepEqual(await client.texts(expected.length), expected);
     await client.publish("a", "end");
-    assert.deepEqual(await client.texts(expected.length + 1), [...expected, "end"]);
+    assert.deepEqual(await client.texts(1), ["end"]);
   });
 }
 
