@@ -19,64 +19,23 @@ export function* endExpiredSlice(): SlicedTask {
 }
 
 /**
- * Runs a task until its turn is over.
+ * Runs a new or suspended task until its turn is over. A task of a few steps finishes in any case.
  *
- * @param task a new or suspended task
  * @returns whether the task has finished
  */
 export function runTimeSlice(task: SlicedTask): boolean {
-  do {
-    if (runFewSteps(task)) return true;
-  } while (!isTurnOver());
-  return false;
-}
-
-/**
- * Runs a few steps of a task without reading the clock. These suffice for most clients.
- *
- * @param task a new or suspended task
- * @returns whether the task has finished
- */
-export function runFewSteps(task: SlicedTask): boolean {
-  for (let steps = 0; steps < STEPS_PER_CLOCK_CHECK; steps++) {
-    if (task.next().done) return true;
+  for (let steps = 1; !task.next().done; steps++) {
+    if (steps % STEPS_PER_CLOCK_CHECK === 0 && isTurnOver()) return false;
   }
-  return false;
+  return true;
 }
 
 /**
- * Yields, then runs a task to completion in turns.
+ * Yields, then runs a new or suspended task to completion in turns.
  *
- * @param task a new or suspended task
- * @param shouldContinue whether to continue
+ * @param shouldContinue is called before each turn, and cancels the task by returning `false`
  */
 export async function finishSlicedTask(task: SlicedTask, shouldContinue: () => boolean): Promise<void> {
   do await waitForTurn(); while (shouldContinue() && !runTimeSlice(task));
 }
 
-/**
- * Runs the sliced tasks of a server, and cancels them when the server closes.
- */
-export class SlicedTaskRunner {
-  readonly #unfinished = new Set<Promise<void>>();
-  #closed = false;
-
-  /**
-   * Yields, then runs a task to completion in turns, unless the server closes.
-   *
-   * @param task a new or suspended task
-   * @param shouldContinue whether to continue
-   */
-  async finish(task: SlicedTask, shouldContinue = () => true): Promise<void> {
-    const finished = finishSlicedTask(task, () => !this.#closed && shouldContinue());
-    this.#unfinished.add(finished);
-    await finished;
-    this.#unfinished.delete(finished);
-  }
-
-  /** Cancels the tasks. Resolves when all have stopped. */
-  async close(): Promise<void> {
-    this.#closed = true;
-    await Promise.all(this.#unfinished);
-  }
-}

@@ -4,7 +4,6 @@
  * @module
  */
 import type { Bus } from "../../core/bus/bus.ts";
-import type { SlicedTaskRunner } from "../../platform/async/sliced_task.ts";
 import type { DropLog } from "../../platform/network/drop_log.ts";
 import type { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
 import type { ClientLimiter } from "../auth/limiter.ts";
@@ -40,8 +39,8 @@ export interface HubContext {
   readonly deliveryLatency: LatencyHistogram;
   /** Flushes the queues. */
   readonly scheduler: Scheduler;
-  /** Runs the long tasks of clients in time slices. */
-  readonly longTasks: SlicedTaskRunner;
+  /** Whether the hub is closing or has closed. */
+  readonly isClosed: () => boolean;
   /** The members of each topic. */
   readonly presence: Presence;
   /** Limits the filters of all clients. */

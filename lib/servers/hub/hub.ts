@@ -28,7 +28,6 @@ import { type BatchEvent, type BatchOptions, type PublishResult, unwrapResult } 
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import type { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { validatePayload } from "../../core/event/payload.ts";
-import { SlicedTaskRunner } from "../../platform/async/sliced_task.ts";
 import { computeBackoffMs, waitAtMost } from "../../platform/async/timers.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { createDropLog } from "../../platform/network/drop_log.ts";
@@ -114,7 +113,6 @@ export class Hub {
     this.#options = options;
     const { maxQueueBytes = 1024 * 1024, maxMessageBytes = 1024 * 1024, maxSubscriptions = 10_000 } = options;
     const backlogBudget = new BacklogBudget(Math.max(MAX_BACKLOG_BYTES, MIN_BACKLOG_QUEUES * maxQueueBytes));
-    const longTasks = new SlicedTaskRunner();
     this.#context = {
       bus,
       monitor: new BusMonitor(bus, options),
@@ -131,8 +129,8 @@ export class Hub {
         highWaterBytes: maxQueueBytes / 2,
         backlogBudget,
       }),
-      longTasks,
-      presence: new Presence(longTasks),
+      isClosed: () => this.#isClosed,
+      presence: new Presence(),
       filterQuota: new FilterQuota(Math.max(MAX_FILTERS, 100 * maxSubscriptions), () => this.#clients.values()),
       messageQuota: new Quota({
         max: MAX_INBOUND_BYTES,
@@ -351,7 +349,6 @@ export class Hub {
     this.#context.monitor.close();
     this.#context.presence.close();
     await Promise.allSettled(this.#context.leavingWorkers);
-    await this.#context.longTasks.close();
     this.#context.scheduler.close();
     this.#retentionReader?.[Symbol.dispose]();
     await this.#fanOut.close();

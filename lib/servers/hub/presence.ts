@@ -4,7 +4,7 @@
  * @module
  */
 import { runForAll } from "../../platform/async/fair_share.ts";
-import type { SlicedTask, SlicedTaskRunner } from "../../platform/async/sliced_task.ts";
+import { finishSlicedTask, type SlicedTask } from "../../platform/async/sliced_task.ts";
 import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { EnvelopeError } from "../../protocols/hub/envelope.ts";
@@ -39,17 +39,11 @@ interface Room {
 
 /** The members of all topics. */
 export class Presence {
-  readonly #longTasks: SlicedTaskRunner;
   readonly #rooms = new Map<string, Room>();
   /** The topics of each client, with the `ref` of its `__enter`. */
   readonly #topicsBySession = new WeakMap<PresenceSession, Map<string, unknown>>();
   readonly #changedRooms = new Set<Room>();
   #reportTimer: Timer | undefined;
-
-  /** @param longTasks runs the reports in time slices */
-  constructor(longTasks: SlicedTaskRunner) {
-    this.#longTasks = longTasks;
-  }
 
   /** Counts the topics that a client has entered. */
   countTopics(session: PresenceSession): number {
@@ -107,7 +101,7 @@ export class Presence {
     this.#changedRooms.add(room);
     this.#reportTimer ??= setTimeout(() => {
       this.#reportTimer = undefined;
-      runForAll(() => this.#longTasks.finish(this.#reportChangedRooms()));
+      runForAll(() => finishSlicedTask(this.#reportChangedRooms(), () => this.#rooms.size > 0));
     }, REPORT_DELAY_MS);
   }
 

@@ -1,9 +1,9 @@
 /** The long work that clients ask for. */
 import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
-import { SlicedTaskRunner } from "../../../lib/platform/async/sliced_task.ts";
+import { finishSlicedTask } from "../../../lib/platform/async/sliced_task.ts";
 
-Deno.test("work in progress stops when the hub closes", async () => {
+Deno.test("a sliced task stops when its caller cancels it", async () => {
   let steps = 0;
   function* endless() {
     for (;;) {
@@ -11,10 +11,10 @@ Deno.test("work in progress stops when the hub closes", async () => {
       yield;
     }
   }
-  const work = new SlicedTaskRunner();
-  const finished = work.finish(endless());
+  let isOpen = true;
+  const finished = finishSlicedTask(endless(), () => isOpen);
   for (let turn = 0; turn < 3; turn++) await yieldToEventLoop();
-  await work.close();
+  isOpen = false;
   await finished;
   assert(steps > 0);
 });

@@ -20,8 +20,8 @@ import {
   waitForLongTurn,
   waitForTurn,
 } from "../../../platform/async/fair_share.ts";
-import { finishSlicedTask, runFewSteps, runTimeSlice, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { Queue } from "../../../platform/async/queue.ts";
+import { finishSlicedTask, runTimeSlice, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { copyString, measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -148,7 +148,7 @@ export class ClientRequests implements FilterOwner {
     this.#context.presence.recheckAccess(this.session);
     const task = this.#recheckAccess(access);
     const shouldContinue = () => this.session.isOpen && this.session.access === access;
-    if (!runFewSteps(task)) await this.#context.longTasks.finish(task, shouldContinue);
+    if (!runTimeSlice(task)) await finishSlicedTask(task, shouldContinue);
   }
 
   /** Closes the connection, and drops the throttled events, also those of a client that has left. */

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { runTimeSlice, type SlicedTask } from "../../../platform/async/sliced_task.ts";
+import { finishSlicedTask, runTimeSlice, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
@@ -117,7 +117,7 @@ export class SessionSubscriptions {
       await Promise.race([Promise.all(starting), cancelled]);
       if (!this.#isClosing) this.#confirmSubscription(request);
     } catch (error) {
-      await this.#context.longTasks.finish(this.#cancelLive(addedFilters));
+      await finishSlicedTask(this.#cancelLive(addedFilters), () => this.#session.isOpen);
       this.#session.refuse(toErrorCode(error), formatPublicError(error), request.topic, request.ref);
     }
     this.#starting = undefined;
@@ -176,7 +176,7 @@ export class SessionSubscriptions {
     this.#replays.close();
     // A closed session ignores events, so the rest can wait.
     const task = this.#cancelLive(this.#session.liveFilters);
-    if (!runTimeSlice(task)) this.#context.longTasks.finish(task);
+    if (!runTimeSlice(task)) finishSlicedTask(task, () => !this.#context.isClosed());
   }
 
   *#cancelLive(filters: Iterable<string>): SlicedTask {
