@@ -341,8 +341,14 @@ export function findPriorityRefusal(headers: EventHeaders | undefined, access: A
   }
 }
 
+/** Returns why a client may not subscribe to a filter, if it may not. */
+export function findSubscribeRefusal(access: Access | undefined, filter: string): string | undefined {
+  if (access?.maySubscribe(filter) !== false) return undefined;
+  return `${formatClientName(access)} may not subscribe to ${JSON.stringify(filter)}${access.suggestFilters(filter)}`;
+}
+
 /** Names a client in an error. */
-export function formatClientName({ name = ANONYMOUS }: Access): string {
+export function formatClientName({ name = ANONYMOUS }: { readonly name?: string }): string {
   return name === ANONYMOUS ? "a client without a token" : name;
 }
 

@@ -15,7 +15,7 @@ import { isLoopback } from "../../platform/network/address.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
 import { readCookieToken, readHeaderToken, readUrlToken, TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
-import { Access, ANONYMOUS, formatClientName, type TokenVerifier } from "./access.ts";
+import { Access, ANONYMOUS, findSubscribeRefusal, formatClientName, type TokenVerifier } from "./access.ts";
 import { ClientLimiter } from "./limiter.ts";
 
 /**
@@ -259,9 +259,7 @@ async function verifyToken(verifier: TokenVerifier | undefined, token: string): 
  * @throws {HttpError} If it may not.
  */
 export function checkMayPublish(access: Access | undefined, topic: string, isVerified = false): void {
-  if (access?.mayPublish(topic, isVerified) === false) {
-    throw new HttpError(403, `${formatClientName(access)} may not publish ${JSON.stringify(topic)}`);
-  }
+  if (access?.mayPublish(topic, isVerified) === false) throw createRefusal(access, `publish ${JSON.stringify(topic)}`);
 }
 
 /**
@@ -297,13 +295,8 @@ export function mayReadSchedule(access: Access | undefined, bus: Bus, { topic, h
  * @throws {HttpError} If it may not.
  */
 export function checkMaySubscribe(access: Access | undefined, filter: string): void {
-  if (access?.maySubscribe(filter) === false) {
-    const allowedFilters = access.suggestFilters(filter);
-    throw new HttpError(
-      403,
-      `${formatClientName(access)} may not subscribe to ${JSON.stringify(filter)}${allowedFilters}`,
-    );
-  }
+  const refusal = findSubscribeRefusal(access, filter);
+  if (refusal !== undefined) throw new HttpError(403, refusal);
 }
 
 /**
@@ -313,10 +306,7 @@ export function checkMaySubscribe(access: Access | undefined, filter: string): v
  */
 export function checkMayReadMetrics(access: Access | undefined): void {
   if (access?.maySubscribe(">") === false) {
-    throw new HttpError(
-      403,
-      `${formatClientName(access)} may not read metrics: this needs the permission to subscribe to ">"`,
-    );
+    throw createRefusal(access, 'read metrics: this needs the permission to subscribe to ">"');
   }
 }
 
@@ -331,12 +321,7 @@ export function mayReadAddresses(access: Access | undefined, address: string | u
  * @throws {HttpError} If it may not.
  */
 export function checkMayListConnections(access: Access | undefined): void {
-  if (access?.mayDoEverything === false) {
-    throw new HttpError(
-      403,
-      `${formatClientName(access)} may not list connections: this needs all permissions`,
-    );
-  }
+  if (access?.mayDoEverything === false) throw createRefusal(access, "list connections: this needs all permissions");
 }
 
 /**
@@ -345,7 +330,9 @@ export function checkMayListConnections(access: Access | undefined): void {
  * @throws {HttpError} If it may not.
  */
 export function checkMayWork(access: Access | undefined, group: string): void {
-  if (access?.mayWork(group) === false) {
-    throw new HttpError(403, `${formatClientName(access)} may not work in the group ${JSON.stringify(group)}`);
-  }
+  if (access?.mayWork(group) === false) throw createRefusal(access, `work in the group ${JSON.stringify(group)}`);
+}
+
+function createRefusal(access: Access, action: string): HttpError {
+  return new HttpError(403, `${formatClientName(access)} may not ${action}`);
 }

@@ -10,7 +10,7 @@ import type { Timer } from "../../platform/time/clock.ts";
 import { EnvelopeError } from "../../protocols/hub/envelope.ts";
 import { formatHubMessage } from "../../protocols/hub/message.ts";
 import { type PresenceMember, subtractMembers } from "../../protocols/hub/presence.ts";
-import { type Access, ANONYMOUS } from "../auth/access.ts";
+import { type Access, ANONYMOUS, formatClientName } from "../auth/access.ts";
 import { createFrame, type Frame } from "./delivery/frames.ts";
 
 /**
@@ -138,6 +138,5 @@ function toMember({ id, name = ANONYMOUS }: PresenceSession): PresenceMember {
 
 function findRefusal({ access }: PresenceSession, topic: string): string | undefined {
   if (access === undefined || access.maySubscribe(topic)) return undefined;
-  const { name = "this connection" } = access;
-  return `${name} may not enter ${JSON.stringify(topic)}: this needs the permission to subscribe to it`;
+  return `${formatClientName(access)} may not enter ${JSON.stringify(topic)}: this needs the permission to subscribe to it`;
 }

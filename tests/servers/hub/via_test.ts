@@ -106,7 +106,7 @@ Deno.test("a hub accepts via if the token allows it, or without tokens if only t
     const said = `${Object.keys(options).join(" ")}, ${token}`;
     assert.equal(type, isTaken ? "__published" : "__error", said);
     if (!isTaken) {
-      const who = token !== undefined ? "bob" : "tokens" in options ? "anonymous" : "this connection";
+      const who = token !== undefined ? "bob" : "a client without a token";
       assert.deepEqual(payload, {
         reason:
           `cannot publish "n" with "via": ${who} is not a link; the operator of this hub can add the word link to ` +

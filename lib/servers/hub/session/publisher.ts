@@ -17,7 +17,7 @@ import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_err
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
-import { findPriorityRefusal, scopeDeduplicationId } from "../../auth/access.ts";
+import { findPriorityRefusal, formatClientName, scopeDeduplicationId } from "../../auth/access.ts";
 import { type ClientEvent, measureEvent } from "../../auth/limiter.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
@@ -205,7 +205,7 @@ export class ClientPublisher {
     const action = isScheduled(options) ? "schedule" : "publish";
     const refusal = access.mayPublish(topic) && (action === "publish" || access.maySchedule(topic))
       ? findPriorityRefusal(options.headers, access)
-      : `${access.name} may not ${action} ${JSON.stringify(topic)} any more`;
+      : `${formatClientName(access)} may not ${action} ${JSON.stringify(topic)} any more`;
     return refusal === undefined ? undefined : new RefusedEventError(refusal, { code: "forbidden" });
   }
 

@@ -25,6 +25,7 @@ import { finishSlicedTask, runTimeSlice, type SlicedTask } from "../../../platfo
 import { copyString, measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { HttpError } from "../../../platform/network/http_error.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import {
@@ -43,11 +44,12 @@ import { hasFoundingForm, parseSubscribe, parseTopic } from "../../../protocols/
 import {
   type Access,
   findPriorityRefusal,
+  formatClientName,
   scopeDeduplicationId,
   scopeProducer,
   setPublisherHeader,
 } from "../../auth/access.ts";
-import { checkMaySchedule } from "../../auth/client_access.ts";
+import { checkMayPublish, checkMaySchedule } from "../../auth/client_access.ts";
 import type { LimitedUser } from "../../auth/limiter.ts";
 import { type ConnectionStatus, truncateFilterList } from "../../shared/connection_status.ts";
 import { FILTER_QUOTA_REASON, type FilterOwner } from "../../shared/filter_quota.ts";
@@ -166,7 +168,7 @@ export class ClientRequests implements FilterOwner {
     for (const { refusal, revoke } of revocations) {
       // The permissions may have changed again meanwhile. Then another check is under way.
       if (this.session.access !== access) return;
-      const reason = `the permissions have changed: ${this.#clientName} ${refusal}`;
+      const reason = `the permissions have changed: ${formatClientName(this.session)} ${refusal}`;
       // Other clients may not know `__revoked`, and would wait for events that never come.
       if (!this.#renewal.isUsed) return this.session.close(CLOSE_UNAUTHORIZED, reason);
       revoke(reason);
@@ -462,14 +464,12 @@ export class ClientRequests implements FilterOwner {
     checkTopic(topic);
     const content = adaptTextMark(decodeEnvelopeContent(envelope), this.#context.bus.capabilities);
     const { ref, via, due, cron, tz } = envelope;
-    if (this.session.access?.mayPublish(topic) === false) {
-      throw new EnvelopeError(`${this.#clientName} may not publish ${JSON.stringify(topic)}`, { code: "forbidden" });
-    }
+    checkMayPublish(this.session.access, topic);
     checkMaySchedule(this.session.access, topic, { due, cron });
     if (via !== undefined) {
       const refusal = this.#mayLink
         ? findPriorityRefusal(content.headers, this.session.access)
-        : `cannot publish ${JSON.stringify(topic)} with "via": ${this.#clientName} is not a link; ` +
+        : `cannot publish ${JSON.stringify(topic)} with "via": ${formatClientName(this.session)} is not a link; ` +
           "the operator of this hub can add the word link to its token";
       // Not refused permanently: the link retries until the operator trusts it, and does not skip the event.
       if (refusal !== undefined) return this.session.sendError("forbidden", refusal, topic, ref);
@@ -497,16 +497,12 @@ export class ClientRequests implements FilterOwner {
   get #mayLink(): boolean {
     return this.#mayLinkOverride ?? this.session.access?.mayLink ?? true;
   }
-
-  get #clientName(): string {
-    return this.session.name ?? "this connection";
-  }
 }
 
 /** Whether an error is the client's. Any other is a bug in the hub. */
 function isRefusal(error: unknown): error is Error {
   return error instanceof EnvelopeError || error instanceof TopicError || error instanceof FilterError ||
-    error instanceof BusError;
+    error instanceof BusError || error instanceof HttpError;
 }
 
 /** The topic or filter of a refused message. */

@@ -22,7 +22,7 @@ import {
   type Receipt,
 } from "../../../protocols/hub/message.ts";
 import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";
-import type { Access } from "../../auth/access.ts";
+import { type Access, findSubscribeRefusal } from "../../auth/access.ts";
 import { getAgeMs } from "../../shared/connection_status.ts";
 import type { HistoryPage } from "../../shared/history.ts";
 import { REDACTED_UNREADABLE_REASON, toGapReport } from "../../shared/redaction.ts";
@@ -225,10 +225,8 @@ export class ClientSession implements HubConnection {
    * @throws {EnvelopeError} If it may not.
    */
   checkMaySubscribe(filter: string): void {
-    const { access, name = "this connection" } = this;
-    if (access === undefined || access.maySubscribe(filter)) return;
-    const reason = `${name} may not subscribe to ${JSON.stringify(filter)}${access.suggestFilters(filter)}`;
-    throw new EnvelopeError(reason, { code: "forbidden", topic: filter });
+    const refusal = findSubscribeRefusal(this.access, filter);
+    if (refusal !== undefined) throw new EnvelopeError(refusal, { code: "forbidden", topic: filter });
   }
 
   /** Whether the client may receive an event that one of its filters matches. */

@@ -90,7 +90,7 @@ Deno.test("--anonymous accepts a client without a token, but refuses one with a 
   ]);
   using peer = await RawWebSocket.connect(hub.port);
   await peer.say({ type: "__subscribe", payload: { topic: "direct:alice" } });
-  assert.match((await peer.hear()).payload.reason, /^anonymous may not subscribe to "direct:alice"$/);
+  assert.match((await peer.hear()).payload.reason, /^a client without a token may not subscribe to "direct:alice"$/);
   await peer.subscribe(">");
   await peer.say({ type: "direct:alice", payload: 1 }, { type: "color", payload: 2 });
   // If the hub had sent the first event to this client, it would have arrived first.
