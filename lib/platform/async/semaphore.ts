@@ -10,10 +10,16 @@ export class Semaphore {
   readonly #maxConcurrency: number;
   readonly #waiters = new FairQueue();
   #running = 0;
+  #size = 0;
 
   /** @param maxConcurrency maximum number of tasks that run at once */
   constructor(maxConcurrency: number) {
     this.#maxConcurrency = maxConcurrency;
+  }
+
+  /** Number of tasks that run or wait. */
+  get size(): number {
+    return this.#size;
   }
 
   /**
@@ -22,6 +28,7 @@ export class Semaphore {
    * @param weight the number of tasks that this one counts as; it may exceed the maximum
    */
   async run<Result>(task: () => Promise<Result>, weight = 1): Promise<Result> {
+    this.#size++;
     await new Promise<void>((resolve) => {
       this.#waiters.push(() => {
         this.#running += weight;
@@ -32,6 +39,7 @@ export class Semaphore {
     try {
       return await task();
     } finally {
+      this.#size--;
       this.#running -= weight;
       this.#admitWaiters();
     }

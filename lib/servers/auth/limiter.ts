@@ -127,14 +127,11 @@ class Usage implements LimitedUser {
   /** Two token buckets, each as the time at which it is full again (GCRA). */
   readonly refilledAt = { events: 0, bytes: 0 };
   connections = 0;
-  uploads = 0;
-  uploadSlots: Semaphore | undefined;
+  readonly uploads = new Semaphore(MAX_ACTIVE_UPLOADS);
   /** The sizes of its schedules by id. Some may have been published or cancelled since `listedAt`. */
   schedules: Map<string, number> | undefined;
   listedAt = 0;
-  scheduleMutex: Semaphore | undefined;
-  /** Number of requests that hold or await that mutex. */
-  scheduling = 0;
+  readonly scheduleMutex = new Semaphore(1);
 
   constructor(name: string, limits: Required<ClientLimits>, onThrottled: (usage: Usage) => void) {
     this.name = name;
@@ -175,7 +172,8 @@ class Usage implements LimitedUser {
 
   get isIdle(): boolean {
     const { events, bytes } = this.refilledAt;
-    return this.connections + this.uploads + this.scheduling === 0 && Math.max(events, bytes) < performance.now();
+    const requests = this.connections + this.uploads.size + this.scheduleMutex.size;
+    return requests === 0 && Math.max(events, bytes) < performance.now();
   }
 }
 
@@ -293,22 +291,15 @@ export class ClientLimiter {
   async limitUploads(access: Access | undefined, read: () => Promise<Uint8Array>): Promise<Uint8Array> {
     const usage = this.#findUsage(access);
     if (usage === undefined) return await read();
-    const mustWait = usage.uploads >= MAX_ACTIVE_UPLOADS;
-    if (mustWait) this.checkConnections(access);
-    const removeConnection = mustWait ? this.addConnection(access) : undefined;
-    usage.uploads++;
-    try {
-      return await (usage.uploadSlots ??= new Semaphore(MAX_ACTIVE_UPLOADS)).run(read);
-    } finally {
-      usage.uploads--;
-      removeConnection?.();
-    }
+    if (usage.uploads.size < MAX_ACTIVE_UPLOADS) return await usage.uploads.run(read);
+    this.checkConnections(access);
+    return await usage.uploads.run(read).finally(this.addConnection(access));
   }
 
   /**
-   * Calls `publish` for a batch, within its name's window at the bus. A schedule must be alone in its batch. For that of a limited name, it first counts the
-   * name's pending ones. The schedule fails with `overloaded` if they are too many, and with `unsupported` if the bus
-   * cannot count them.
+   * Calls `publish` for a batch, within its name's window at the bus. A schedule must be alone in its batch. For a
+   * limited name, the limiter first counts the pending schedules. The new one fails with `overloaded` if they are too
+   * many, and with `unsupported` if the bus cannot count them.
    */
   limitBatch(
     access: Access | undefined,
@@ -320,8 +311,7 @@ export class ClientLimiter {
     const usage = isScheduled(event.options) ? this.#findUsage(access) : undefined;
     if (usage === undefined) return runInWindow(events.length, publish);
     const requestedAt = performance.now();
-    usage.scheduling++;
-    return (usage.scheduleMutex ??= new Semaphore(1)).run(async () => {
+    return usage.scheduleMutex.run(async () => {
       const payload = toPayloadBytes(event.topic, event.payload);
       await this.#checkSchedules(usage, bus, { ...event, payload }, requestedAt);
       const [result] = await publish();
@@ -329,7 +319,7 @@ export class ClientLimiter {
       // A retry gets the id of its first attempt, whatever its payload is. The listing at a limit corrects the size.
       usage.schedules?.set(result.id, Math.max(payload.length, usage.schedules.get(result.id) ?? 0));
       return [result];
-    }).catch((error) => [toError(error)]).finally(() => usage.scheduling--);
+    }).catch((error) => [toError(error)]);
   }
 
   async #checkSchedules(
@@ -392,19 +382,13 @@ export class ClientLimiter {
 }
 
 function resolveLimits(given: ClientLimits, defaults: Required<ClientLimits>): Required<ClientLimits> {
-  const resolve = (limit: keyof ClientLimits) => {
-    const value = given[limit] ?? defaults[limit];
-    if (value > 0) return value;
-    throw new RangeError(`cannot limit ${limit} to ${value}: pass a positive number, or Infinity`);
-  };
-  return {
-    events: resolve("events"),
-    bytes: resolve("bytes"),
-    connections: resolve("connections"),
-    schedules: resolve("schedules"),
-    scheduledBytes: resolve("scheduledBytes"),
-    cpu: resolve("cpu"),
-  };
+  const limits = { ...defaults };
+  // `LIMITS` has exactly the keys of that type.
+  for (const limit of Object.keys(LIMITS) as (keyof ClientLimits)[]) {
+    const value = limits[limit] = given[limit] ?? defaults[limit];
+    if (!(value > 0)) throw new RangeError(`cannot limit ${limit} to ${value}: pass a positive number, or Infinity`);
+  }
+  return limits;
 }
 
 /** Returns the bytes of an event for the limits. */
