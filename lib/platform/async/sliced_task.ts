@@ -38,4 +38,3 @@ export function runTimeSlice(task: SlicedTask): boolean {
 export async function finishSlicedTask(task: SlicedTask, shouldContinue: () => boolean): Promise<void> {
   do await waitForTurn(); while (shouldContinue() && !runTimeSlice(task));
 }
-

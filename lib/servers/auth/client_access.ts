@@ -153,14 +153,8 @@ export class ClientAccess {
    *
    * @param request one that {@linkcode authenticate} has accepted
    * @param listener is called when the permissions change or end
-   * @returns a function to call when the session has ended
    */
-  watchAccess(request: Request, listener: AccessListener): () => void {
-    return this.watchRenewableAccess(request, listener).stop;
-  }
-
-  /** As {@linkcode watchAccess}, for a protocol in which the client can send another token. */
-  watchRenewableAccess(request: Request, listener: AccessListener): AccessWatch {
+  watchAccess(request: Request, listener: AccessListener): AccessWatch {
     const login = this.#logins.get(request);
     if (login === undefined) return { stop() {} };
     const { token, access, verifier } = login;

@@ -153,14 +153,14 @@ export class ActiveResponses {
     const client = this.#registerClient(summarizeClient(reader), response);
     client.filters = reader.filters.length;
     const removeConnection = this.#access.limiter.addConnection(reader.access);
-    const unwatchAccess = this.#access.watchAccess(
+    const watch = this.#access.watchAccess(
       reader.request,
       (changed, reason = "the permissions of the token have changed") => {
         if (changed === undefined || !reader.mayRead(changed)) this.#drop(response, reason);
       },
     );
     client.release = () => {
-      unwatchAccess();
+      watch.stop();
       removeConnection();
     };
     this.#clientsByResponse.set(response, client);

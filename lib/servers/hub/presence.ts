@@ -138,5 +138,6 @@ function toMember({ id, name = ANONYMOUS }: PresenceSession): PresenceMember {
 
 function findRefusal({ access }: PresenceSession, topic: string): string | undefined {
   if (access === undefined || access.maySubscribe(topic)) return undefined;
-  return `${formatClientName(access)} may not enter ${JSON.stringify(topic)}: this needs the permission to subscribe to it`;
+  const reason = "this needs the permission to subscribe to it";
+  return `${formatClientName(access)} may not enter ${JSON.stringify(topic)}: ${reason}`;
 }

@@ -187,7 +187,7 @@ async function logIn(clients: ClientAccess, password: string | undefined): Promi
     const request = new Request("http://localhost/", { headers });
     return {
       access: await clients.authenticate(request),
-      watchAccess: (listener) => clients.watchAccess(request, listener),
+      watchAccess: (listener) => clients.watchAccess(request, listener).stop,
     };
   } catch (error) {
     if (!(error instanceof HttpError)) throw error;

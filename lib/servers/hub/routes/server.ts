@@ -362,7 +362,7 @@ export class HubServer {
       bus: this.#bus,
       access: await getCurrentAccess(),
       getCurrentAccess,
-      watchAccess: (listener) => this.#access.watchAccess(request, listener),
+      watchAccess: (listener) => this.#access.watchAccess(request, listener).stop,
       responses: this.#responses,
     };
   }
@@ -407,7 +407,7 @@ export class HubServer {
   }
 
   #addConnection(socket: TextSocket, request: Request, options: AddConnectionOptions): void {
-    const { stop, renewToken } = this.#access.watchRenewableAccess(
+    const { stop, renewToken } = this.#access.watchAccess(
       request,
       (changed, reason) => this.hub.changeAccess(socket, changed, reason),
     );

@@ -52,7 +52,7 @@ export interface RequestContext {
    * @throws {HttpError} If its token is not valid any more.
    */
   readonly getCurrentAccess: () => Promise<Access | undefined>;
-  /** Watches the permissions of the client, as `ClientAccess.watchAccess` does. */
+  /** Watches the permissions of the client, until the returned function is called. */
   readonly watchAccess: (listener: AccessListener) => () => void;
   /** The responses that stay open. */
   readonly responses: ActiveResponses;

@@ -65,8 +65,7 @@ export class SessionRenewal {
       this.#session.sendControl("__authenticated", { ref, name, expires_in_ms: lifetimeMs });
     } catch (error) {
       const code = toErrorCode(error);
-      const reason = formatPublicError(error);
-      this.#session.sendError(code, reason, undefined, ref, code === "forbidden");
+      this.#session.sendError(code, formatPublicError(error), undefined, ref, code === "forbidden");
     } finally {
       this.#isVerifying = false;
     }
