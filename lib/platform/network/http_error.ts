@@ -25,3 +25,8 @@ export class HttpError extends Error {
     this.headers = headers;
   }
 }
+
+/** Returns the error of a server that has no room for a request now. The client should retry in a few seconds. */
+export function createOverloadError(message: string): HttpError {
+  return new HttpError(503, message, { "retry-after": "5" });
+}

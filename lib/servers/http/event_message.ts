@@ -9,7 +9,7 @@ import { Buffer } from "node:buffer";
 import { type EventHeaders, readPayload, TEXT_MARK } from "../../core/event/event.ts";
 import { LARGE_MESSAGE_BYTES, waitForLongTurn } from "../../platform/async/fair_share.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
-import { HttpError } from "../../platform/network/http_error.ts";
+import { createOverloadError, HttpError } from "../../platform/network/http_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { type MemoryBudget, ReassemblyBuffer } from "../../platform/runtime/memory_budget.ts";
 import type { Access } from "../auth/access.ts";
@@ -154,8 +154,7 @@ export function createTooLargeError(maxBytes: number): HttpError {
 }
 
 async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Promise<Uint8Array> {
-  const createOverloadError = () =>
-    new HttpError(503, "too much is being received at once: send it again later", { "retry-after": "5" });
+  const createBudgetError = () => createOverloadError("too much is being received at once: send it again later");
   const createTruncationError = () => new HttpError(400, "the connection closed before the end of the body");
   const length = Number(request.headers.get("content-length") ?? NaN);
   if (length > maxBytes) throw createTooLargeError(maxBytes);
@@ -172,12 +171,12 @@ async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Pr
   try {
     for (let chunk; (chunk = (await reader?.read())?.value) !== undefined;) {
       if (body.size + chunk.length > maxBytes) throw createTooLargeError(maxBytes);
-      if (!body.add(chunk)) throw createOverloadError();
+      if (!body.add(chunk)) throw createBudgetError();
     }
     // The caller may parse it. Thousands of clients can complete a body at the same time, so always wait.
     if (body.size > LARGE_MESSAGE_BYTES) await waitForLongTurn();
     // The memory budget may have evicted this body meanwhile. Without this check, the event would be empty.
-    if (body.isDropped) throw createOverloadError();
+    if (body.isDropped) throw createBudgetError();
     return body.take();
   } catch (error) {
     await reader?.cancel().catch(() => {});

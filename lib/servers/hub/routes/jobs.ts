@@ -12,7 +12,7 @@ import { isAnswer, type Job, type JobLease, type LeaseAction } from "../../../co
 import type { WorkRequest } from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
-import { HttpError } from "../../../platform/network/http_error.ts";
+import { createOverloadError, HttpError } from "../../../platform/network/http_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { formatLeaseToken, parseLeaseToken } from "../../../protocols/hub/lease_token.ts";
 import type { Access } from "../../auth/access.ts";
@@ -67,7 +67,7 @@ export class HttpJobs {
     const workRequest = { group, filters, options: { ...options, backoffMs: backoff, graceMs: grace } };
     const format = named === "json" ? named : negotiateFormat(request, { format: named, payload: encoding });
     if (this.#leaseWatches.size >= MAX_WATCHED_LEASES) {
-      throw new HttpError(503, "the hub keeps too many jobs of HTTP clients; retry later", { "retry-after": "5" });
+      throw createOverloadError("the hub keeps too many jobs of HTTP clients; retry later");
     }
     // It takes a millisecond to open a group.
     if (isTurnOver()) await waitForTurn();

@@ -14,7 +14,7 @@ import { sleep } from "../../../platform/async/timers.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { AddressRange } from "../../../platform/network/address.ts";
-import { HttpError } from "../../../platform/network/http_error.ts";
+import { createOverloadError, HttpError } from "../../../platform/network/http_error.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
@@ -323,9 +323,7 @@ export class HubServer {
 
   async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {
     if (bytes > LARGE_EVENT_BYTES && this.#unpublishedBytes + bytes > MAX_UNPUBLISHED_BYTES) {
-      throw new HttpError(503, "too many large events wait until the bus takes them; retry later", {
-        "retry-after": "5",
-      });
+      throw createOverloadError("too many large events wait until the bus takes them; retry later");
     }
     this.#unpublishedBytes += bytes;
     try {
@@ -418,9 +416,7 @@ export class HubServer {
   #checkConnectionLimit(): void {
     const { maxConnections = MAX_CONNECTIONS } = this.#options;
     if (this.#sockets.size + this.#responses.size >= maxConnections) {
-      throw new HttpError(503, `too many connections: this hub accepts ${maxConnections}; retry later`, {
-        "retry-after": "5",
-      });
+      throw createOverloadError(`too many connections: this hub accepts ${maxConnections}; retry later`);
     }
   }
 }
