@@ -16,15 +16,7 @@
  */
 export { createHubHandler, type HubControls, type HubHandler } from "./handler.ts";
 export { type ServedHub, serveHub, type ServeHubOptions } from "./serve.ts";
-export type { Certificate } from "../../platform/network/listener.ts";
-export {
-  type ClientEvent,
-  ClientLimiter,
-  type ClientLimiterOptions,
-  type ClientLimits,
-  type LimitedUser,
-} from "../auth/limiter.ts";
-export { Tokens, TokensError } from "../auth/tokens.ts";
+export * from "../shared/essentials.ts";
 export { Access, type AccessOptions, type TokenVerifier } from "../auth/access.ts";
 export { Hub } from "./hub.ts";
 export type { AddConnectionOptions, HubConnection, HubHandlerOptions, HubOptions, HubTransport } from "./options.ts";

@@ -13,14 +13,6 @@
  * @module
  */
 export { type ServedMqtt, serveMqtt, type ServeMqttOptions } from "./serve.ts";
-export {
-  type ClientEvent,
-  ClientLimiter,
-  type ClientLimiterOptions,
-  type ClientLimits,
-  type LimitedUser,
-} from "../auth/limiter.ts";
-export { Tokens, TokensError } from "../auth/tokens.ts";
+export * from "../shared/essentials.ts";
 export type { Served, ServeOptions } from "../shared/listening.ts";
 export type { Access, TokenVerifier } from "../auth/access.ts";
-export type { Certificate } from "../../platform/network/listener.ts";

@@ -1,0 +1,14 @@
+/**
+ * The exports that the entry points of the hub, of MQTT and of ntfy share: tokens, limits and certificates.
+ *
+ * @module
+ */
+export type { Certificate } from "../../platform/network/listener.ts";
+export {
+  type ClientEvent,
+  ClientLimiter,
+  type ClientLimiterOptions,
+  type ClientLimits,
+  type LimitedUser,
+} from "../auth/limiter.ts";
+export { Tokens, TokensError } from "../auth/tokens.ts";
