@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { getParentDirectory, ignoreNotFound, statLikelyMissing } from "../../platform/files/paths.ts";
+import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../platform/files/paths.ts";
 import { readRegularTextFile } from "../../platform/files/regular_file.ts";
 import { GROUP_WRITE, inheritPermissions, writeFileAtomically } from "../../platform/files/writer.ts";
 import { isOutOfDescriptors, tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -35,7 +35,7 @@ export class UntrustedFileError extends Error {
  */
 export function checkDatabaseFiles(path: string): (Deno.FileInfo | undefined)[] {
   // SQLite would roll it back, and a forged one makes a thread that is not confined remove any file.
-  if (statLikelyMissing(`${path}-journal`) !== undefined) {
+  if (lstatIfExists(`${path}-journal`) !== undefined) {
     throw new UntrustedFileError(`${path}-journal is the journal of another program`);
   }
   return DATABASE_SUFFIXES.map((suffix) => {

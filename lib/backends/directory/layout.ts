@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { getParentDirectory, ignoreNotFound, statLikelyMissing } from "../../platform/files/paths.ts";
+import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../platform/files/paths.ts";
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
 import { caller, checkPath, confirmPath, createCheckedDirectories } from "../../platform/files/trust.ts";
 import { createDirectory, inheritPermissions } from "../../platform/files/writer.ts";
@@ -80,10 +80,10 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
 
 /** Whether a publisher is writing an event under a name, or has done so. The sidecar files of that name are its own. */
 export function isNameInUse(busPath: string, name: string): boolean {
-  return (statLikelyMissing(`${busPath}/tmp/${name}`) ?? statEvent(busPath, name)) !== undefined;
+  return (lstatIfExists(`${busPath}/tmp/${name}`) ?? statEvent(busPath, name)) !== undefined;
 }
 
 /** Returns the metadata of an event's file, if it is in `events/`. */
 export function statEvent(busPath: string, name: string): Deno.FileInfo | undefined {
-  return statLikelyMissing(`${busPath}/events/${name}`);
+  return lstatIfExists(`${busPath}/events/${name}`);
 }

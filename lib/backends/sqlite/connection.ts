@@ -10,6 +10,7 @@
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import type { ErrorCode } from "../../platform/errors/bus_error.ts";
+import { lstatIfExists } from "../../platform/files/paths.ts";
 import { isSameInode, openRegularFile } from "../../platform/files/regular_file.ts";
 import { hasCode, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import { DurableSqlite, MAX_KEPT_WAL_BYTES, resizeReserve } from "../../platform/sqlite/durable_sqlite.ts";
@@ -22,7 +23,7 @@ import { addExpiredJobs } from "../store/work/group_position.ts";
 import { releaseForgotten } from "../store/work/job_store.ts";
 import { type AppendedEvents, Appender } from "./appender.ts";
 import { CommitSignal } from "./commit_signal.ts";
-import { checkSchema, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
+import { checkSchema, prepareFiles, prepareRunDirectory } from "./files.ts";
 import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
 import { identifyFiles, type Inodes, StampChecker, verifyIfUnused, writeStamp } from "./stamp.ts";
 

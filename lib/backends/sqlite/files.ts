@@ -21,7 +21,7 @@
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { describeNetworkFileSystem, isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
-import { getParentDirectory, ignoreNotFound } from "../../platform/files/paths.ts";
+import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../platform/files/paths.ts";
 import { NotRegularFileError, openRegularFile } from "../../platform/files/regular_file.ts";
 import { confirmPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import {
@@ -212,11 +212,6 @@ export function checkSchema(sql: Sqlite): void {
   if (!DATABASE_SCHEMA.every((statement) => actualSchema.includes(statement))) {
     throw new CorruptDatabaseError("its tables were changed");
   }
-}
-
-/** Stats a file without following a link; `undefined` if it is missing. */
-export function lstatIfExists(path: string): Deno.FileInfo | undefined {
-  return ignoreNotFound(() => Deno.lstatSync(path));
 }
 
 /** Returns the reason of an error of a database, with its remedy. */

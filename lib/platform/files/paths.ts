@@ -40,8 +40,8 @@ export function resolvePath(path: string): string {
   return tryOrUndefined(() => Deno.realPathSync(path)) ?? path;
 }
 
-/** Returns the metadata of a file that is often missing. It follows no link. */
-export function statLikelyMissing(path: string): Deno.FileInfo | undefined {
+/** Returns the metadata of a file, without following a link; `undefined` if it is missing. */
+export function lstatIfExists(path: string): Deno.FileInfo | undefined {
   // For the stack of the expected error, Deno would parse a source map. That takes the executable over a millisecond.
   const limit = Error.stackTraceLimit;
   Error.stackTraceLimit = 0;

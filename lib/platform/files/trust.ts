@@ -6,7 +6,7 @@
  * @module
  */
 import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
-import { getParentDirectory, normalizePath, resolvePath, statLikelyMissing, toAbsolutePath } from "./paths.ts";
+import { getParentDirectory, lstatIfExists, normalizePath, resolvePath, toAbsolutePath } from "./paths.ts";
 import { isSameInode } from "./regular_file.ts";
 import {
   createDirectories,
@@ -137,7 +137,7 @@ function findUserId(path: string): number | undefined {
 }
 
 function tryStat(path: string, mayReadAll = false): Deno.FileInfo | undefined {
-  return mayReadAll || hasDenoPermission("read", path) ? tryOrUndefined(() => statLikelyMissing(path)) : undefined;
+  return mayReadAll || hasDenoPermission("read", path) ? tryOrUndefined(() => lstatIfExists(path)) : undefined;
 }
 
 /**

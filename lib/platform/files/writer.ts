@@ -12,7 +12,7 @@
 import { writeAllSync } from "../encoding/bytes.ts";
 import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
 import { retryWhileOutOfDescriptors } from "./descriptor_retry.ts";
-import { findNameStart, getParentDirectory, ignoreNotFound } from "./paths.ts";
+import { findNameStart, getParentDirectory, ignoreNotFound, lstatIfExists } from "./paths.ts";
 import { openRegularFile, useDescriptor } from "./regular_file.ts";
 
 export const SETGID_BIT = 0o2000;
@@ -230,7 +230,7 @@ export function createDirectory(path: string, permissions: Permissions): void {
 
 /** @param choosePermissions returns the permissions for the mode that the directory has after the umask */
 function createDirectoryAtomically(path: string, mode: number, choosePermissions: (mode: number) => Permissions): void {
-  if (pathExists(path)) return;
+  if (lstatIfExists(path) !== undefined) return;
   const temporary = generateTemporaryPath(path);
   Deno.mkdirSync(temporary, { mode });
   try {
@@ -241,11 +241,11 @@ function createDirectoryAtomically(path: string, mode: number, choosePermissions
       // Unlike a rename, this cannot replace the empty directory that another process has just created.
       Deno.removeSync(temporary);
       Deno.mkdirSync(path, { mode });
-    } else if (!pathExists(path)) {
+    } else if (lstatIfExists(path) === undefined) {
       Deno.renameSync(temporary, path);
     }
   } catch (error) {
-    if (!pathExists(path)) throw error;
+    if (lstatIfExists(path) === undefined) throw error;
   } finally {
     // Not recursively: another directory may have this name by now.
     tryOrUndefined(() => Deno.removeSync(temporary));
@@ -263,7 +263,7 @@ function isNewDirectory({ isDirectory, birthtime, mtime, ctime }: Deno.FileInfo)
 
 /** Creates an empty file for processes to lock, unless the name is taken. It appears with its permissions, too. */
 export function createLockFile(path: string, explicitPermissions?: Permissions): void {
-  if (pathExists(path)) return;
+  if (lstatIfExists(path) !== undefined) return;
   const permissions = explicitPermissions ??
     inheritPermissions(Deno.statSync(getParentDirectory(path)), "writers' file");
   const temporary = generateTemporaryPath(path);
@@ -275,10 +275,6 @@ export function createLockFile(path: string, explicitPermissions?: Permissions):
   } catch (error) {
     if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
   }
-}
-
-function pathExists(path: string): boolean {
-  return ignoreNotFound(() => Deno.lstatSync(path)) !== undefined;
 }
 
 /**

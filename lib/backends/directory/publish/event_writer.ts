@@ -17,7 +17,7 @@ import type { Published, PublishOptions, PublishResult } from "../../../core/bus
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { BusError, toErrorCode, toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
-import { ignoreNotFound, statLikelyMissing } from "../../../platform/files/paths.ts";
+import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
 import {
   createFile,
   inheritPermissions,
@@ -469,6 +469,6 @@ class FreeNameChecker {
       const existsSync = this.#existsSync ??= globalThis.process.getBuiltinModule("node:fs").existsSync;
       if ((this.#isExistsSyncReliable ||= existsSync(this.#existingPath)) && !existsSync(path)) return true;
     }
-    return statLikelyMissing(path) === undefined;
+    return lstatIfExists(path) === undefined;
   }
 }

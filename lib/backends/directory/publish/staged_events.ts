@@ -9,7 +9,7 @@
  */
 import type { Published, PublishResult } from "../../../core/bus/bus.ts";
 import { toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
-import { ignoreNotFound, statLikelyMissing } from "../../../platform/files/paths.ts";
+import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
 import { syncPath } from "../../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { catchRefusal } from "../../../platform/sqlite/group_commit.ts";
@@ -140,7 +140,7 @@ export class StagedEvents implements BatchLedger {
   #rename(name: string, version: string): boolean {
     const { busPath } = this.#database;
     const temporary = `${busPath}/tmp/${name}`;
-    const info = statLikelyMissing(temporary);
+    const info = lstatIfExists(temporary);
     if (!info?.isFile || formatVersion(info) !== version || statEvent(busPath, name)) return false;
     for (const subdirectory of ["tmp", "events"] as const) checkSubdirectory(busPath, subdirectory);
     return ignoreNotFound(() => Deno.renameSync(temporary, `${busPath}/events/${name}`) ?? true) ?? false;

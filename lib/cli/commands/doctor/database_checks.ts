@@ -4,8 +4,9 @@
  * @module
  */
 import { Connection } from "../../../backends/sqlite/connection.ts";
-import { describeError, lstatIfExists } from "../../../backends/sqlite/files.ts";
+import { describeError } from "../../../backends/sqlite/files.ts";
 import { SCHEMA_VERSION } from "../../../backends/sqlite/schema.ts";
+import { lstatIfExists } from "../../../platform/files/paths.ts";
 import { MAX_KEPT_WAL_BYTES } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
 import { checkTemporaryDirectory } from "./directory_checks.ts";
