@@ -34,9 +34,4 @@ export async function takeJob(jobs: Jobs): Promise<Job> {
   return value;
 }
 
-function rethrow(error: Error): never {
-  throw error;
-}
-
-/** Options that make `next()` reject with each gap and each unreadable event. */
-export const REJECT_ON_LOSS = { onGap: rethrow, onUnreadable: rethrow };
+export { REJECT_ON_LOSS } from "../../core/bus/subscription/subscription.ts";
