@@ -85,8 +85,8 @@ export class Replay {
     } catch (error) {
       // A bus that throws at once stores no events, or not the requested ones.
       const isRefusal = this.#subscription === undefined && error instanceof BusError;
-      if (isRefusal) this.#session.refuse(toErrorCode(error), formatPublicError(error), topic, ref);
-      else if (!this.#hasEnded) this.#session.sendError(toErrorCode(error), formatPublicError(error), topic, ref);
+      const reason = formatPublicError(error);
+      if (isRefusal || !this.#hasEnded) this.#session.sendError(toErrorCode(error), reason, topic, ref, isRefusal);
     }
     this.end();
   }

@@ -100,7 +100,7 @@ export class SessionReplays {
     const { topic, ref } = replay.request;
     if (isBounded(replay) && [...this.#running].filter(isBounded).length >= MAX_BOUNDED_REPLAYS) {
       const reason = `a connection may have ${MAX_BOUNDED_REPLAYS} subscriptions with "until" at once, and no more`;
-      session.refuse("overloaded", reason, topic, ref);
+      session.sendError("overloaded", reason, topic, ref, true);
       return this.#remove(replay);
     }
     const sent = ref === undefined ? session.sentEvents ??= new SentEvents() : undefined;

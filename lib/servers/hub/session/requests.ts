@@ -364,12 +364,8 @@ export class ClientRequests implements FilterOwner {
     }
     const requestTopic = envelope && getRequestTopic(envelope);
     const invalidFilter = error instanceof EnvelopeError && typeof requestTopic !== "string" ? error.topic : undefined;
-    this.session.refuse(
-      toErrorCode(error),
-      error instanceof BusError ? formatPublicError(error) : error.message,
-      invalidFilter ?? requestTopic,
-      ref,
-    );
+    const reason = error instanceof BusError ? formatPublicError(error) : error.message;
+    this.session.sendError(toErrorCode(error), reason, invalidFilter ?? requestTopic, ref, true);
   }
 
   *#handleControl(envelope: Envelope): SlicedTask {

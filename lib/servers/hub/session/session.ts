@@ -342,11 +342,6 @@ export class ClientSession implements HubConnection {
     this.sendControl("__error", { code, reason, topic, ref, ...refused ? { refused } : {} });
   }
 
-  /** Refuses a request that was wrong or is not allowed. */
-  refuse(code: ErrorCode, reason: string, topic: unknown, ref: unknown): void {
-    this.sendError(code, reason, topic, ref, true);
-  }
-
   /** Answers a ping that the hub has yet to read. Any queued frame is a sign of life, too. */
   sendHeartbeat(): void {
     if (this.queuedBytes === 0) this.sendControl("__pong", null);

@@ -118,7 +118,7 @@ export class SessionSubscriptions {
       if (!this.#isClosing) this.#confirmSubscription(request);
     } catch (error) {
       await finishSlicedTask(this.#cancelLive(addedFilters), () => this.#session.isOpen);
-      this.#session.refuse(toErrorCode(error), formatPublicError(error), request.topic, request.ref);
+      this.#session.sendError(toErrorCode(error), formatPublicError(error), request.topic, request.ref, true);
     }
     this.#starting = undefined;
   }
