@@ -14,7 +14,7 @@
  * @see https://github.com/nats-io/nats-architecture-and-design/blob/main/adr/ADR-51.md
  * @module
  */
-import type { Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { Published } from "../../core/bus/bus.ts";
 import { type DelayedEvent, type DelayedEvents, parseDueTime } from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
@@ -29,7 +29,7 @@ import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platfo
 import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
 import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, readHeaders } from "./headers.ts";
 import { RetentionPolicy, type StoredMsg, type StreamConfig } from "./library.ts";
-import type { NatsRetainedEvents } from "./retained_events.ts";
+import type { NatsRetainedEvents, NewEvent } from "./retained_events.ts";
 import { SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
 import { subjectToTopic, topicToSubject } from "./subject.ts";
@@ -60,13 +60,6 @@ const SERVER_HEADER_BYTES = 300;
 
 /** Whether a schedule publishes the event itself, or the copy of a retained event. */
 type ScheduleKind = "event" | "copy";
-
-/** An event whose options have been checked. */
-export interface NewEvent {
-  readonly topic: string;
-  readonly payload: Uint8Array;
-  readonly options: PublishOptions;
-}
 
 /** The delayed events of one bus. */
 export class NatsDelayedEvents implements DelayedEvents {

@@ -31,12 +31,15 @@ import { subjectToTopic, topicToSubject } from "./subject.ts";
 /** Assumed maximum time from a retained event to its copy, in milliseconds. */
 const MAX_COPY_DELAY_MS = 5000;
 
-/** A retained event that the stream of the bus has stored. */
-interface Original extends Published {
+/** An event whose options have been checked. */
+export interface NewEvent {
   readonly topic: string;
   readonly payload: Uint8Array;
   readonly options: PublishOptions;
 }
+
+/** A retained event that the stream of the bus has stored. */
+type Original = NewEvent & Published;
 
 /** Publishes the events of one bus, and keeps the retained ones. */
 export class NatsRetainedEvents {
@@ -63,7 +66,7 @@ export class NatsRetainedEvents {
     return this.#copy(this.#publisher.publish(subject, payload, options), { topic, payload, options });
   }
 
-  async #copy(publishing: Promise<Published>, event: Omit<Original, keyof Published>): Promise<Published> {
+  async #copy(publishing: Promise<Published>, event: NewEvent): Promise<Published> {
     const opening = this.sideStream.open(true);
     await Promise.allSettled([publishing, opening]);
     const published = await publishing;

@@ -18,6 +18,7 @@ import { checkCapabilities, encodeProducer, normalizePublishOptions } from "../.
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
+import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { BusError, toUnacknowledgedError, wrapError } from "../../platform/errors/bus_error.ts";
 import { parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { toBusError } from "../../protocols/ninep/bus_error.ts";
@@ -82,8 +83,8 @@ export class NinepBus extends AbstractBus {
   readonly #subscriptions = new Set<NinepSubscription>();
   readonly #closed = new AbortController();
   readonly #connections: ConnectionManager;
-  /** Resolves when the server has answered for all earlier events. */
-  #publishing: Promise<unknown> = Promise.resolve();
+  /** Sends an event once the server has answered for all earlier ones. */
+  readonly #publishing = new SingleFlight();
   /** Bytes of the queued and in-flight events. */
   #queuedBytes = 0;
   readonly #producerId = generateIdentity();
@@ -140,11 +141,8 @@ export class NinepBus extends AbstractBus {
     }
     this.#queuedBytes += line.length;
     // A line may take several writes, and other lines must not come between them.
-    const publishing = this.#publishing.then(() => this.#publishLine(line, producer)).finally(() => {
-      this.#queuedBytes -= line.length;
-    });
-    this.#publishing = publishing.catch(() => {});
-    return await publishing;
+    const publishing = this.#publishing.runExclusive(() => this.#publishLine(line, producer));
+    return await publishing.finally(() => this.#queuedBytes -= line.length);
   }
 
   /**
