@@ -12,9 +12,9 @@ export type SlicedTask<Result = void> = Generator<undefined, Result>;
 const STEPS_PER_CLOCK_CHECK = 32;
 
 /** Suspends the task if its turn is over. Use it before a step that takes a millisecond. */
-export function* endExpiredSlice(): SlicedTask {
+export function* endExpiredTurn(): SlicedTask {
   if (!isTurnOver()) return;
-  // Empty steps force the runner's next deadline check.
+  // Empty steps force the next deadline check of `runInTurn`.
   for (let steps = 0; steps < STEPS_PER_CLOCK_CHECK; steps++) yield;
 }
 
@@ -23,7 +23,7 @@ export function* endExpiredSlice(): SlicedTask {
  *
  * @returns whether the task has finished
  */
-export function runTimeSlice(task: SlicedTask): boolean {
+export function runInTurn(task: SlicedTask): boolean {
   for (let steps = 1; !task.next().done; steps++) {
     if (steps % STEPS_PER_CLOCK_CHECK === 0 && isTurnOver()) return false;
   }
@@ -36,5 +36,5 @@ export function runTimeSlice(task: SlicedTask): boolean {
  * @param shouldContinue is called before each turn, and cancels the task by returning `false`
  */
 export async function finishSlicedTask(task: SlicedTask, shouldContinue: () => boolean): Promise<void> {
-  do await waitForTurn(); while (shouldContinue() && !runTimeSlice(task));
+  do await waitForTurn(); while (shouldContinue() && !runInTurn(task));
 }

@@ -203,7 +203,7 @@ export class EventStream {
       if (record === "later") {
         if (!this.#records.isPollSatisfied && !this.#ended) return false;
         if (!this.#records.hasPendingRecord) return true;
-        // The stream is about to end, but another event is waiting for a time slice to be encoded.
+        // The stream is about to end, but another event is waiting for a turn to be encoded.
         deadline = undefined;
         continue;
       }

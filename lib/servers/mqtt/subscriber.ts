@@ -84,7 +84,7 @@ export class ClientSubscriber {
   /** Removes subscriptions, and answers. */
   async unsubscribe({ messageId, unsubscriptions }: Mqtt.IUnsubscribePacket): Promise<void> {
     const { packets, session } = this.#client;
-    const granted = await mapInTimeSlices(unsubscriptions, async (filter) => {
+    const granted = await mapInTurns(unsubscriptions, async (filter) => {
       const subscription = this.#hasEnded ? undefined : this.#active.get(filter);
       if (subscription === undefined) return Reason.noSubscriptionExisted;
       this.#active.delete(filter);
@@ -109,7 +109,7 @@ export class ClientSubscriber {
   async end(): Promise<void> {
     this.#hasEnded = true;
     this.#retainedQueue.clear();
-    await mapInTimeSlices(this.#active.values(), (subscription) => subscription.end());
+    await mapInTurns(this.#active.values(), (subscription) => subscription.end());
   }
 
   /** Records a subscription in the session. */
@@ -175,7 +175,7 @@ export class ClientSubscriber {
     const subscribedAt = Date.now();
     const added = [...states].filter(([filter]) => !this.#active.has(filter));
     this.#client.host.filters.add(added.length);
-    await mapInTimeSlices(added, async ([filter, state]) => {
+    await mapInTurns(added, async ([filter, state]) => {
       // Start no subscription after `end`: nothing would cancel it.
       if (this.#hasEnded) return;
       const subscription = new ClientSubscription(state, this.#client, this.#outbox);
@@ -216,8 +216,8 @@ function createMissedEventLogger(warn: ClientHost["warn"], subscriber: string): 
   return ({ name, message }) => warn(name, `${JSON.stringify(subscriber)} has missed events: ${message}`);
 }
 
-/** Calls a function for each item, and waits for all results. Yields whenever the time slice ends. */
-async function mapInTimeSlices<Item, Result>(
+/** Calls a function for each item, and waits for all results. Yields whenever the client's turn ends. */
+async function mapInTurns<Item, Result>(
   items: Iterable<Item>,
   call: (item: Item) => Promise<Result>,
 ): Promise<Result[]> {

@@ -106,7 +106,7 @@ export async function serveEventStream(
   }
 }
 
-/** Checks each filter, as {@linkcode checkMaySubscribe} does, and yields between time slices. */
+/** Checks each filter, as {@linkcode checkMaySubscribe} does, and yields between turns. */
 async function checkMaySubscribeAll(access: Access | undefined, filters: readonly string[]): Promise<void> {
   for (const filter of filters) {
     if (isTurnOver()) await waitForTurn();

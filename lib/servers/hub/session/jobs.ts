@@ -7,7 +7,7 @@
 import { isExpired } from "../../../core/event/headers.ts";
 import { isAnswer, isLost, type JobAction } from "../../../core/work/job.ts";
 import { isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../../platform/async/fair_share.ts";
-import { endExpiredSlice, type SlicedTask } from "../../../platform/async/sliced_task.ts";
+import { endExpiredTurn, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { Wakeup } from "../../../platform/async/timers.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -77,7 +77,7 @@ export class SessionJobs {
     const { request, capacity } = yield* parseWork(payload);
     const { group, options } = request;
     // It takes a millisecond to open a group.
-    yield* endExpiredSlice();
+    yield* endExpiredTurn();
     const existing = this.#workers.get(group);
     if (existing !== undefined) {
       if (!["{}", JSON.stringify(existing.jobs.request.options)].includes(JSON.stringify(options))) {

@@ -21,7 +21,7 @@ import {
   waitForTurn,
 } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
-import { finishSlicedTask, runTimeSlice, type SlicedTask } from "../../../platform/async/sliced_task.ts";
+import { finishSlicedTask, runInTurn, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { copyString, measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -150,7 +150,7 @@ export class ClientRequests implements FilterOwner {
     this.#context.presence.recheckAccess(this.session);
     const task = this.#recheckAccess(access);
     const shouldContinue = () => this.session.isOpen && this.session.access === access;
-    if (!runTimeSlice(task)) await finishSlicedTask(task, shouldContinue);
+    if (!runInTurn(task)) await finishSlicedTask(task, shouldContinue);
   }
 
   /** Closes the connection, and drops the throttled events, also those of a client that has left. */
@@ -300,7 +300,7 @@ export class ClientRequests implements FilterOwner {
     }
     const task = this.#handle(data, bytes);
     if (task === undefined) return;
-    const isDone = runTimeSlice(task);
+    const isDone = runInTurn(task);
     if (!isDone || this.#subscriptions.starting !== undefined) this.#processing = this.#processQueue(task);
   }
 
@@ -325,7 +325,7 @@ export class ClientRequests implements FilterOwner {
       this.#inboundQueue.shift();
       this.#queuedBytes -= first.bytes + EVENT_OVERHEAD_BYTES;
       const nextTask = this.#handle(first.data, first.bytes);
-      if (nextTask !== undefined && !runTimeSlice(nextTask)) await finishSlicedTask(nextTask, isOpen);
+      if (nextTask !== undefined && !runInTurn(nextTask)) await finishSlicedTask(nextTask, isOpen);
       await this.#subscriptions.starting;
     }
     this.#publisher.flush();

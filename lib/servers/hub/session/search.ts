@@ -31,7 +31,7 @@ export class ReplaySearch {
 
   /**
    * Whether an event has each text in its topic, its payload or its headers, in upper or lower case. Yields between
-   * time slices.
+   * turns.
    *
    * @param event the next event of the replay, which the client may receive
    */
@@ -56,7 +56,7 @@ export function compileSearchTerm(text: string): RegExp {
   return new RegExp(text.replace(/[\^$.*+?()[\]{}|\\/]/g, "\\$&"), "iu");
 }
 
-/** Returns the index of the first match, or -1. Yields between time slices. */
+/** Returns the index of the first match, or -1. Yields between turns. */
 export async function findSearchTerm(text: string, pattern: RegExp): Promise<number> {
   for (let offset = 0; offset < text.length; offset += CHUNK_CHARACTERS) {
     if (isTurnOver()) await waitForTurn();

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { finishSlicedTask, runTimeSlice, type SlicedTask } from "../../../platform/async/sliced_task.ts";
+import { finishSlicedTask, runInTurn, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
@@ -176,7 +176,7 @@ export class SessionSubscriptions {
     this.#replays.close();
     // A closed session ignores events, so the rest can wait.
     const task = this.#cancelLive(this.#session.liveFilters);
-    if (!runTimeSlice(task)) finishSlicedTask(task, () => !this.#context.isClosed());
+    if (!runInTurn(task)) finishSlicedTask(task, () => !this.#context.isClosed());
   }
 
   *#cancelLive(filters: Iterable<string>): SlicedTask {

@@ -109,7 +109,7 @@ const MAX_LAST_ERROR_CHARACTERS = 2000;
 const TREE_NAMES = ["", "/", "ctl", CODES_ANAME];
 /** Number of requests that are received together, so that a Tflush comes in time for the request before it. */
 const REQUEST_BATCH_SIZE = 16;
-/** Bytes of a request above which it may take a millisecond, so that the session checks the time slice. */
+/** Bytes of a request above which it may take a millisecond, so that the session checks its turn. */
 const LONG_REQUEST_BYTES = 8 * 1024;
 
 const utf8 = new TextEncoder();

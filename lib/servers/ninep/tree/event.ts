@@ -27,7 +27,7 @@ import { RecordReads } from "./records.ts";
 export const LARGE_PAYLOAD_BYTES = 128 * 1024;
 
 /**
- * Maximum number of long events that stay in memory while fids wait for a time slice to format them. Stored events
+ * Maximum number of long events that stay in memory while fids wait for a turn to format them. Stored events
  * beyond that are read again.
  */
 const MAX_PINNED_EVENTS = 16;
@@ -92,7 +92,7 @@ export class EventStream implements OpenFile {
   /** Reads an event. A read of 0 bytes is answered once the subscription can miss no event. */
   read(request: ReadRequest): void {
     if (request.count > 0 || this.#isAtEnd) return this.#reads.read(request);
-    this.#subscribeInTimeSlice().then(() => request.answer(new Uint8Array(0)), (error) => request.fail(error));
+    this.#subscribeInTurn().then(() => request.answer(new Uint8Array(0)), (error) => request.fail(error));
   }
 
   /** Replaces the request, and drops the events pending for the old one. */
@@ -122,7 +122,7 @@ export class EventStream implements OpenFile {
   }
 
   /** Yields first if needed: subscribing with ten thousand filters takes 20 ms. */
-  async #subscribeInTimeSlice(): Promise<void> {
+  async #subscribeInTurn(): Promise<void> {
     if (isTurnOver()) await waitForTurn();
     if (this.#isClosed) throw createClosedError();
     await this.#ensureSubscribed();
@@ -191,7 +191,7 @@ export class EventStream implements OpenFile {
   }
 
   /**
-   * Formats a long event in a later time slice. If it cannot be read again, the next subscription resumes `before` it.
+   * Formats a long event in a later turn. If it cannot be read again, the next subscription resumes `before` it.
    */
   #toRecordLater(subscription: ResumableSubscription, event: BusEvent, before: Position | undefined) {
     return yieldBeforeFormatting(event, this.#bus, () => subscription === this.#subscription)
@@ -248,7 +248,7 @@ export class EventStream implements OpenFile {
 }
 
 /**
- * Waits for a time slice to format a long event, and returns the event. Thousands of fids may each wait with an event
+ * Waits for a turn to format a long event, and returns the event. Thousands of fids may each wait with an event
  * of 10 MiB, so most of them do not keep it in memory.
  */
 function yieldBeforeFormatting(event: BusEvent, { catalog }: Bus, isWanted: () => boolean): Promise<BusEvent> {

@@ -74,9 +74,9 @@ export class RecordReads {
   #failure: { readonly error: unknown } | undefined;
   /** Whether there are no more records. */
   #isAtEnd = false;
-  /** Whether it waits for the next record, a time slice, or the output to drain. */
+  /** Whether it waits for the next record, a turn, or the output to drain. */
   #isBlocked = false;
-  /** Whether it has just yielded. It then fetches a record even if the time slice is over. */
+  /** Whether it has just yielded. It then fetches a record even if its turn is over. */
   #hasYielded = false;
   /** Number of calls of {@linkcode discard}. A record that was requested before the last call is dropped. */
   #generation = 0;
