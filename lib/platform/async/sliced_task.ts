@@ -21,11 +21,12 @@ export function* endExpiredTurn(): SlicedTask {
 /**
  * Runs a new or suspended task until its turn is over. A task of a few steps finishes in any case.
  *
+ * @param shouldSuspend is called after every few steps
  * @returns whether the task has finished
  */
-export function runInTurn(task: SlicedTask): boolean {
+export function runInTurn(task: SlicedTask, shouldSuspend = isTurnOver): boolean {
   for (let steps = 1; !task.next().done; steps++) {
-    if (steps % STEPS_PER_CLOCK_CHECK === 0 && isTurnOver()) return false;
+    if (steps % STEPS_PER_CLOCK_CHECK === 0 && shouldSuspend()) return false;
   }
   return true;
 }

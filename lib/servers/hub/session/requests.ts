@@ -150,7 +150,8 @@ export class ClientRequests implements FilterOwner {
     this.#context.presence.recheckAccess(this.session);
     const task = this.#recheckAccess(access);
     const shouldContinue = () => this.session.isOpen && this.session.access === access;
-    if (!runInTurn(task)) await finishSlicedTask(task, shouldContinue);
+    // Thousands of clients may change at once, and a few steps suffice for most of them.
+    if (!runInTurn(task, () => true)) await finishSlicedTask(task, shouldContinue);
   }
 
   /** Closes the connection, and drops the throttled events, also those of a client that has left. */
