@@ -44,7 +44,7 @@ Deno.test("an anonymous client cannot schedule an event", async () => {
 
 Deno.test("an anonymous client cannot make a work group, whose jobs would keep their events", async () => {
   await using served = await serve({});
-  assert.match(await post(`${served.hub.url}/work/pin?wait=0`, ""), /^403 .*may not work in the group/);
+  assert.match(await post(`${served.hub.url}/work/pin?wait=1`, ""), /^403 .*may not work in the group/);
   await assert.rejects(served.client.work("pin", "chat").ready, { code: "forbidden" });
   assert.deepEqual(await served.bus.groups.list(), []);
 });
