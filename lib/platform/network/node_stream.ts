@@ -33,6 +33,8 @@ export class NodeStream extends Duplex {
   readonly connection: DuplexStream;
   /** The client that pays for the handling of the received bytes. */
   client = new Client();
+  /** Whether only a failed read ends the stream. A peer that has left may have sent bytes that wait for their turn. */
+  ignoresWriteErrors = false;
   /** Number of bytes received. */
   bytesRead = 0;
   /** Number of bytes that the kernel has accepted. */
@@ -133,7 +135,8 @@ export class NodeStream extends Duplex {
         this.#releaseReservation();
       }
     } catch (error) {
-      return done(new Error(errorMessage(error), { cause: error }));
+      if (!this.ignoresWriteErrors) return done(new Error(errorMessage(error), { cause: error }));
+      this.#releaseReservation();
     }
     this.#bytesSentBeforeWrite = this.bytesSent;
     done();

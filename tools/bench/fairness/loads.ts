@@ -38,6 +38,11 @@ export const LOADS: Readonly<Record<string, (user: HostileUser) => Promise<unkno
   },
   presence: (user) =>
     user.flood(...["__enter", "__exit"].map((type) => encode({ type, payload: { topic: user.room } }))),
+  async "live subscribers"(user) {
+    await user.openAll((socket) => socket.say({ type: "__subscribe", payload: { topic: `${user.room}.*` } }));
+    // The hub cannot deliver events together if their topics differ.
+    await user.publish(900, 10, [`${user.room}.a`, `${user.room}.b`]);
+  },
   async "slow subscribers"(user) {
     await user.openAll((socket) => socket.say({ type: "__subscribe", payload: { topic: user.room } }), 100);
     await user.publish(30, 30_000);
@@ -115,13 +120,13 @@ class HostileUser {
   }
 
   /** Publishes events in the room, at a steady rate. */
-  async publish(perSecond: number, bytes: number): Promise<void> {
+  async publish(perSecond: number, bytes: number, topics = [this.room]): Promise<void> {
     const { connection } = await this.connect();
     discardInput(connection);
-    const frame = encode({ type: this.room, payload: "x".repeat(bytes) });
+    const frames = Buffer.concat(topics.map((type) => encode({ type, payload: "x".repeat(bytes) })));
     for (let sent = 0, startedAt = performance.now();; await sleep(10)) {
-      const due = Math.floor((performance.now() - startedAt) / 1000 * perSecond);
-      await writeAll(connection, Buffer.concat(Array(due - sent).fill(frame)));
+      const due = Math.floor((performance.now() - startedAt) / 1000 * perSecond / topics.length);
+      await writeAll(connection, Buffer.concat(Array(due - sent).fill(frames)));
       sent = due;
     }
   }

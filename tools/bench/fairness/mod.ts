@@ -83,7 +83,8 @@ export async function measureWaits(
   const directory = Deno.makeTempDirSync({ dir: scratch });
   const hostileNames = Array.from({ length: nameCount }, (_, index) => `hostile${index}`);
   const names = ["ann", ...hostileNames];
-  const rights = (name: string) => `pub=chat.${name} sub=chat.${name} sub=chat.${name}.> work=${name}`;
+  const rights = (name: string) =>
+    `pub=chat.${name} pub=chat.${name}.> sub=chat.${name} sub=chat.${name}.> work=${name}`;
   const tokens = `${directory}/tokens`;
   Deno.writeTextFileSync(tokens, names.map((name) => `${name} ${name} ${rights(name)}\n`).join(""), { mode: 0o600 });
   const mqttPort = await freePort();

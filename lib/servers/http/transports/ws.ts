@@ -157,6 +157,8 @@ export class WsConnections {
   readonly #sendBudget = new SendBufferBudget(SEND_BUDGET_BYTES);
   /** Pays for each request until its login, so that a thousand connections do not get a thousand times the turns. */
   readonly #newcomers = new Account();
+  /** Pays in its place after a request without a login, so that a flood of those delays no new connection. */
+  readonly #strangers = new Account(0.5);
   readonly #upgrader: WsUpgrader;
   readonly #logDrop: DropLog;
   readonly #server = createServer({
@@ -293,7 +295,8 @@ export class WsConnections {
     }
     connection.off("close", abort).off("end", abort);
     // A proxy sends the next request for another user.
-    if (!isUpgraded) connection.client = new Client(this.#newcomers);
+    const hasLoggedIn = ![this.#newcomers, this.#strangers].includes(connection.client.account);
+    if (!isUpgraded) connection.client = new Client(hasLoggedIn ? this.#newcomers : this.#strangers);
     connection.pendingRequests--;
     connection.startPhase(undefined);
     if (this.#httpConnections.delete(connection)) this.#httpConnections.add(connection);

@@ -95,6 +95,7 @@ export class WsSocket implements MemoryOwner {
     this.stream = stream;
     this.#memory = memory;
     this.#frames = frames;
+    stream.ignoresWriteErrors = true;
     stream.prependListener("data", ({ length }: Buffer) => this.#reserveMemory(length));
     socket.on("message", () => this.#finishMessage());
     socket.on("close", () => this.#finishMessage());

@@ -13,7 +13,7 @@ import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription
 import type { BusEvent } from "../../../core/event/event.ts";
 import { SubscriptionIndex } from "../../../core/filter/subscription_index.ts";
 import { isTimeSliceOver, queueMacrotask } from "../../../platform/async/event_loop.ts";
-import { FairQueue, LARGE_MESSAGE_BYTES } from "../../../platform/async/fair_share.ts";
+import { FairQueue, getClient, LARGE_MESSAGE_BYTES } from "../../../platform/async/fair_share.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import type { HubContext } from "../context.ts";
 import { type ClientSession, invokeCallback } from "../session/session.ts";
@@ -24,6 +24,9 @@ import { DeliveryGroup } from "./frames.ts";
  * payload and `EVENT_OVERHEAD_BYTES`.
  */
 const MAX_LAG_BYTES = 4 * 1024 * 1024;
+
+/** The part of that lag that limited accounts may cause. No account pays for the deliveries, which all clients await. */
+const MAX_LIMITED_LAG_BYTES = 64 * 1024;
 
 /**
  * Maximum bytes of events that the bus has yet to accept, counted likewise. A short queue keeps one client from
@@ -62,6 +65,8 @@ export class FanOut {
   #receivers: readonly ClientSession[] = [];
   /** Bytes published through the hub since it last had received every event. */
   #lagBytes = 0;
+  /** The part of those bytes that limited accounts have published. */
+  #limitedLagBytes = 0;
   /** Whether the hub is about to close, so that it need not catch up. */
   #isClosing = false;
   /** Bytes published through the hub that the bus has yet to accept. */
@@ -250,8 +255,12 @@ export class FanOut {
   /** Whether publishers must await {@linkcode waitForCapacity}, and check again. The last batch may exceed the limits. */
   get isCongested(): boolean {
     // A bus in another process cannot report that the hub is behind. It has a limit of its own.
-    const isBehind = !this.#isClosing && this.#lagBytes >= MAX_LAG_BYTES && this.caughtUp === false;
-    return isBehind || this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES;
+    return (!this.#isClosing && this.#exceedsLag(getClient()?.account.isLimited) && this.caughtUp === false) ||
+      this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES;
+  }
+
+  #exceedsLag(isLimited: boolean | undefined): boolean {
+    return this.#lagBytes >= MAX_LAG_BYTES || (isLimited === true && this.#limitedLagBytes >= MAX_LIMITED_LAG_BYTES);
   }
 
   /** Resolves when the bus may have capacity again. The accounts of the waiting publishers take turns. */
@@ -267,6 +276,7 @@ export class FanOut {
   async publishBatch(events: readonly BatchEvent[], bytes: number, options?: BatchOptions): Promise<PublishResult[]> {
     while (this.isCongested) await this.waitForCapacity();
     this.#lagBytes += bytes;
+    if (getClient()?.account.isLimited) this.#limitedLagBytes += bytes;
     this.#inFlightBytes += bytes;
     const results = await this.#context.monitor.publishBatch(events, options);
     const publishedCount = results.filter((result) => !(result instanceof Error)).length;
@@ -276,7 +286,7 @@ export class FanOut {
     // Wake the publishers only once there is capacity for many events.
     if (this.#inFlightBytes <= MAX_IN_FLIGHT_BYTES / 2) this.#wakePublishers();
     // All other publishers may wait for the hub, which can catch up without a further event.
-    if (this.#inFlightBytes === 0 && this.#lagBytes >= MAX_LAG_BYTES) this.catchUp().then(() => this.resetLag());
+    if (this.#inFlightBytes === 0 && this.#exceedsLag(true)) this.catchUp().then(() => this.resetLag());
     return results;
   }
 
@@ -288,8 +298,8 @@ export class FanOut {
 
   /** Wakes the publishers that wait because the hub is behind. */
   resetLag(): void {
-    if (this.#lagBytes === 0) return;
-    this.#lagBytes = 0;
+    if (this.#lagBytes + this.#limitedLagBytes === 0) return;
+    this.#lagBytes = this.#limitedLagBytes = 0;
     this.#wakePublishers();
   }
 

@@ -1,5 +1,7 @@
 /** A hub answers a client while others flood it. */
 import assert from "node:assert/strict";
+import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { openBus } from "../../../../mod.ts";
 import { writeAll } from "../../../servers/hub/bytes_reader.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import {
@@ -10,7 +12,8 @@ import {
   type SentFrame,
 } from "../../../servers/hub/raw_websocket.ts";
 import { useTransport } from "../../../servers/hub/transport.ts";
-import { until } from "../../../support/deadline.ts";
+import { until, within } from "../../../support/deadline.ts";
+import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 useTransport("ws");
@@ -87,4 +90,17 @@ Deno.test("a hub reports the name that exceeds --limit cpu, and answers another 
     return report !== undefined;
   });
   assert.match(report ?? "", /"eve" is limited to 10 percent of the server's time.*--limit cpu=N/);
+});
+
+Deno.test("a hub stores all events of a restricted client that leaves without reading its receipts", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openBus(`sqlite:${directory.path}/bus.db`);
+  await using hub = await serveHub(bus, { port: 0, transport: "ws", tokens: await Tokens.parse("ann ann pub=a") });
+  await using events = bus.subscribe("a");
+  await events.ready;
+  {
+    using ann = await RawWebSocket.connect(Number(new URL(hub.url).port), { headers: { Authorization: "Bearer ann" } });
+    await ann.say(...Array.from({ length: 300 }, (_, ref) => ({ type: "a", payload: "x".repeat(50), ref })));
+  }
+  await within(take(events, 300), "the events");
 });
