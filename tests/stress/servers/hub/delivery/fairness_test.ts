@@ -82,6 +82,27 @@ Deno.test("names take turns to open their groups, however many connections each 
   await hub.close();
 });
 
+/** A bus whose subscribers are always behind. */
+class LaggingBus extends MemoryBus {
+  override subscribe(...args: Parameters<MemoryBus["subscribe"]>): Subscription {
+    return Object.defineProperty(super.subscribe(...args), "caughtUp", { value: false });
+  }
+}
+
+Deno.test("a restricted name stops publishing long before a full token does, while the hub is behind", async () => {
+  await using bus = new LaggingBus();
+  const hub = new Hub(bus);
+  await hub.ready;
+  const socket = new ManualSocket();
+  hub.addConnection(socket, { access: new Access({ name: "eve", publish: ["a"] }) });
+  for (let i = 0; i < 1000; i++) hub.receive(socket, JSON.stringify({ type: "a", payload: i }));
+  await until("the first events", () => hub.stats.published >= 200);
+  for (let i = 0; i < 1000; i++) await hub.publish("b", "");
+  assert(hub.stats.published < 1300, `${hub.stats.published} events were published`);
+  await hub.close();
+  assert.equal(hub.stats.published, 2000);
+});
+
 /** A bus that cannot report whether a subscription has returned all events, as one in another process. */
 class RemoteBus extends MemoryBus {
   override subscribe(...args: Parameters<MemoryBus["subscribe"]>): Subscription {
