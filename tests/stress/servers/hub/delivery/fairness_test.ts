@@ -1,5 +1,6 @@
 /** One client cannot take the hub's time or memory from the others, nor end their connections. */
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
 import { isTimeSliceOver } from "../../../../../lib/platform/async/event_loop.ts";
 import { LARGE_MESSAGE_BYTES } from "../../../../../lib/platform/async/fair_share.ts";
@@ -97,7 +98,7 @@ Deno.test("a restricted name stops publishing long before a full token does, whi
   hub.addConnection(socket, { access: new Access({ name: "eve", publish: ["a"] }) });
   for (let i = 0; i < 1000; i++) hub.receive(socket, JSON.stringify({ type: "a", payload: i }));
   await until("the first events", () => hub.stats.published >= 200);
-  for (let i = 0; i < 1000; i++) await hub.publish("b", "");
+  for (let i = 0; i < 1000; i++) await Promise.all([hub.publish("b", ""), setImmediate()]);
   assert(hub.stats.published < 1300, `${hub.stats.published} events were published`);
   await hub.close();
   assert.equal(hub.stats.published, 2000);
