@@ -154,8 +154,8 @@ async function resumeWaiters(): Promise<void> {
   for (let now; waiters.size > 0 && (now = performance.now()) < sliceEnd;) {
     deadline = Math.min(sliceEnd, now + TIME_SLICE_MS / waiters.size);
     waiters.shift()?.();
-    // Lets the resumed task's microtask run first.
-    await undefined;
+    // Lets the resumed task run first. That takes two microtasks if it has waited in the queue of an account.
+    await Promise.resolve().then();
   }
   isTimeSliceScheduled = false;
   if (waiters.size === 0) return;

@@ -50,6 +50,8 @@ const longTurnDebtors = /* @__PURE__ */ new Set<Account>();
 
 /** Pays for the time of the event loop. */
 export class Account {
+  /** Resolves at the last turn that a task awaits, unless the account is limited. */
+  lastTurn: Promise<void> = Promise.resolve();
   readonly #share: number;
   readonly #onThrottled: (() => void) | undefined;
   /** When the account will have earned the time that it has used, on the clock of `performance.now()`. */
@@ -210,7 +212,10 @@ export function isTurnOver(): boolean {
 
 /** Waits for the next turn of the running task's account. Then do one step without checking again. */
 export function waitForTurn(): Promise<void> {
-  if (getClient() === undefined) return yieldToEventLoop();
+  const account = getClient()?.account;
+  if (account === undefined) return yieldToEventLoop();
+  // Such an account takes turns with the shared loops, too. So live events slow down until its replay has caught up.
+  if (!account.isLimited) return account.lastTurn = account.lastTurn.then(yieldToEventLoop);
   queueMicrotask(dispatchTurns);
   return shortTurns.wait();
 }

@@ -97,13 +97,11 @@ export class NodeStream extends Duplex {
     if (count === length) this.#resizeReadBuffer(Math.min(2 * length, maxBytes));
     else if (count < length / 8) this.#resizeReadBuffer(MIN_READ_BYTES);
     this.bytesRead += count;
-    await runFor(this.client, () => this.#pushInTurn(chunk));
-  }
-
-  /** All that the bytes cause happens in the client's turn: parsing, answers to pings, and refusals. */
-  async #pushInTurn(chunk: Buffer): Promise<void> {
-    if (isTurnOver()) await waitForTurn();
-    this.push(chunk);
+    // All that the bytes cause happens in the client's turn: parsing, answers to pings, and refusals.
+    await runFor(this.client, async () => {
+      if (isTurnOver()) await waitForTurn();
+      this.push(chunk);
+    });
   }
 
   #resizeReadBuffer(bytes: number): void {

@@ -11,7 +11,7 @@ import { LOAD_CORE, pinToCore, Server } from "../server.ts";
 import { LOADS } from "./loads.ts";
 
 /** How long a load runs once it has connected, in milliseconds. The measurement also covers the connecting. */
-const LOAD_MS = 5000;
+const LOAD_MS = 4000;
 
 /** Time between two measurements, in milliseconds. */
 const PAUSE_MS = 100;

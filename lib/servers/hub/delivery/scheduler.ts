@@ -26,7 +26,7 @@ const WRITES_PER_SLICE = 256;
  * Live events that the hub delivers even in an expired time slice, and the time budget for them. A replay
  * or a listing can use up every time slice. The hub would then deliver one live event in each.
  *
- * A replay sends more in its shortest turn. It must be faster than the live events, or it never catches up.
+ * A replay sends four times as many in a turn. It must be faster than the live events, or it never catches up.
  */
 const MIN_LIVE_EVENTS_PER_SLICE = 8;
 const LIVE_BUDGET_MS = 2;

@@ -16,7 +16,7 @@
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { FilterTree } from "../../../core/filter/filter.ts";
-import { isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../../platform/async/fair_share.ts";
+import { getClient, isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../../platform/async/fair_share.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
@@ -26,6 +26,9 @@ import type { HubContext } from "../context.ts";
 import type { FanOut, RecentEvent } from "../delivery/fan_out.ts";
 import { ReplaySearch } from "./search.ts";
 import type { ClientSession } from "./session.ts";
+
+/** Number of events that a replay sends in a row, in one write. It must be faster than the live events to catch up. */
+const EVENTS_PER_TURN = 32;
 
 /** Milliseconds between two polls. They double up to a limit, which is low while the client awaits an answer. */
 const MIN_POLL_INTERVAL_MS = 4;
@@ -147,21 +150,22 @@ export class Replay {
     // A bus in another process cannot report that it has caught up. The answer then means that no event will be missed.
     if (subscription.caughtUp === undefined) this.#confirmSubscription();
     this.#pollToJoin(subscription);
-    while (!this.#hasEnded) {
+    for (let count = 1; !this.#hasEnded; count++) {
       await this.#session.waitForCapacity();
       if (!this.#hasEnded) this.#tryToJoin(subscription.position);
-      if (!this.#hasEnded) await this.#sendNext(subscription, search);
+      if (!this.#hasEnded) await this.#sendNext(subscription, search, count);
     }
   }
 
   /** This is a function of its own so that the event does not stay in memory while the loop waits. */
-  async #sendNext(subscription: ResumableSubscription, search: ReplaySearch | undefined): Promise<void> {
+  async #sendNext(subscription: ResumableSubscription, search: ReplaySearch | undefined, count: number): Promise<void> {
     const next = this.#pendingRead = subscription.next();
     if (subscription.caughtUp) this.#onCaughtUp(subscription.position);
     const { value: event } = await next;
     this.#pendingRead = undefined;
-    // One event can wake thousands of replays.
-    if (isTurnOver()) await waitForTurn();
+    // One event can wake thousands of replays, so that of a limited account checks each time.
+    const mayYield = count % EVENTS_PER_TURN === 0 || getClient()?.account.isLimited;
+    if (mayYield && isTurnOver()) await waitForTurn();
     if (this.#hasEnded) return;
     if (event === undefined) return this.#finish();
     if (this.#isCancelled(event)) return;
