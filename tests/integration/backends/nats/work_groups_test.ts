@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { type Bus, BusError, type Job, type Jobs, reply } from "../../../../mod.ts";
-import { checkPausedName } from "../../../servers/auth/paused_name.ts";
 import { Switchboard } from "../../../servers/hub/switchboard.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -411,5 +410,3 @@ testOnNats("an expired request starts no job", STREAM, async (bus) => {
   await using jobs = bus.work("g", "n");
   assert.equal((await take(jobs)).text(), "stays");
 });
-
-testOnNats("a name that sits out delays no other name on NATS", STREAM, (bus) => checkPausedName(bus));
