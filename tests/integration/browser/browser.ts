@@ -34,9 +34,14 @@ export async function connected(page: Page): Promise<void> {
   await page.locator('#connection[data-state="connected"]').waitFor();
 }
 
+/** Chromium's errors for a request to a hub that is killed. Which one it reports depends on how far the request was. */
+const CONNECTION_ERROR =
+  "net::ERR_(CONNECTION_\\w+|SOCKET_NOT_CONNECTED|EMPTY_RESPONSE|CONTENT_LENGTH_MISMATCH|INCOMPLETE_CHUNKED_ENCODING)";
+
 /** Messages that a browser logs when a hub is unreachable or asks for a token. No page can prevent them. */
-const EXPECTED =
-  /^(WebSocket connection to '[^']*' failed|Failed to load resource: (net::ERR_(CONNECTION|EMPTY_RESPONSE)|.*\b401\b))/;
+const EXPECTED = new RegExp(
+  `^(WebSocket connection to '[^']*' failed|Failed to load resource: (${CONNECTION_ERROR}|.*\\b401\\b))`,
+);
 
 /** Opens tabs and records their errors. */
 export class Tabs implements AsyncDisposable {
