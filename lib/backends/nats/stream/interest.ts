@@ -20,6 +20,11 @@ const LINGER_MS = 1000;
 export class StreamInterest {
   /** Whether the tail should replace its consumer. */
   hasChanged = false;
+  /**
+   * Exists from a lost connection until the next consumer has caught up. That consumer reads the skipped events again,
+   * also for filters that have been added since.
+   */
+  recovery: PromiseWithResolvers<void> | undefined;
   readonly #stream: Stream;
   /** Number of filters for each coarse filter. */
   readonly #referenceCounts = new Map<string, number>();
@@ -35,7 +40,11 @@ export class StreamInterest {
 
   constructor(stream: Stream) {
     this.#stream = stream;
-    stream.connection.addListener({ onDisconnect: this.#resolveAllPending, onLost: this.#resolveAllPending });
+    const onDisconnect = () => {
+      if (this.isFollowed) this.recovery ??= Promise.withResolvers();
+      this.#resolveAllPending();
+    };
+    stream.connection.addListener({ onDisconnect, onLost: this.#stopWaiting });
   }
 
   /** Whether a tail follows these events. */
@@ -95,7 +104,7 @@ export class StreamInterest {
     signal.addEventListener("abort", () => {
       clearTimeout(this.#lingerTimer);
       this.#onChange = this.#lingerTimer = undefined;
-      this.#resolveAllPending();
+      this.#stopWaiting();
     });
   }
 
@@ -115,14 +124,25 @@ export class StreamInterest {
   confirm(): void {
     if (!this.#stream.connection.isConnected) return;
     this.#confirmedSubjects = this.#subjects;
+    this.#endRecovery();
     for (const coarse of this.#pending.keys()) if (this.#isDelivered(coarse)) this.#resolvePending(coarse);
   }
 
   /** Subscribers do not wait for a server that is unreachable. They receive all events of the next consumer. */
-  readonly #resolveAllPending = () => {
+  #resolveAllPending(): void {
     this.#confirmedSubjects = undefined;
     for (const coarse of this.#pending.keys()) this.#resolvePending(coarse);
+  }
+
+  readonly #stopWaiting = () => {
+    this.#resolveAllPending();
+    this.#endRecovery();
   };
+
+  #endRecovery(): void {
+    this.recovery?.resolve();
+    this.recovery = undefined;
+  }
 
   #isDelivered(coarse: string): boolean {
     const subject = filterToSubject(this.#stream.prefix, coarse);

@@ -38,13 +38,15 @@ export class StreamSources {
   }
 
   /** Returns the source of a subscription; a promise if the tail has yet to read its events. */
-  open({ filters, isLive, signal }: LogQuery): StreamSource | Promise<StreamSource> {
+  open({ filters, from, isLive, signal }: LogQuery): StreamSource | Promise<StreamSource> {
     const listSubjects = () => this.#stream.toFilterSubjects(filters);
     if (!isLive || !this.#interest.isFollowed) return { tails: this.#fixedFilterTails, listSubjects };
     const { tails, add } = this.select(signal);
     const adding = filters.flatMap((filter) => add(filter) ?? []);
     const source = { tails, listSubjects };
-    return adding.length === 0 ? source : Promise.all(adding).then(() => source);
+    if (from === "now") return adding.length === 0 ? source : Promise.all(adding).then(() => source);
+    // After an outage, the tail may repeat stored events that this subscription would have read by then.
+    return Promise.all(adding).then(() => this.#interest.recovery?.promise).then(() => source);
   }
 
   /** Returns the source of a selection. Its filters are deleted when the signal is aborted. */
