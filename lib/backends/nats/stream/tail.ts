@@ -86,6 +86,7 @@ export async function followStream(
       offset = await consumer.skipPassed(offset);
     } catch (error) {
       if (!(error instanceof ConsumerLostError)) throw error;
+      listener.reportInterruption();
     }
   }
 }

@@ -28,6 +28,8 @@ export interface TailListener<Offset> {
   start(head: Offset): void;
   /** Adds the next entries. If the store has lost its last events, a gap may lead back to an earlier offset. */
   append(page: Page<Offset>): void;
+  /** Reports that the store may have lost its last events, and may have given their offsets to new ones. */
+  reportInterruption(): void;
 }
 
 /**
@@ -128,6 +130,10 @@ class Tail<Offset> implements TailListener<Offset> {
       notifyInBatches(readers, (reader, timeSlice) => reader.push(entry, timeSlice));
     }
     this.reached = reached;
+  }
+
+  reportInterruption(): void {
+    for (const reader of this.readers) reader.verifyOffset();
   }
 
   leave(reader: TailReader<Offset>, filters: readonly string[]): void {
@@ -244,6 +250,13 @@ export class TailReader<Offset> implements BudgetedQueue {
     if (entry === undefined) return;
     this.bufferedBytes -= entry.bytes;
     this.#tail.backlog.delete(entry);
+  }
+
+  /** The tail verifies only its own offset. So a subscription that is ahead detaches, and looks up its own in the log. */
+  verifyOffset(): void {
+    if (this.state !== "following") return;
+    if (this.#isAfter(this.#tail.reached)) this.#detach(this.#ownOffset, true);
+    else this.#ownOffset = undefined;
   }
 
   /** Drops the queued entries, and detaches. */

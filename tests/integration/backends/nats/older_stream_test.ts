@@ -167,6 +167,22 @@ Deno.test("a subscriber gets the events that replace lost ones of other topics",
   for (const events of [first, second]) assert.deepEqual(await client.read(events), listTexts("new", 7));
 });
 
+Deno.test("a subscriber that has begun after lost events of other topics gets those that replace them", async () => {
+  await using server = await startBackedUpServer();
+  await using client = await connect(server.url, "directly");
+  await using first = client.subscribe();
+  await first.ready;
+  // The consumer that both share passes these only at its next heartbeat.
+  await server.publish(listTexts("lost", 5), "other");
+  const stored = client.subscribe({ from: "start", until: "now" });
+  await client.read(stored);
+  await using second = client.subscribe({ from: { after: stored.position ?? "" } });
+  await second.ready;
+  await server.restore([...listTexts("new", 7), "end"]);
+  // Its position is lost, too, unless that heartbeat has come.
+  assert.deepEqual((await client.read(second)).filter((text) => text !== "GAP"), listTexts("new", 7));
+});
+
 Deno.test("a subscriber gets one gap and all new events if the stream loses events during its replay", async () => {
   await using server = await startBackedUpServer();
   await server.publish(listTexts("lost", 1000));

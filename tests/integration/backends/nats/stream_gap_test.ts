@@ -38,6 +38,7 @@ for (const filter of ["n", ">"]) {
     const stop = new AbortController();
     const listener: TailListener<Offset> = {
       start() {},
+      reportInterruption() {},
       append({ entries }) {
         for (const { offset, content } of entries) {
           if (content instanceof GapError) arrived.push(`gap up to ${parseEventId(content.until.id).sequence}`);
