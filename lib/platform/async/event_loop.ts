@@ -144,6 +144,11 @@ export function yieldToEventLoop(): Promise<void> {
   });
 }
 
+/** Whether a task waits in {@linkcode yieldToEventLoop}. */
+export function hasWaitingTasks(): boolean {
+  return waiters.size > 0;
+}
+
 function scheduleTimeSlice(): void {
   isTimeSliceScheduled = true;
   queueTimeSlice(resumeWaiters);

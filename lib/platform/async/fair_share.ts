@@ -26,7 +26,7 @@
  * @module
  */
 import { type AsyncStorage, getNodeProcess } from "../runtime/node.ts";
-import { isTimeSliceOver, queueTimeSlice, TIME_SLICE_MS, yieldToEventLoop } from "./event_loop.ts";
+import { hasWaitingTasks, isTimeSliceOver, queueTimeSlice, TIME_SLICE_MS, yieldToEventLoop } from "./event_loop.ts";
 import { Queue } from "./queue.ts";
 import { sleep } from "./timers.ts";
 
@@ -252,7 +252,8 @@ async function dispatchTurns(): Promise<void> {
     await new Promise<void>(queueTimeSlice);
     const sliceEnd = performance.now() + TIME_SLICE_MS;
     do await runTurn(shortTurns); while (shortTurns.size > 0 && performance.now() < sliceEnd);
-    if (shortTurns.size === 0 || performance.now() >= nextLongTurnAt) await runTurn(longTurns);
+    const isIdle = shortTurns.size === 0 && !hasWaitingTasks();
+    if (isIdle || performance.now() >= nextLongTurnAt) await runTurn(longTurns);
   }
   isDispatching = false;
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
-import { waitForLongTurn } from "../../../lib/platform/async/fair_share.ts";
+import { Client, runFor, waitForLongTurn } from "../../../lib/platform/async/fair_share.ts";
 
 let now = 1000;
 performance.now = () => now;
@@ -63,17 +63,19 @@ Deno.test("short work is soon done while other clients have long work", async ()
   await stop();
 });
 
-Deno.test("long steps take half of the time while other work waits", async () => {
-  const { stop } = startWork(20);
-  const began = now;
-  // As in a server, an async function waits for the turn. The step begins only when that function has returned.
-  const turn = async () => await waitForLongTurn();
-  const longSteps = 100;
-  await Promise.all(Array.from({ length: longSteps }, async () => {
-    await turn();
-    now += 5;
-  }));
-  const share = longSteps * 5 / (now - began);
-  assert(share > 0.4 && share < 0.55, `long steps took ${share} of the time`);
-  await stop();
-});
+for (const stepMs of [5, 20]) {
+  Deno.test(`long steps of ${stepMs} ms take half of the time while other work waits`, async () => {
+    const { stop } = startWork(20);
+    const began = now;
+    // As in a server, an async function waits for a client's turn. The step begins only when it has returned.
+    const turn = async () => await runFor(new Client(), waitForLongTurn);
+    const longSteps = 100;
+    await Promise.all(Array.from({ length: longSteps }, async () => {
+      await turn();
+      now += stepMs;
+    }));
+    const share = longSteps * stepMs / (now - began);
+    await stop();
+    assert(share > 0.4 && share < 0.55, `long steps took ${share} of the time`);
+  });
+}
