@@ -75,10 +75,11 @@ export class PausedAccount extends Account implements Disposable {
   }
 
   /** Lets the account take turns until a function has finished. */
-  async runUnpaused(run: () => Promise<unknown>): Promise<void> {
+  async runUnpaused<Result>(run: () => Promise<Result>): Promise<Result> {
     this[Symbol.dispose]();
-    await run();
+    const result = await run();
     this.#pause = Promise.withResolvers();
+    return result;
   }
 
   /** Ends the pause. */

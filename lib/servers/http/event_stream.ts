@@ -11,7 +11,7 @@ import { REJECT_ON_LOSS } from "../../core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import type { BusEvent, EventKey } from "../../core/event/event.ts";
 import { queueMacrotask } from "../../platform/async/event_loop.ts";
-import { isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../platform/async/fair_share.ts";
+import { getClient, isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../platform/async/fair_share.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
 import { type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
@@ -210,6 +210,9 @@ export class EventStream {
       this.#pendingRecord = undefined;
       batch.push(record);
       bytes += record.length;
+      // The turn may have ended during the wait for the first record. Streams without limits go on together, since they
+      // then share the formatting of each event.
+      if (batch.length === 1 && getClient()?.account.isLimited && isTurnOver()) await waitForTurn();
       deadline ??= waitForMacrotask();
     }
     return false;
