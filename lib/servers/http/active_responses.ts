@@ -39,8 +39,8 @@ export interface ResponseClient {
   readonly filters: readonly string[];
   /** The work group that it works in. */
   readonly group?: string;
-  /** Whether the client may still have the response after its permissions have changed to these. */
-  readonly mayRead: (access: Access) => boolean;
+  /** Whether the client keeps the response with new permissions. By default, these must allow all its filters. */
+  readonly mayRead?: (access: Access) => boolean;
 }
 
 /** The fields of a client that `GET /connections` reports. */
@@ -153,12 +153,10 @@ export class ActiveResponses {
     const client = this.#registerClient(summarizeClient(reader), response);
     client.filters = reader.filters.length;
     const removeConnection = this.#access.limiter.addConnection(reader.access);
-    const watch = this.#access.watchAccess(
-      reader.request,
-      (changed, reason = "the permissions of the token have changed") => {
-        if (changed === undefined || !reader.mayRead(changed)) this.#drop(response, reason);
-      },
-    );
+    const { request, filters, mayRead = (access) => filters.every((filter) => access.maySubscribe(filter)) } = reader;
+    const watch = this.#access.watchAccess(request, (changed, reason = "the permissions of the token have changed") => {
+      if (changed === undefined || !mayRead(changed)) this.#drop(response, reason);
+    });
     client.release = () => {
       watch.stop();
       removeConnection();

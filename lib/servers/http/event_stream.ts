@@ -63,9 +63,7 @@ export function openEventStream(
   client: Omit<ResponseClient, "filters" | "mayRead">,
   options: StreamSelection & Pick<EventStreamOptions, "bus" | "format" | "accepts" | "warning">,
 ): EventStream {
-  const { filters } = options;
-  const mayRead: ResponseClient["mayRead"] = (changed) => filters.every((filter) => changed.maySubscribe(filter));
-  const stream: EventStream = responses.add({ ...client, filters, mayRead }, () =>
+  const stream: EventStream = responses.add({ ...client, filters: options.filters }, () =>
     new EventStream({
       ...options,
       mayReceive: (topic, payload) => client.access?.mayReceive(topic, payload) ?? true,

@@ -29,7 +29,7 @@ Deno.test("if all event streams have more than a million filters, the one with t
   const ended: number[] = [];
   const open = (count: number) => {
     const filters = Array<string>(count).fill("color");
-    const reader = { request, access: undefined, kind: "stream", filters, mayRead: () => true } as const;
+    const reader = { request, access: undefined, kind: "stream", filters } as const;
     const answer = answers.add(reader, () => ({
       end: () => {
         ended.push(count);

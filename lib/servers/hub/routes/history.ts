@@ -42,14 +42,7 @@ async function readPage(
   const controller = new AbortController();
   const end = (reason = "this hub is closing") =>
     controller.abort(new HttpError(503, `cannot read the page: ${reason}; retry later`));
-  const response = responses.add({
-    request,
-    access,
-    address,
-    kind: "poll",
-    filters,
-    mayRead: (changed) => changed.maySubscribe(filter),
-  }, () => ({ end }));
+  const response = responses.add({ request, access, address, kind: "poll", filters }, () => ({ end }));
   request.signal.addEventListener("abort", () => end("the client has left"));
   try {
     return await readHistoryPage(bus, {

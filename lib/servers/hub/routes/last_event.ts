@@ -54,24 +54,13 @@ export async function serveLastEvent(
   const mayReceive = ({ payload }: BusEvent) => access?.mayReceive(topic, payload) ?? true;
   const last = stored !== undefined && mayReceive(stored) ? stored : undefined;
   const isModified = last !== undefined && !matchesEtag(last, ifNoneMatch);
-  const next = isModified || waitMs === 0 ? undefined : await responses.waitForEvent(
-    {
-      request,
-      access,
-      address,
-      kind: "poll",
-      filters: [topic],
-      mayRead: (changedAccess) => changedAccess.maySubscribe(topic),
-    },
-    waitMs,
-    (signal) =>
-      waitForNextEvent(
-        bus,
-        topic,
-        (event) => (last === undefined || isNewer(event, last)) && mayReceive(event),
-        signal,
-      ),
-  );
+  const client = { request, access, address, kind: "poll", filters: [topic] } as const;
+  const next = isModified || waitMs === 0 ? undefined : await responses.waitForEvent(client, waitMs, async (signal) => {
+    // The subscription replays the latest event, so an event published since `findLastEvent` returned is not missed.
+    for await (const event of bus.subscribe(topic, { from: "latest", signal, ...REJECT_ON_LOSS })) {
+      if ((last === undefined || isNewer(event, last)) && mayReceive(event)) return event;
+    }
+  });
   const event = next ?? last;
   if (event === undefined) throw new HttpError(404, `there is no event of ${JSON.stringify(topic)} on this bus`);
   if (matchesEtag(event, ifNoneMatch)) {
@@ -90,19 +79,6 @@ async function findLastEvent(bus: Bus, topic: string): Promise<BusEvent | undefi
     if (last === undefined || isNewer(event, last)) last = event;
   }
   return last;
-}
-
-/** Waits for the first event that satisfies `predicate`. */
-async function waitForNextEvent(
-  bus: Bus,
-  topic: string,
-  predicate: (event: BusEvent) => boolean,
-  signal: AbortSignal,
-): Promise<BusEvent | undefined> {
-  // The subscription replays the latest event, so an event published since `findLastEvent` returned is not missed.
-  for await (const event of bus.subscribe(topic, { from: "latest", signal, ...REJECT_ON_LOSS })) {
-    if (predicate(event)) return event;
-  }
 }
 
 /**

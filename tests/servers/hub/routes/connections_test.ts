@@ -98,7 +98,7 @@ Deno.test("only a client that may do everything can list the connections", async
 Deno.test("a client that polls stays connected between two requests, and leaves after a while", async () => {
   const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, { pollGraceMs: 100 });
   const request = new Request("http://localhost/");
-  const reader = { request, access: undefined, kind: "poll", filters: ["color"], mayRead: () => true } as const;
+  const reader = { request, access: undefined, kind: "poll", filters: ["color"] } as const;
   const nothing = (): Promise<BusEvent | undefined> => Promise.resolve(undefined);
   const poll = () => answers.waitForEvent(reader, 60_000, nothing);
   await Promise.all([poll(), poll()]);
