@@ -22,7 +22,7 @@ import type { BusEvent } from "../../core/event/event.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { toError, warn } from "../../platform/runtime/errors.ts";
-import { catchRefusal, ROW_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
+import { catchRefusal, CHANGE_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import { systemClock, type Timer } from "../../platform/time/clock.ts";
 import "../../platform/time/register_croner.ts";
@@ -165,7 +165,7 @@ export class SqliteBus extends AbstractBus {
   async #store(batch: readonly (NewEvent | Error)[], { stopOnFailure }: BatchOptions = {}): Promise<PublishResult[]> {
     const events = batch.filter((event): event is NewEvent => !(event instanceof Error));
     const sync = events.some(({ sync }) => sync ?? this.#sync);
-    const bytes = events.reduce((sum, { payload }) => sum + payload.length + ROW_OVERHEAD_BYTES, 0);
+    const bytes = events.reduce((sum, { payload }) => sum + payload.length + CHANGE_OVERHEAD_BYTES, 0);
     try {
       const connection = await this.#connect();
       const results = await connection.append((appender) => {

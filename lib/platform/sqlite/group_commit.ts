@@ -11,8 +11,8 @@ import { isLocked } from "./sqlite.ts";
 /** Bytes after which a transaction takes no more changes. It holds the lock, and blocks the event loop. */
 const MAX_TRANSACTION_BYTES = 1024 * 1024;
 
-/** Bytes that a row counts besides its payload. */
-export const ROW_OVERHEAD_BYTES = 1024;
+/** Bytes that a change of one row counts besides its payload. */
+export const CHANGE_OVERHEAD_BYTES = 1024;
 
 /** Options of a change. */
 export interface ChangeOptions<Kind> {
@@ -20,7 +20,7 @@ export interface ChangeOptions<Kind> {
   readonly kind: Kind;
   /** Whether its transaction waits for the disk. `@default {true}` */
   readonly sync?: boolean;
-  /** The approximate bytes that it writes. `@default {ROW_OVERHEAD_BYTES}` */
+  /** The approximate bytes that it writes. `@default {CHANGE_OVERHEAD_BYTES}` */
   readonly bytes?: number;
   /** Whether to commit without waiting for other changes. The first wait loads Node's timers. `@default {false}` */
   readonly isAlone?: boolean;
@@ -64,7 +64,7 @@ export class CommitQueue<Kind> {
 
   /** Calls a function in the next transaction, and resolves with its result once that is stored. */
   run<Result>(change: () => Result, options: ChangeOptions<Kind>): Promise<Result> {
-    const { kind, sync = true, bytes = ROW_OVERHEAD_BYTES, isAlone = false } = options;
+    const { kind, sync = true, bytes = CHANGE_OVERHEAD_BYTES, isAlone = false } = options;
     return new Promise((resolve, reject) => {
       let outcome: Result | BusError;
       const apply = () => outcome = catchRefusal(change);
