@@ -1,26 +1,21 @@
 /** A subscriber that shares the consumer of a selection, and begins while that consumer is being replaced. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { parsePosition } from "../../../../lib/backends/nats/event_id.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { until } from "../../../support/deadline.ts";
 import { takeTexts } from "../../../support/reading.ts";
+import { startTcpProxy } from "../../../support/tcp_proxy.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const STREAM = { stream: "EVENTS", createStream: true };
 
 /** Starts a proxy for a server. After an outage, it acts as a cluster does that cannot place consumers yet. */
 async function startProxy(serverPort: number) {
-  const sockets = new Set<Socket>();
   let isUp = true;
   let refusals = 0;
   const firstRefusal = Promise.withResolvers<void>();
-  const proxy = createServer((client) => {
+  const proxy = await startTcpProxy(serverPort, (client, server) => {
     if (!isUp) return client.destroy();
-    const server = connect(serverPort, "127.0.0.1");
-    const close = () => [client, server].forEach((socket) => socket.destroy());
-    for (const socket of [client, server]) sockets.add(socket.on("error", close).on("close", close));
     server.pipe(client);
     client.setEncoding("latin1").on("data", (text: string) => {
       // No responder has the changed subject.
@@ -29,25 +24,20 @@ async function startProxy(serverPort: number) {
       server.write(isRefused ? text.replace("$JS.API.CONSUMER", "$NO.API.CONSUMER") : text, "latin1");
     });
   });
-  await once(proxy.listen(0, "127.0.0.1"), "listening");
   return {
-    // A server on TCP has such an address.
-    url: `nats://127.0.0.1:${(proxy.address() as AddressInfo).port}/ollie`,
+    ...proxy,
+    url: `nats://127.0.0.1:${proxy.port}/ollie`,
     /** Closes all connections. Resolves when the client has noticed that, and tries again. */
     async beginOutage() {
       isUp = false;
-      for (const socket of sockets) socket.destroy();
-      await once(proxy, "connection");
+      proxy.closeConnections();
+      await proxy.waitForConnection();
     },
     /** Resolves when the client has reconnected, and has failed to create a consumer. It will fail some more times. */
     async endOutage() {
       isUp = true;
       refusals = 4;
       await firstRefusal.promise;
-    },
-    [Symbol.dispose]() {
-      for (const socket of sockets) socket.destroy();
-      proxy.close();
     },
   };
 }
