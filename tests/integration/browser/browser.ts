@@ -35,8 +35,7 @@ export async function connected(page: Page): Promise<void> {
 }
 
 /** Chromium's errors for a request to a hub that is killed. Which one it reports depends on how far the request was. */
-const CONNECTION_ERROR =
-  "net::ERR_(CONNECTION_\\w+|SOCKET_NOT_CONNECTED|EMPTY_RESPONSE|CONTENT_LENGTH_MISMATCH|INCOMPLETE_CHUNKED_ENCODING)";
+const CONNECTION_ERROR = "net::ERR_(CONNECTION|SOCKET_NOT_CONNECTED|EMPTY_RESPONSE)";
 
 /** Messages that a browser logs when a hub is unreachable or asks for a token. No page can prevent them. */
 const EXPECTED = new RegExp(
