@@ -128,7 +128,7 @@ export class StreamInterest {
     for (const coarse of this.#pending.keys()) if (this.#isDelivered(coarse)) this.#resolvePending(coarse);
   }
 
-  /** Subscribers do not wait for a server that is unreachable. They receive all events of the next consumer. */
+  /** A new filter does not wait for a server that is unreachable. It receives all events of the next consumer. */
   #resolveAllPending(): void {
     this.#confirmedSubjects = undefined;
     for (const coarse of this.#pending.keys()) this.#resolvePending(coarse);
