@@ -3,6 +3,7 @@
  * exports functions that register the same test bodies for any backend. They use only the public API.
  */
 import type { Bus } from "../core/bus/bus.ts";
+import { isDeno } from "../platform/runtime/system.ts";
 import { HubBus, serveHub } from "../servers/hub/mod.ts";
 import { NinepBus, serveNinep } from "../servers/ninep/mod.ts";
 
@@ -48,6 +49,14 @@ export const ninep: Access = {
   connect: (_, port) => new NinepBus(`tcp:127.0.0.1:${port}`),
 };
 
+/** The ways to reach a bus in this runtime. Only Deno has 9P. */
+export const ACCESSES: Readonly<Record<string, Access>> = isDeno ? { direct, hub, ninep } : { direct, hub };
+
+/** Whether this runtime has a way to reach a bus. */
+export function isAvailable(access: Access): boolean {
+  return Object.values(ACCESSES).includes(access);
+}
+
 /** A backend under test. */
 export interface Backend {
   /** The prefix of the names of its tests. */
@@ -67,15 +76,17 @@ export function defineStoringBackend(name: string, start: StoringBackend["start"
   return { name, start, open: async (stack) => stack.use((await start(stack))().open()) };
 }
 
+/** Serves a bus until a stack is disposed, and returns a client. */
+export async function connectThrough(access: Access, bus: Bus, stack: AsyncDisposableStack): Promise<Bus> {
+  const server = await access.serve(bus, 0);
+  stack.defer(async () => void await server.close());
+  return stack.use(access.connect(bus, server.port));
+}
+
 function wrapInServer(name: string, access: Access, backend: Backend): Backend {
   return {
     name: `${name} on ${backend.name}`,
-    async open(stack) {
-      const bus = await backend.open(stack);
-      const server = await access.serve(bus, 0);
-      stack.defer(async () => void await server.close());
-      return stack.use(access.connect(bus, server.port));
-    },
+    open: async (stack) => await connectThrough(access, await backend.open(stack), stack),
   };
 }
 
@@ -89,10 +100,17 @@ export function wrapInNinep(backend: Backend): Backend {
   return wrapInServer("a 9P server", ninep, backend);
 }
 
-/** Registers a test that gets a new bus. */
-export function testOn(backend: Backend, name: string, run: (bus: Bus, test: Deno.TestContext) => Promise<void>): void {
-  Deno.test(`${backend.name}: ${name}`, async (test) => {
+/** Registers a test with `Deno.test`, or with `node:test` in Node and Bun. Its stack is disposed at its end. */
+export function registerTest(name: string, run: (stack: AsyncDisposableStack) => Promise<void>): void {
+  const runWithStack = async () => {
     await using stack = new AsyncDisposableStack();
-    await run(await backend.open(stack), test);
-  });
+    await run(stack);
+  };
+  if (isDeno) Deno.test(name, runWithStack);
+  else globalThis.process.getBuiltinModule("node:test").test(name, runWithStack);
+}
+
+/** Registers a test that gets a new bus. */
+export function testOn(backend: Backend, name: string, run: (bus: Bus) => Promise<void>): void {
+  registerTest(`${backend.name}: ${name}`, async (stack) => await run(await backend.open(stack)));
 }

@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import type { Bus } from "../core/bus/bus.ts";
 import { HubBus, serveHub } from "../servers/hub/mod.ts";
-import { NinepBus, serveNinep } from "../servers/ninep/mod.ts";
-import { type Backend, testOn } from "./backend.ts";
+import { ACCESSES, type Backend, connectThrough, direct, testOn } from "./backend.ts";
 
 const FAR_FUTURE = "2999-12-24T18:00:00.000000000Z";
 
@@ -27,10 +26,10 @@ async function checkDelay(publisher: Bus, subscriber: Bus): Promise<void> {
 /** Delays events on a bus and on its servers, and cancels one. */
 async function checkBus(bus: Bus): Promise<void> {
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
-  await using ninep = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
-  await using hubClient = new HubBus(hub.url);
-  await using ninepClient = new NinepBus(ninep.addresses[0]);
-  for (const publisher of [bus, hubClient, ninepClient]) await checkDelay(publisher, bus);
+  for (const access of Object.values(ACCESSES)) {
+    await using stack = new AsyncDisposableStack();
+    await checkDelay(access === direct ? bus : await connectThrough(access, bus, stack), bus);
+  }
 
   // The + of a time zone stands for a space here.
   const byHttp = await fetch(`${hub.url}/pub/n?due=${FAR_FUTURE.replace("Z", "+00:00")}`, {

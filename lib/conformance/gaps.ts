@@ -3,7 +3,17 @@
  */
 import assert from "node:assert/strict";
 import type { Bus, SubscribeOptions } from "../core/bus/bus.ts";
-import { type Access, direct, hub, ninep, type Store, type StoringBackend } from "./backend.ts";
+import {
+  type Access,
+  ACCESSES,
+  direct,
+  hub,
+  isAvailable,
+  ninep,
+  registerTest,
+  type Store,
+  type StoringBackend,
+} from "./backend.ts";
 import { within } from "./support/deadline.ts";
 import { awaitPortRelease, freePort } from "./support/ports.ts";
 import { take } from "./support/reading.ts";
@@ -173,8 +183,7 @@ async function readStored(bus: Bus, options: SubscribeOptions, unacknowledged?: 
 /** Tests the gaps of a backend. */
 export function testGaps(backend: StoringBackend): void {
   const test = (name: string, run: (create: () => Store) => Promise<void>) =>
-    Deno.test(`${backend.name}: ${name}`, async () => {
-      await using stack = new AsyncDisposableStack();
+    registerTest(`${backend.name}: ${name}`, async (stack) => {
       await run(await backend.start(stack));
     });
 
@@ -182,7 +191,7 @@ export function testGaps(backend: StoringBackend): void {
     "a subscriber that resumes gets a gap exactly if an event that it has not received was removed",
     async (create) => {
       await Promise.all(
-        Object.entries(RESUME_MODES).map(async ([name, mode]) => {
+        Object.entries(RESUME_MODES).filter(([, { access }]) => isAvailable(access)).map(async ([name, mode]) => {
           const found: Record<string, string> = {};
           for (const removed of Object.keys(EXPECTED)) found[removed] = await resume(create(), mode, Number(removed));
           assert.deepEqual(found, EXPECTED, name);
@@ -195,7 +204,7 @@ export function testGaps(backend: StoringBackend): void {
     "a subscriber with a cursor gets a gap exactly if an event that it has not acknowledged was removed",
     async (create) => {
       await Promise.all(
-        Object.entries({ direct, hub, ninep }).map(async ([name, access]) => {
+        Object.entries(ACCESSES).map(async ([name, access]) => {
           for (const [handled, expected] of Object.entries(EXPECTED_BY_ACKS)) {
             for (const [removed, events] of expected.entries()) {
               const found = await resumeUnhandled(create(), access, handled, removed);
@@ -256,7 +265,7 @@ export function testGaps(backend: StoringBackend): void {
 
   test("a cursor that always has an event in flight gets no gap for acknowledged ones", async (create) => {
     using directory = temporaryDirectory();
-    for (const [name, access] of Object.entries({ direct, hub, ninep })) {
+    for (const [name, access] of Object.entries(ACCESSES)) {
       const [store, cursor] = [create(), `${directory.path}/${name}`];
       const ids = await publish(store, ["n1", "n2", "n3", "n4", "n5"]);
       await readWithCursor(cursor, store, access, 1);
@@ -267,7 +276,7 @@ export function testGaps(backend: StoringBackend): void {
 
   test("a cursor that has read nothing gets a gap for events that were removed after it began", async (create) => {
     using directory = temporaryDirectory();
-    for (const [name, access] of Object.entries({ direct, hub, ninep })) {
+    for (const [name, access] of Object.entries(ACCESSES)) {
       const store = create();
       const [early, late] = ["early", "late"].map((time) => `${directory.path}/${name}-${time}`);
       const ids = await publish(store, ["n1", "n2", "n3"]);
@@ -281,7 +290,7 @@ export function testGaps(backend: StoringBackend): void {
 
   test("a cursor gets one gap for an emptied bus, also after a new event", async (create) => {
     using directory = temporaryDirectory();
-    for (const [name, access] of Object.entries({ direct, hub, ninep })) {
+    for (const [name, access] of Object.entries(ACCESSES)) {
       const [store, cursor] = [create(), `${directory.path}/${name}`];
       const ids = await publish(store, ["n1", "n2"]);
       await readWithCursor(cursor, store, access, 1);

@@ -26,8 +26,9 @@ export interface ConformanceOptions {
 }
 
 /**
- * Registers the suite with `Deno.test`. Call it at the top level of a test file. The tests listen on loopback ports,
- * write temporary files, and read the variables `OLLIE_MODEL_RUNS` and `OLLIE_MODEL_SEED`.
+ * Registers the suite with `Deno.test`, or with `node:test` in Node and Bun, which leave out the tests of 9P.
+ * Call it at the top level of a test file. The tests listen on loopback ports, write temporary files, and read the
+ * variables `OLLIE_MODEL_RUNS` and `OLLIE_MODEL_SEED`.
  *
  * @param subject a backend with `open` if it has only live events, and with `start` if it stores events
  *

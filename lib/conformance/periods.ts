@@ -252,9 +252,9 @@ const CASES: Readonly<Record<string, Case>> = {
 
 /** Tests the stored events of a backend. */
 export function testPeriods(backend: Backend): void {
-  testOn(backend, "a subscription returns the events of a period", async (bus, test) => {
+  testOn(backend, "a subscription returns the events of a period", async (bus) => {
     for (const [number, [name, run]] of Object.entries(CASES).entries()) {
-      await test.step(name, () => run(bus, `case${number}`));
+      await run(bus, `case${number}`).catch((cause) => Promise.reject(new Error(`failed: ${name}`, { cause })));
     }
   });
 }

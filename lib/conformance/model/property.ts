@@ -5,7 +5,8 @@
  * shrinks a run that fails. `OLLIE_MODEL_SEED` repeats the seed that a failure has printed.
  */
 import assert from "node:assert/strict";
-import { type Backend, direct, hub, ninep, type StoringBackend } from "../backend.ts";
+import { system } from "../../platform/runtime/system.ts";
+import { type Backend, direct, hub, isAvailable, ninep, registerTest, type StoringBackend } from "../backend.ts";
 import { runSteps } from "./driver.ts";
 import * as fc from "./fast_check.ts";
 import { steps } from "./steps.ts";
@@ -20,8 +21,8 @@ const ROUTES = [
 /** Compares a backend with the model: directly, and through each server. */
 export function testModel(backend: Backend | StoringBackend, { hasRetained = true, reusesIds = false } = {}): void {
   for (const [index, { name, access, defaultRuns }] of ROUTES.entries()) {
-    Deno.test(`${backend.name}: the bus agrees with the model, ${name}`, async () => {
-      await using stack = new AsyncDisposableStack();
+    if (!isAvailable(access)) continue;
+    registerTest(`${backend.name}: the bus agrees with the model, ${name}`, async (stack) => {
       const createStore = "start" in backend ? await backend.start(stack) : undefined;
       const property = fc.asyncProperty(steps, async (steps) => {
         await using resources = new AsyncDisposableStack();
@@ -36,7 +37,7 @@ export function testModel(backend: Backend | StoringBackend, { hasRetained = tru
 }
 
 function readInteger(variable: string): number | undefined {
-  const text = Deno.env.get(variable);
+  const text = system.env.get(variable);
   if (text === undefined) return undefined;
   assert.match(
     text,

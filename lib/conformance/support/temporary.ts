@@ -1,4 +1,5 @@
 /** Temporary directories for tests. */
+import { isDeno, loadNodeFs, system } from "../../platform/runtime/system.ts";
 
 /** A new directory. It is removed with its content at the end of the block. */
 export interface TemporaryDirectory extends Disposable {
@@ -8,6 +9,10 @@ export interface TemporaryDirectory extends Disposable {
 
 /** Creates a directory. */
 export function temporaryDirectory(): TemporaryDirectory {
-  const path = Deno.makeTempDirSync({ prefix: "ollie-" });
-  return { path, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
+  const path = isDeno ? Deno.makeTempDirSync({ prefix: "ollie-" }) : createWithNode();
+  return { path, [Symbol.dispose]: () => system.removeSync(path, { recursive: true }) };
+}
+
+function createWithNode(): string {
+  return loadNodeFs().mkdtempSync(`${globalThis.process.getBuiltinModule("node:os").tmpdir()}/ollie-`);
 }
