@@ -4,6 +4,7 @@
  * @module
  */
 import { redactSecrets } from "../core/bus/address.ts";
+import type { Backend } from "../core/bus/backend.ts";
 import type { Bus } from "../core/bus/bus.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { findCaProblem } from "../platform/network/certificates.ts";
@@ -16,7 +17,7 @@ import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.
  * | address | backend | where it runs |
  * | --- | --- | --- |
  * | a path, or `dir:PATH` | a directory | Deno |
- * | `sqlite:FILE` | a SQLite database | Deno |
+ * | `sqlite:FILE` | a SQLite database | Deno, Node, Bun |
  * | `mem:` | a new bus within this process | anywhere |
  * | `unix:PATH`, `tcp:HOST:PORT` | the files of a 9P server, such as `ollie serve9p` | Deno |
  * | `ws://HOST:PORT`, `wss://HOST` | a hub, such as `ollie hub`; with a token, `ws://:TOKEN@HOST` | anywhere |
@@ -48,12 +49,13 @@ import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.
  */
 export async function openBus(address: string, options: BusOptions = {}): Promise<Bus> {
   const backend = findBackend(address);
-  if (backend.needsDeno && !("Deno" in globalThis)) {
-    const portableSchemes = BACKENDS.filter(({ needsDeno }) => !needsDeno).flatMap(listSchemes);
+  if (!runsHere(backend)) {
+    const needed = backend.runsOn === "Deno" ? "Deno" : "Deno, Node or Bun";
+    const schemes = BACKENDS.filter(runsHere).flatMap(listSchemes);
     throw new BusError(
       "unsupported",
-      `cannot open ${JSON.stringify(redactSecrets(address))}: such a bus needs Deno; ` +
-        `other runtimes have ${portableSchemes.join(", ")}`,
+      `cannot open ${JSON.stringify(redactSecrets(address))}: such a bus needs ${needed}; ` +
+        `use one of ${schemes.join(", ")}`,
     );
   }
   const problem = options.ca === undefined ? undefined : findCaProblem(options.ca);
@@ -61,4 +63,8 @@ export async function openBus(address: string, options: BusOptions = {}): Promis
     throw new BusError("invalid", `cannot use the option ca for ${redactSecrets(address)}: ${problem}`);
   }
   return await backend.open(address, options);
+}
+
+function runsHere({ runsOn }: Pick<Backend, "runsOn">): boolean {
+  return runsOn === "all" || "Deno" in globalThis || (runsOn === "servers" && "process" in globalThis);
 }

@@ -24,7 +24,7 @@ all events until they are removed, for example by ollie prune. A PATH that looks
 dir:PATH.
 
 Only a directory and a database take --no-sync.`,
-  needsDeno: true,
+  runsOn: "Deno",
   isShared: true,
   options: {},
   examples: [

@@ -12,6 +12,7 @@ import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../platfor
 import { readRegularTextFile } from "../../platform/files/regular_file.ts";
 import { GROUP_WRITE, inheritPermissions, writeFileAtomically } from "../../platform/files/writer.ts";
 import { isOutOfDescriptors, tryOrUndefined } from "../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../platform/runtime/system.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 
 /** File name suffixes of a database, its write-ahead log and its shared memory. */
@@ -33,7 +34,7 @@ export class UntrustedFileError extends Error {
  *
  * @throws {UntrustedFileError} If one of them is not a plain file, or is a hard link to a protected file.
  */
-export function checkDatabaseFiles(path: string): (Deno.FileInfo | undefined)[] {
+export function checkDatabaseFiles(path: string): (FileInfo | undefined)[] {
   // SQLite would roll it back, and a forged one makes a thread that is not confined remove any file.
   if (lstatIfExists(`${path}-journal`) !== undefined) {
     throw new UntrustedFileError(`${path}-journal is the journal of another program`);
@@ -45,7 +46,7 @@ export function checkDatabaseFiles(path: string): (Deno.FileInfo | undefined)[] 
   });
 }
 
-function hasHardLinks(file: Deno.FileInfo | undefined): boolean {
+function hasHardLinks(file: FileInfo | undefined): boolean {
   return (file?.nlink ?? 1) > 1;
 }
 
@@ -53,7 +54,7 @@ function hasHardLinks(file: Deno.FileInfo | undefined): boolean {
  * Whether each user who could have linked a file into a database's directory may read and write that file anyway. Such
  * a link gains that user nothing. Linux has the same rule for `fs.protected_hardlinks`.
  */
-function isOpenToWriters({ uid, gid, mode }: Deno.FileInfo, databasePath: string): boolean {
+function isOpenToWriters({ uid, gid, mode }: FileInfo, databasePath: string): boolean {
   const writers = inheritPermissions(Deno.lstatSync(getParentDirectory(databasePath)), "writers' file");
   if (((mode ?? 0) & writers.mode) !== writers.mode) return false;
   if (writers.mode === 0o666) return true;

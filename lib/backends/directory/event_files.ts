@@ -25,6 +25,7 @@ import {
 } from "../../platform/files/regular_file.ts";
 import { syncIfReadable } from "../../platform/files/writer.ts";
 import { errorReason, hasCode, isOutOfDescriptors } from "../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../platform/runtime/system.ts";
 import type { RowContent } from "../store/event_table.ts";
 import { checkSubdirectory } from "./layout.ts";
 import { mayBeCopiedByLink, mayHaveHeaders, parseName } from "./name.ts";
@@ -44,7 +45,7 @@ const MAX_HEADERS_BYTES = 8 * MAX_HEADER_CHARACTERS;
 const NO_BYTES = new Uint8Array();
 
 /** Receives a payload that its row has not cached, and the file as it was before the read. */
-type ReadListener = (name: string, payload: Uint8Array, file: Deno.FileInfo) => void;
+type ReadListener = (name: string, payload: Uint8Array, file: FileInfo) => void;
 
 /** The event files of one directory. */
 export class EventFiles {
@@ -183,7 +184,7 @@ export class EventFiles {
 }
 
 /** Returns a number that changes with the content or the permissions of a file, as an entry of Git's index does. */
-export function fingerprintFile({ mtime, ctime, size, ino, mode, uid, gid }: Deno.FileInfo): number {
+export function fingerprintFile({ mtime, ctime, size, ino, mode, uid, gid }: FileInfo): number {
   const fields = [mtime?.getTime(), ctime?.getTime(), size, ino, mode, uid, gid];
   return fields.reduce<number>((hash, field) => Math.imul(hash ^ (hash >>> 15) ^ (field ?? 0), 0x85ebca6b), 0);
 }

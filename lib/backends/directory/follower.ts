@@ -20,6 +20,7 @@ import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { isSameInode } from "../../platform/files/regular_file.ts";
 import { errorReason, isOutOfDescriptors, warn } from "../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
@@ -103,7 +104,7 @@ export class DirectoryFollower {
   #isLive = false;
   #watcher: DirectoryWatcher | undefined;
   /** The directory that is watched, or that has no watch since the system provides none. */
-  #watchedDirectory: Deno.FileInfo | undefined;
+  #watchedDirectory: FileInfo | undefined;
   #unwatchedAt = -Infinity;
   /** Whether the index may lack events that the watch does not report. */
   #needsListing = true;
@@ -328,7 +329,7 @@ export class DirectoryFollower {
   // The watch.
 
   /** Watches the directory that the path leads to now. */
-  async #watch(eventsDirectory: Deno.FileInfo, index: EventIndex): Promise<void> {
+  async #watch(eventsDirectory: FileInfo, index: EventIndex): Promise<void> {
     if (this.#watchedDirectory !== undefined && isSameInode(eventsDirectory, this.#watchedDirectory)) return;
     this.#unwatch();
     // A watch receives nothing if it begins before Deno has released the previous one.

@@ -11,6 +11,7 @@ import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../platfor
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
 import { caller, checkPath, confirmPath, createCheckedDirectories } from "../../platform/files/trust.ts";
 import { createDirectory, inheritPermissions } from "../../platform/files/writer.ts";
+import type { FileInfo } from "../../platform/runtime/system.ts";
 
 /** A subdirectory of a bus, or `.` for the bus itself. Check a parent before its children. */
 export type Subdirectory = "." | "events" | "tmp" | "via" | "headers" | "cursors" | "index" | "work" | "work/workers";
@@ -34,7 +35,7 @@ const checkedDirectories = new Set<string>();
  * @throws {Deno.errors.NotFound} If the subdirectory is missing.
  * @throws {Error} If it is a link or another kind of file, or `checkPath` refuses the bus.
  */
-export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): Deno.FileInfo {
+export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): FileInfo {
   const path = `${busPath}/${subdirectory}`;
   const info = Deno.lstatSync(path);
   if (info.isSymlink) {
@@ -58,7 +59,7 @@ export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): 
  * @param subdirectory the path within the bus
  * @throws {Error} If another kind of file is in its place.
  */
-export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory): Deno.FileInfo {
+export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory): FileInfo {
   const existing = ignoreNotFound(() => checkSubdirectory(busPath, subdirectory));
   if (existing !== undefined) return existing;
   const path = `${busPath}/${subdirectory}`;
@@ -84,6 +85,6 @@ export function isNameInUse(busPath: string, name: string): boolean {
 }
 
 /** Returns the metadata of an event's file, if it is in `events/`. */
-export function statEvent(busPath: string, name: string): Deno.FileInfo | undefined {
+export function statEvent(busPath: string, name: string): FileInfo | undefined {
   return lstatIfExists(`${busPath}/events/${name}`);
 }

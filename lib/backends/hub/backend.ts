@@ -18,7 +18,7 @@ ws://:TOKEN@HOST:PORT. http:// stands for ws://, and https:// for wss://.
 
 ws:// goes through the proxy in $HTTP_PROXY, and wss:// through that in $HTTPS_PROXY; without it, through that in $ALL_PROXY. This
 machine and the hosts in $NO_PROXY are reached directly.`,
-  needsDeno: false,
+  runsOn: "all",
   isShared: true,
   options: { ca: CA_OPTION },
   examples: [

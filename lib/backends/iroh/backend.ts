@@ -20,7 +20,7 @@ export const iroh: Backend = {
 public address. Where the hub asks for a token, write it after the secret, as in iroh://SECRET:TOKEN@ENDPOINT.
 
 The executable has no library for Iroh: docs/reference/iroh.md shows where to put it.`,
-  needsDeno: true,
+  runsOn: "Deno",
   isShared: true,
   options: {},
   examples: [

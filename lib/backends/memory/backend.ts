@@ -15,7 +15,7 @@ export const memory: Backend = {
   description:
     `The bus keeps no events and ends with its process. Other processes reach it only through a server, such as
 ollie hub.`,
-  needsDeno: false,
+  runsOn: "all",
   isShared: false,
   options: {},
   examples: [["ollie hub mem:", "serve a new bus to this machine"]],

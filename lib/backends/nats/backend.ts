@@ -26,7 +26,7 @@ can be read.
 
 Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-creds are for TO, and --from-stream and
 --from-creds for FROM.`,
-  needsDeno: true,
+  runsOn: "Deno",
   isShared: true,
   options: {
     stream: {

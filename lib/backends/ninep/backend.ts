@@ -15,7 +15,7 @@ export const ninep: Backend = {
   pattern: /^(unix|tcp)[:!]/,
   description: `The server listens at the Unix socket PATH, or at PORT. Without HOST, that is on this machine. 9P has no
 authentication here: every client that can connect can read and publish.`,
-  needsDeno: true,
+  runsOn: "Deno",
   isShared: true,
   options: {},
   examples: [

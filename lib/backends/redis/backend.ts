@@ -33,7 +33,7 @@ redis+unix://, PATH is a Unix socket, and &db=2 chooses a database.
 
 Without KEY, events go through the channels of Redis, which keep none: a topic is a channel, and a payload is JSON, as in GraphQL
 Yoga's event target.`,
-  needsDeno: true,
+  runsOn: "Deno",
   isShared: true,
   options: {
     keepEvents: {

@@ -17,7 +17,7 @@ export const sqlite: Backend<{ readonly sync?: boolean }> = {
 The first publisher, subscriber or server creates FILE. Any number of processes on this machine can use it at once.
 
 It keeps all events until ollie prune or the --retention of a server removes them. It takes --no-sync, too.`,
-  needsDeno: true,
+  runsOn: "servers",
   isShared: true,
   options: {},
   examples: [

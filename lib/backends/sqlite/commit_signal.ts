@@ -1,63 +1,81 @@
 /**
- * Wakes the subscribers of other connections after a commit. They watch `FILE-run`, where a publisher changes a file.
+ * Wakes the subscribers of other connections after a commit. A publisher changes a file in a directory that they watch.
  * Deno opens each file that changes, so it must not watch those of SQLite.
  *
- * A hub is often the only watcher, and would spend a seventh of its time on its own signals. So each watcher has a
- * shared lock on the directory, and sends no signal if it can make that lock exclusive.
+ * A hub would spend a seventh of its time on its own signals. So one connection that both publishes and subscribes
+ * becomes the leader: it signals in `followers/`, which it does not watch. The others signal in `all/`.
  *
  * @module
  */
 import { sleep } from "../../platform/async/timers.ts";
-import { watchDirectory } from "../../platform/files/watch_directory.ts";
+import { watchForChanges } from "../../platform/files/watch_directory.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import type { OpenFile } from "../../platform/runtime/system.ts";
+import { FileLock } from "../../platform/sqlite/file_lock.ts";
 
 /** Time before a watch begins, in milliseconds. It would receive nothing while Deno releases a previous one. */
 const WATCH_DELAY_MS = 20;
 
-/** Time between two attempts to take the shared lock, in milliseconds. */
-const LOCK_RETRY_MS = 5;
+/** Number of signals between two attempts to become the leader. */
+const SIGNALS_PER_ELECTION = 256;
+
+/** The files named `commit` in the two directories. */
+export type SignalFiles = Readonly<Record<"all" | "followers", OpenFile>>;
+
+/** The watch of a connection with subscribers. */
+interface Watch {
+  readonly onCommit: () => void;
+  /** Ends the watch of `followers/`. */
+  readonly followers: AbortController;
+  /** `FILE-run/leader`, if this connection is the leader. */
+  leaderLock?: FileLock;
+  signals: number;
+}
 
 /** The signal of one connection. Its failures only delay subscribers, since they also poll. */
 export class CommitSignal {
   readonly #path: string;
-  readonly #file: Deno.FsFile | undefined;
-  /** Is open during a watch, on the systems that can open a directory. */
-  #directory: Deno.FsFile | undefined;
+  readonly #files: SignalFiles | undefined;
+  #watch: Watch | undefined;
 
-  /** @param file `FILE-run/commit`, if the connection may write */
-  constructor(databasePath: string, file: Deno.FsFile | undefined) {
+  /** @param files `undefined` if the connection may only read */
+  constructor(databasePath: string, files: SignalFiles | undefined) {
+    this.#files = files;
     this.#path = `${databasePath}-run`;
-    this.#file = file;
   }
 
   /** Reports a commit of events. */
   send(): void {
-    if (!(this.#tryLock("exclusive") && this.#tryLock("shared"))) tryOrUndefined(() => this.#file?.truncateSync());
+    const watch = this.#watch;
+    if (watch !== undefined && watch.leaderLock === undefined && watch.signals++ % SIGNALS_PER_ELECTION === 0) {
+      tryOrUndefined(() => this.#tryLead(watch));
+    }
+    tryOrUndefined(() => this.#files?.[watch?.leaderLock === undefined ? "all" : "followers"].truncateSync());
+  }
+
+  #tryLead(watch: Watch): void {
+    using resources = new DisposableStack();
+    const lock = resources.use(new FileLock(`${this.#path}/leader`));
+    if (!lock.tryLock("exclusive")) return;
+    resources.move();
+    watch.leaderLock = lock;
+    watch.followers.abort();
+    // The last signal of the previous leader may not have arrived.
+    watch.onCommit();
   }
 
   /** Calls a function after each commit of another connection, and at some other times, until the signal is aborted. */
   async watch(onCommit: () => void, signal: AbortSignal): Promise<void> {
     await sleep(WATCH_DELAY_MS, signal);
     if (signal.aborted) return;
-    const { watcher } = watchDirectory(this.#path);
-    this.#directory = tryOrUndefined(() => Deno.openSync(this.#path));
+    const watch: Watch = this.#watch = { onCommit, followers: new AbortController(), signals: 0 };
     signal.addEventListener("abort", () => {
-      tryOrUndefined(() => watcher.close());
-      this.#directory?.close();
-      this.#directory = undefined;
+      watch.followers.abort();
+      watch.leaderLock?.[Symbol.dispose]();
+      this.#watch = undefined;
     });
-    const changes = watcher[Symbol.asyncIterator]();
-    do {
-      // A lock that `send` has failed to make exclusive is lost: flock(2).
-      while (!signal.aborted && this.#tryLock("shared") === false) {
-        onCommit();
-        await sleep(LOCK_RETRY_MS, signal);
-      }
-      onCommit();
-    } while (!(await changes.next()).done);
-  }
-
-  #tryLock(mode: "shared" | "exclusive"): boolean | undefined {
-    return tryOrUndefined(() => this.#directory?.tryLockSync(mode === "exclusive"));
+    watchForChanges(`${this.#path}/all`, onCommit, signal);
+    watchForChanges(`${this.#path}/followers`, onCommit, watch.followers.signal);
+    onCommit();
   }
 }

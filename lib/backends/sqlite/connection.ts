@@ -13,7 +13,17 @@ import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import { lstatIfExists } from "../../platform/files/paths.ts";
 import { isSameInode, openRegularFile } from "../../platform/files/regular_file.ts";
 import { hasCode, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
+import {
+  createSystemError,
+  type FileInfo,
+  isMainThread,
+  isSystemError,
+  onExit,
+  type OpenFile,
+  system,
+} from "../../platform/runtime/system.ts";
 import { DurableSqlite, MAX_KEPT_WAL_BYTES, resizeReserve } from "../../platform/sqlite/durable_sqlite.ts";
+import { FileLock } from "../../platform/sqlite/file_lock.ts";
 import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import { isCorrupt, isFailedSync, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import type { Row } from "../store/event_table.ts";
@@ -22,7 +32,7 @@ import type { GroupDatabase } from "../store/work/group_host.ts";
 import { addExpiredJobs } from "../store/work/group_position.ts";
 import { releaseForgotten } from "../store/work/job_store.ts";
 import { type AppendedEvents, Appender } from "./appender.ts";
-import { CommitSignal } from "./commit_signal.ts";
+import { CommitSignal, type SignalFiles } from "./commit_signal.ts";
 import { checkSchema, prepareFiles, prepareRunDirectory } from "./files.ts";
 import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
 import { identifyFiles, type Inodes, StampChecker, verifyIfUnused, writeStamp } from "./stamp.ts";
@@ -63,9 +73,9 @@ export class ReplacedFilesError extends Error {
 interface WriteAccess {
   readonly sql: DurableSqlite;
   /** `FILE-run/lock`, on which it has a shared lock. */
-  readonly lock: Deno.FsFile;
-  readonly reserve: Deno.FsFile;
-  readonly commitFile: Deno.FsFile;
+  readonly lock: FileLock;
+  readonly reserve: OpenFile;
+  readonly signalFiles: SignalFiles;
   readonly inodes: Inodes;
 }
 
@@ -99,8 +109,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   readonly #appender: Appender;
   /** The reason if this process may only read. */
   readonly #writeAccess: WriteAccess | Error;
-  readonly #file: Deno.FileInfo;
-  readonly #wal: Deno.FileInfo;
+  readonly #file: FileInfo;
+  readonly #wal: FileInfo;
   readonly #resources: DisposableStack;
   /** The changes that SQLite has rolled back after a failed sync. The next process may recover them from the WAL. */
   readonly #unsyncedChanges = new WeakSet<Change<ChangeKind>>();
@@ -123,11 +133,10 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     this.path = path;
     // On an overlay file system, this gives the WAL its final inode.
     tryOrUndefined(() => openRegularFile(`${path}-wal`, { write: true }).close());
-    this.#file = Deno.lstatSync(path);
+    this.#file = system.lstatSync(path);
     // SQLite names no reason if it cannot open a file.
     this.#wal = resources.use(openRegularFile(`${path}-wal`)).statSync();
-    const isWorker = "postMessage" in globalThis;
-    if (!isWorker) this.detectOverwrites();
+    if (isMainThread()) this.detectOverwrites();
     if (!(this.#stamps?.verify() ?? verifyIfUnused(path))) {
       throw new Error(
         "the file was replaced, but the log of the old one is left; " +
@@ -136,18 +145,18 @@ export class Connection implements GroupDatabase, AsyncDisposable {
       );
     }
     this.readOnlySql = resources.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
+    // A snapshot cannot be retried. It waits only while a connection recovers the WAL. This is Deno's default.
+    this.readOnlySql.exec("PRAGMA busy_timeout = 5000");
     checkSchema(this.readOnlySql);
     const access = this.#writeAccess = openForWriting(path, resources);
     this.sql = access instanceof Error ? this.readOnlySql : access.sql;
     this.sql.exec("PRAGMA cache_size = -8000; PRAGMA temp_store = MEMORY");
-    this.commitSignal = new CommitSignal(path, access instanceof Error ? undefined : access.commitFile);
+    this.commitSignal = new CommitSignal(path, access instanceof Error ? undefined : access.signalFiles);
     if (!(access instanceof Error)) this.#joinWriters(access, recovers);
     const table = this.table = new DatabaseTable(this.sql);
     this.#appender = new Appender(table);
     // A program may exit without closing its bus.
-    const release = () => this.#release();
-    globalThis.addEventListener("unload", release);
-    resources.defer(() => globalThis.removeEventListener("unload", release));
+    resources.use(onExit(() => this.#release()));
     this.#resources = resources.move();
   }
 
@@ -160,11 +169,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
       checkSchema(this.readOnlySql);
     }
     // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.
-    if (recovers && this.#wal.size > 0 && lock.tryLockSync(true)) {
-      emptyWal(access, "publish");
-      lock.unlockSync();
-    }
-    if (!lock.tryLockSync(false)) throw new Deno.errors.Busy();
+    if (recovers && this.#wal.size > 0 && lock.tryLock("exclusive")) emptyWal(access, "publish");
+    if (!lock.tryLock("shared")) throw createSystemError("Busy");
   }
 
   // Checks.
@@ -326,7 +332,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
 
   /** Reserves the space by which the next checkpoint grows the file, and the headroom of a kind of change. */
   #fillReserve({ sql, reserve }: WriteAccess, kind: ChangeKind, isFull: boolean): void {
-    const growth = Math.max(0, sql.readPragma("page_count") * PAGE_BYTES - Deno.lstatSync(this.path).size);
+    const growth = Math.max(0, sql.readPragma("page_count") * PAGE_BYTES - system.lstatSync(this.path).size);
     const neededBytes = growth + HEADROOM_BYTES[kind];
     // Publishers refill the reserve, but not while this transaction holds the lock.
     resizeReserve(reserve, neededBytes, isFull ? neededBytes : neededBytes + 2 * MAX_WAL_BYTES);
@@ -337,7 +343,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     this.#lastCheck = undefined;
     await retryWhileLocked(() => {
       this.checkFiles();
-      if (emptyWal(this.#requireWriteAccess(), kind) === "busy") throw new Deno.errors.Busy();
+      if (emptyWal(this.#requireWriteAccess(), kind) === "busy") throw createSystemError("Busy");
     }, { timeoutMs: CHECKPOINT_TIMEOUT_MS }).catch(() => {});
   }
 
@@ -351,9 +357,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     if (this.#resources.disposed) return;
     const access = this.#writeAccess;
     using _resources = this.#resources;
-    if (access instanceof Error) return;
-    access.lock.unlockSync();
-    if (!access.lock.tryLockSync(true)) return;
+    if (access instanceof Error || !tryOrUndefined(() => access.lock.tryLock("exclusive"))) return;
     // After a failure, the WAL stays for the next process.
     if (this.#damage === undefined) tryOrUndefined(() => this.checkFiles().walBytes > 0 && emptyWal(access, "publish"));
     // Closing the file releases the locks of this process. Without them, `sql` would count as the last connection.
@@ -365,19 +369,21 @@ export class Connection implements GroupDatabase, AsyncDisposable {
 /** Opens the files that a writer needs. Returns the reason if this process may only read. */
 function openForWriting(path: string, resources: DisposableStack): WriteAccess | Error {
   const open = (name: string) => resources.use(openRegularFile(`${path}-run/${name}`, { read: true, write: true }));
-  let lock: Deno.FsFile;
+  let reserve: OpenFile;
   try {
     openRegularFile(`${path}-wal`, { read: true, write: true }).close();
     prepareRunDirectory(path);
-    lock = open("lock");
+    reserve = open("reserve");
   } catch (error) {
-    const isRefused = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotCapable;
+    const isRefused = isSystemError(error, "PermissionDenied") || isSystemError(error, "NotCapable");
     if (error instanceof Error && (isRefused || hasCode(error, "EROFS"))) return error;
     throw error;
   }
+  const lock = resources.use(new FileLock(`${path}-run/lock`));
   const options = { getFailureMarker: () => `${path}-run/failed`, maxWalBytes: MAX_WAL_BYTES };
   const sql = resources.adopt(new DurableSqlite(path, options), (sql) => sql.close());
-  return { sql, lock, reserve: open("reserve"), commitFile: open("commit"), inodes: identifyFiles(path) };
+  const signalFiles = { all: open("all/commit"), followers: open("followers/commit") };
+  return { sql, lock, reserve, signalFiles, inodes: identifyFiles(path) };
 }
 
 /** Tries to empty the WAL, so that the file alone holds the bus. Frees the part of the reserve that a kind may use. */

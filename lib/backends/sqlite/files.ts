@@ -6,10 +6,12 @@
  * FILE                the database
  * FILE-wal, FILE-shm  SQLite's write-ahead log, and its index
  * FILE-journal        empty; takes the name in a directory such as /tmp
- * FILE-run/commit     changes after a commit of events, to wake the subscribers of other connections
  * FILE-run/failed     has a byte from an I/O error until the next checkpoint
+ * FILE-run/leader     is locked by the connection that signals through `followers/`
  * FILE-run/lock       has a shared lock from each connection that may write
  * FILE-run/reserve    reserved disk space
+ * FILE-run/all/       has a file that changes after a commit of events, to wake the subscribers of other connections
+ * FILE-run/followers/ has such a file, too: see `commit_signal.ts`
  * FILE-run/workers/   the locks of the processes with workers
  * ```
  *
@@ -42,6 +44,7 @@ import {
   tryLinkFile,
 } from "../../platform/files/writer.ts";
 import { errorMessage, errorReason } from "../../platform/runtime/errors.ts";
+import { createSystemError, type FileInfo, isSystemError, system } from "../../platform/runtime/system.ts";
 import { CorruptDatabaseError, isCorrupt, isLocked, isOutOfSpaceError, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
 
@@ -63,11 +66,11 @@ const FOREIGN_DATABASE_MESSAGE = "it is the database of another program; name an
 export function prepareFiles(requestedPath: string, create: boolean): string {
   resolveTrustedSymlink(requestedPath);
   if (create) createDatabase(requestedPath);
-  const path = Deno.realPathSync(requestedPath);
+  const path = system.realPathSync(requestedPath);
   // Another user may have taken the name since the first check.
   confirmPath(requestedPath);
   confirmPath(path);
-  const file = Deno.lstatSync(path);
+  const file = system.lstatSync(path);
   if (!file.isFile) throw new NotRegularFileError(file);
   checkLocalFileSystem(path, path, file);
   const hasSideFiles = lstatIfExists(`${path}-shm`) !== undefined;
@@ -86,10 +89,10 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
 }
 
 /** A bus has no rollback journal. SQLite would roll back one that another user has forged, but ignores an empty one. */
-function checkJournal(path: string, database: Deno.FileInfo): void {
+function checkJournal(path: string, database: FileInfo): void {
   const [directory, journal] = [getParentDirectory(path), `${path}-journal`];
   if (!hasDenoPermission("read", journal)) return;
-  const isSticky = hasDenoPermission("read", directory) && ((Deno.statSync(directory).mode ?? 0) & STICKY_BIT) !== 0;
+  const isSticky = hasDenoPermission("read", directory) && ((system.statSync(directory).mode ?? 0) & STICKY_BIT) !== 0;
   if (isSticky) createLockFile(journal, copyPermissions(database));
   const size = lstatIfExists(journal)?.size;
   if (size) throw new Error(`another program has left a journal; check and remove ${journal}`);
@@ -98,7 +101,7 @@ function checkJournal(path: string, database: Deno.FileInfo): void {
 
 /** Creates `FILE-run` or a directory in it, and does not enter it. */
 export function createRunDirectory(path: string, directory = `${path}-run`): void {
-  const file = Deno.statSync(path);
+  const file = system.statSync(path);
   const { uid, gid, mode } = copyPermissions(file);
   createDirectory(directory, { uid, gid, mode: 0o700 | mode | (mode & 0o044) >> 2 });
   checkSideFile(directory, file, "isDirectory");
@@ -107,9 +110,9 @@ export function createRunDirectory(path: string, directory = `${path}-run`): voi
 /** Creates `FILE-run` with its content. */
 export function prepareRunDirectory(path: string): void {
   createRunDirectory(path);
-  createRunDirectory(path, `${path}-run/workers`);
-  const file = Deno.statSync(path);
-  for (const name of ["commit", "failed", "lock", "reserve"]) {
+  for (const name of ["all", "followers", "workers"]) createRunDirectory(path, `${path}-run/${name}`);
+  const file = system.statSync(path);
+  for (const name of ["all/commit", "failed", "followers/commit", "leader", "lock", "reserve"]) {
     createLockFile(`${path}-run/${name}`);
     checkSideFile(`${path}-run/${name}`, file, "isFile");
   }
@@ -121,7 +124,7 @@ function createDatabase(path: string): void {
   const hasWal = Boolean(lstatIfExists(`${path}-wal`)?.size);
   if (lstatIfExists(path) !== undefined) return;
   if (hasWal) throw new Error(`the file is missing, but its log is left; restore the file, or move ${path}-wal away`);
-  const parent = ignoreNotFound(() => Deno.statSync(getParentDirectory(path)));
+  const parent = ignoreNotFound(() => system.statSync(getParentDirectory(path)));
   if (parent === undefined) throw new Error(`its directory is missing; create ${getParentDirectory(path)}`);
   checkLocalFileSystem(path, getParentDirectory(path), parent);
   // Each user who can open a database can lock it. The users of a directory such as /tmp do not trust each other.
@@ -132,7 +135,7 @@ function createDatabase(path: string): void {
   try {
     createFile(temporary, "", permissions).close();
     using resources = new DisposableStack();
-    const connection = resources.adopt(new Sqlite(Deno.realPathSync(temporary)), (sql) => sql.close());
+    const connection = resources.adopt(new Sqlite(system.realPathSync(temporary)), (sql) => sql.close());
     const schema = DATABASE_SCHEMA.join(";");
     connection.exec(`PRAGMA journal_mode = MEMORY; PRAGMA page_size = ${PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;
       PRAGMA fullfsync = ON; BEGIN; PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${SCHEMA_VERSION};
@@ -149,16 +152,16 @@ function createDatabase(path: string): void {
 }
 
 /** @param existingPath the database, or its directory if it is missing */
-function checkLocalFileSystem(path: string, existingPath: string, info: Deno.FileInfo): void {
+function checkLocalFileSystem(path: string, existingPath: string, info: FileInfo): void {
   if (path.startsWith("\\\\") || isOnNetworkFileSystem(existingPath, info, `${path}-run`)) {
     throw new Error(describeNetworkFileSystem(`${path}-run`));
   }
 }
 
 /** Refuses a hard link that lacks the side files. Each name would get its own WAL, and corrupt the other's commits. */
-function checkSingleName({ nlink, ctime }: Deno.FileInfo): void {
+function checkSingleName({ nlink, ctime }: FileInfo): void {
   if ((nlink ?? 1) <= 1) return;
-  if (Math.abs(Date.now() - Number(ctime)) < TEMPORARY_LINK_MS) throw new Deno.errors.Busy();
+  if (Math.abs(Date.now() - Number(ctime)) < TEMPORARY_LINK_MS) throw createSystemError("Busy");
   throw new Error("the file has another hard link, with which it cannot share its log; replace one of them by a copy");
 }
 
@@ -189,8 +192,8 @@ function checkHeader(path: string): void {
 }
 
 /** Refuses a file that another user has planted, to read the events or to change other files. */
-function checkSideFile(path: string, database: Deno.FileInfo, kind: "isFile" | "isDirectory"): void {
-  const info = Deno.lstatSync(path);
+function checkSideFile(path: string, database: FileInfo, kind: "isFile" | "isDirectory"): void {
+  const info = system.lstatSync(path);
   if (!info[kind]) throw new Error(`a link or another kind of file is in the place of ${path}; remove it`);
   const databaseMode = database.mode ?? 0;
   const isOwnedByWriter = info.uid === database.uid || info.uid === 0 || (databaseMode & OTHERS_WRITE) !== 0 ||
@@ -219,7 +222,7 @@ export function describeError(error: unknown): string {
   if (isCorrupt(error)) return `it is damaged, or not a bus (${errorMessage(error)}); restore it from a backup`;
   if (isLocked(error)) return "another process holds its lock; if that process is stopped, continue or kill it";
   if (isOutOfSpaceError(error)) return `${errorReason(error)}; if the disk is full, make room with ollie prune`;
-  if (error instanceof Deno.errors.PermissionDenied) {
+  if (isSystemError(error, "PermissionDenied")) {
     return "permission denied; check the owner and the mode of the file, of its directory, and of the files beside it";
   }
   return errorReason(error);

@@ -22,6 +22,7 @@ import type { BusEvent } from "../../core/event/event.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { toError, warn } from "../../platform/runtime/errors.ts";
+import { system } from "../../platform/runtime/system.ts";
 import { catchRefusal, CHANGE_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import { systemClock, type Timer } from "../../platform/time/clock.ts";
@@ -268,7 +269,7 @@ export class SqliteBus extends AbstractBus {
 
   /** Adds a worker to a work group. */
   protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
-    const { worker = `process ${Deno.pid}`, sync = this.#sync } = options;
+    const { worker = `process ${system.pid}`, sync = this.#sync } = options;
     return this.#workers.work(group, filters, { ...options, worker, sync });
   }
 
@@ -358,7 +359,7 @@ class DatabaseHost extends TableHost implements GroupHost {
 
   protected checkLockDirectory(): string {
     const runDirectory = `${this.database?.path}-run`;
-    if ([runDirectory, `${runDirectory}/workers`].every((path) => Deno.lstatSync(path).isDirectory)) {
+    if ([runDirectory, `${runDirectory}/workers`].every((path) => system.lstatSync(path).isDirectory)) {
       return runDirectory;
     }
     throw new Error(`a link or another kind of file is in the place of ${runDirectory}/workers; remove it`);

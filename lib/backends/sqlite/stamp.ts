@@ -13,7 +13,9 @@
 import { computeHashPair } from "../../platform/encoding/hash.ts";
 import { openRegularFile } from "../../platform/files/regular_file.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { type OpenFile, system } from "../../platform/runtime/system.ts";
 import { FRAME_HEADER, readAt, readUint32, WAL_HEADER } from "../../platform/sqlite/durable_sqlite.ts";
+import { FileLock } from "../../platform/sqlite/file_lock.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { PAGE_BYTES } from "./schema.ts";
 
@@ -45,7 +47,7 @@ interface FileState extends Pick<Stamp, "id" | "schemaCookie"> {
 
 /** Identifies the files of a database. Their birth times count, since a file system reuses the number of an inode. */
 export function identifyFiles(path: string): Inodes {
-  const [file, wal] = [Deno.lstatSync(path), Deno.lstatSync(`${path}-wal`)]
+  const [file, wal] = [system.lstatSync(path), system.lstatSync(`${path}-wal`)]
     .map(({ ino, birthtime }) => `${ino} ${birthtime?.getTime()}`);
   return { file, wal: `${wal} ${computeHashPair(path, 0)[0]}` };
 }
@@ -59,12 +61,12 @@ export function writeStamp(sql: Sqlite, inodes: Inodes): void {
 }
 
 /** The open database files. To close one releases the locks of all connections that this process has to it. */
-const descriptors = new Map<string, Deno.FsFile>();
+const descriptors = new Map<string, OpenFile>();
 
 /** Whether a file belongs to its WAL. It leaves no descriptor open, so it checks only a database that is not in use. */
 export function verifyIfUnused(path: string): boolean {
-  using lock = tryOrUndefined(() => openRegularFile(`${path}-run/lock`));
-  if (lock?.tryLockSync(true) === false) return true;
+  using lock = tryOrUndefined(() => new FileLock(`${path}-run/lock`));
+  if (tryOrUndefined(() => lock?.tryLock("exclusive")) === false) return true;
   const checker = new StampChecker(path);
   try {
     return checker.verify();
@@ -176,7 +178,7 @@ interface Frame {
 }
 
 /** Yields the frames of a WAL, up to the first that is torn or older than its header. */
-function* readFrames(wal: Deno.FsFile, header: Uint8Array): Generator<Frame> {
+function* readFrames(wal: OpenFile, header: Uint8Array): Generator<Frame> {
   let [first, second] = [readUint32(header, WAL_HEADER.checksum), readUint32(header, WAL_HEADER.checksum + 4)];
   for (let offset: number = WAL_HEADER.bytes;; offset += FRAME_BYTES) {
     const frame = readAt(wal, offset, FRAME_BYTES);

@@ -22,8 +22,8 @@ export interface Backend<Options = object> {
   readonly pattern: RegExp;
   /** Paragraphs for its help, with an empty line between them. */
   readonly description: string;
-  /** Whether it needs Deno. Other backends run in Node, Bun and browsers, too. */
-  readonly needsDeno: boolean;
+  /** The runtimes that have it. The servers are Deno, Node and Bun; all of them include browsers. */
+  readonly runsOn: "Deno" | "servers" | "all";
   /** Whether several processes can open the same bus. */
   readonly isShared: boolean;
   /** Its options on the command line, by their names in `Options`. */

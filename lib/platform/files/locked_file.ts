@@ -4,7 +4,16 @@
  *
  * @module
  */
-import { ignoreNotFound } from "./paths.ts";
+import {
+  createSystemError,
+  hasPermission,
+  isDeno,
+  isSystemError,
+  type OpenFile,
+  SEEK,
+  system,
+} from "../runtime/system.ts";
+import { ignoreNotFound, lstatIfExists } from "./paths.ts";
 import { isSameInode, openRegularFile, readExactly } from "./regular_file.ts";
 import { copyPermissions, createLockFile, type Permissions, writeFileAtomically } from "./writer.ts";
 
@@ -22,24 +31,42 @@ const MAX_RETRY_DELAY_MS = 100;
  * @throws {Deno.errors.Busy} If another process has locked it.
  * @throws {NotRegularFileError} If it is a link or another kind of file.
  */
-export async function openLocked(path: string, timeoutMs = LOCK_TIMEOUT_MS): Promise<Deno.FsFile | undefined> {
+export async function openLocked(path: string, timeoutMs = LOCK_TIMEOUT_MS): Promise<OpenFile | undefined> {
   for (;;) {
     const file = ignoreNotFound(() => openRegularFile(path, { read: true, write: true }));
     if (file === undefined) return undefined;
-    if (!await lockWithTimeout(file, timeoutMs)) {
+    if (!await lockWithTimeout(() => file.tryLockSync?.(true) ?? true, timeoutMs)) {
       file.close();
       throw createBusyError();
     }
     // The process that held the lock may have replaced or removed the file.
-    const current = ignoreNotFound(() => Deno.lstatSync(path));
+    const current = ignoreNotFound(() => system.lstatSync(path));
     if (current !== undefined && isSameInode(file.statSync(), current)) return file;
     file.close();
   }
 }
 
+/**
+ * Locks `PATH.lock`, which Node and Bun create since they cannot lock the file itself. Call it before
+ * {@linkcode openLocked}.
+ *
+ * @returns the lock; `undefined` in Deno if no other runtime has used the file
+ * @throws {Deno.errors.Busy} If another process has locked it.
+ */
+export async function lockForAllRuntimes(path: string): Promise<Disposable | undefined> {
+  const lockPath = `${path}.lock`;
+  if (!isDeno) createLockFile(lockPath);
+  if (!hasPermission({ name: "write", path: lockPath }) || lstatIfExists(lockPath) === undefined) return undefined;
+  const { FileLock } = await import("../sqlite/file_lock.ts");
+  using resources = new DisposableStack();
+  const lock = resources.use(new FileLock(lockPath));
+  if (!await lockWithTimeout(() => lock.tryLock("exclusive"), LOCK_TIMEOUT_MS)) throw createBusyError();
+  return resources.move();
+}
+
 /** Reads a file that this process has locked. */
-export function readLocked(file: Deno.FsFile): string {
-  file.seekSync(0, Deno.SeekMode.Start);
+export function readLocked(file: OpenFile): string {
+  file.seekSync(0, SEEK.start);
   return new TextDecoder().decode(readExactly(file.statSync().size, (bytes) => file.readSync(bytes)));
 }
 
@@ -51,7 +78,7 @@ export function readLocked(file: Deno.FsFile): string {
  * @returns the file, which closing unlocks
  * @throws {Deno.errors.Busy} If another process has locked it.
  */
-export async function openLockFile(path: string, timeoutMs: number): Promise<Deno.FsFile> {
+export async function openLockFile(path: string, timeoutMs: number): Promise<OpenFile> {
   for (;;) {
     const file = await openLocked(path, timeoutMs);
     if (file !== undefined) return file;
@@ -72,11 +99,11 @@ export function writeLocked(
   text: string,
   permissions: Permissions,
   mode: "create" | "replace",
-): Deno.FsFile {
+): OpenFile {
   try {
     return writeFileAtomically(path, text, permissions, mode);
   } catch (error) {
-    throw error instanceof Deno.errors.AlreadyExists ? createBusyError() : error;
+    throw isSystemError(error, "AlreadyExists") ? createBusyError() : error;
   }
 }
 
@@ -85,7 +112,7 @@ export function writeLocked(
  *
  * @returns the file that has the path now, which is locked. The other one is closed
  */
-export function breakHardLink(path: string, file: Deno.FsFile): Deno.FsFile {
+export function breakHardLink(path: string, file: OpenFile): OpenFile {
   const info = file.statSync();
   // A new lock file is empty, and has a second name for a moment.
   if ((info.nlink ?? 1) <= 1 || info.size === 0) return file;
@@ -95,7 +122,7 @@ export function breakHardLink(path: string, file: Deno.FsFile): Deno.FsFile {
 
 /** Returns the error for a file that another process has locked. */
 function createBusyError(): Error {
-  return new Deno.errors.Busy("another process is using it");
+  return createSystemError("Busy", "another process is using it");
 }
 
 /**
@@ -106,9 +133,9 @@ function createBusyError(): Error {
  *
  * @returns whether it is locked now
  */
-async function lockWithTimeout(file: Deno.FsFile, timeoutMs: number): Promise<boolean> {
+async function lockWithTimeout(tryLock: () => boolean, timeoutMs: number): Promise<boolean> {
   const deadline = performance.now() + timeoutMs;
-  for (let tries = 0; !file.tryLockSync(true); tries++) {
+  for (let tries = 0; !tryLock(); tries++) {
     if (performance.now() >= deadline) return false;
     await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(MAX_RETRY_DELAY_MS, 2 ** tries)));
   }

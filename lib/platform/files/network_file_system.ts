@@ -4,6 +4,7 @@
  * @module
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
+import { type FileInfo, hasPermission, loadNodeFs, system } from "../runtime/system.ts";
 
 /**
  * The file by which a user declares a directory local. The kernel reports one type for all of FUSE, whether it is sshfs
@@ -29,13 +30,13 @@ const NETWORK_FILE_SYSTEM_TYPES = [
  *
  * @param markerDirectory the place of the {@linkcode LOCAL_MARKER}
  */
-export function isOnNetworkFileSystem(path: string, { dev }: Deno.FileInfo, markerDirectory = path): boolean {
+export function isOnNetworkFileSystem(path: string, { dev }: FileInfo, markerDirectory = path): boolean {
   // Skip statfs for a local disk, which has a major device number: loading node:fs takes 28 ms.
-  if (Deno.build.os !== "linux" || (dev & 0xfff00) !== 0) return false;
-  if (Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state !== "granted") return false;
-  const { type } = globalThis.process.getBuiltinModule("node:fs").statfsSync(path);
+  if (system.build.os !== "linux" || (dev & 0xfff00) !== 0) return false;
+  if (!hasPermission({ name: "sys", kind: "statfs" })) return false;
+  const { type } = loadNodeFs().statfsSync(path);
   if (!NETWORK_FILE_SYSTEM_TYPES.includes(type >>> 0)) return false;
-  return tryOrUndefined(() => Deno.lstatSync(`${markerDirectory}/${LOCAL_MARKER}`)) === undefined;
+  return tryOrUndefined(() => system.lstatSync(`${markerDirectory}/${LOCAL_MARKER}`)) === undefined;
 }
 
 /** Returns why a network file system cannot hold a database, with the remedies. */

@@ -4,6 +4,7 @@
  * @module
  */
 import { CWD_REMOVED_REASON, tryOrUndefined } from "../runtime/errors.ts";
+import { createSystemError, type FileInfo, isSystemError, system } from "../runtime/system.ts";
 
 /**
  * Returns the directory of a file.
@@ -16,7 +17,7 @@ export function getParentDirectory(path: string): string {
 
 /** Returns the index at which the last name of a path begins. On Windows, a backslash separates names, too. */
 export function findNameStart(path: string): number {
-  const backslash = Deno.build.os === "windows" ? path.lastIndexOf("\\") : -1;
+  const backslash = system.build.os === "windows" ? path.lastIndexOf("\\") : -1;
   return Math.max(path.lastIndexOf("/"), backslash) + 1;
 }
 
@@ -30,23 +31,23 @@ export function ignoreNotFound<Result>(action: () => Result): Result | undefined
   try {
     return action();
   } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
+    if (isSystemError(error, "NotFound")) return undefined;
     throw error;
   }
 }
 
 /** Returns the absolute path of a file without links; the same text if that fails, which its next use reports. */
 export function resolvePath(path: string): string {
-  return tryOrUndefined(() => Deno.realPathSync(path)) ?? path;
+  return tryOrUndefined(() => system.realPathSync(path)) ?? path;
 }
 
 /** Returns the metadata of a file, without following a link; `undefined` if it is missing. */
-export function lstatIfExists(path: string): Deno.FileInfo | undefined {
+export function lstatIfExists(path: string): FileInfo | undefined {
   // For the stack of the expected error, Deno would parse a source map. That takes the executable over a millisecond.
   const limit = Error.stackTraceLimit;
   Error.stackTraceLimit = 0;
   try {
-    return ignoreNotFound(() => Deno.lstatSync(path));
+    return ignoreNotFound(() => system.lstatSync(path));
   } finally {
     Error.stackTraceLimit = limit;
   }
@@ -55,8 +56,8 @@ export function lstatIfExists(path: string): Deno.FileInfo | undefined {
 /** Prepends the working directory to a relative path. */
 export function toAbsolutePath(path: string): string {
   if (path.startsWith("/")) return path;
-  const directory = ignoreNotFound(() => Deno.cwd());
-  if (directory === undefined) throw new Deno.errors.NotFound(CWD_REMOVED_REASON);
+  const directory = ignoreNotFound(() => system.cwd());
+  if (directory === undefined) throw createSystemError("NotFound", CWD_REMOVED_REASON);
   return `${directory}/${path}`;
 }
 
@@ -68,6 +69,6 @@ export function normalizePath(path: string): string {
 
 /** Returns a path if it exists, or else its nearest parent that does; an empty text if it has none. */
 export function findExistingPath(path: string): string {
-  if (path === "" || tryOrUndefined(() => Deno.lstatSync(path)) !== undefined) return path;
+  if (path === "" || tryOrUndefined(() => system.lstatSync(path)) !== undefined) return path;
   return findExistingPath(path.slice(0, Math.max(0, path.lastIndexOf("/"))));
 }

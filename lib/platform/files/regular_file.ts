@@ -9,6 +9,7 @@
  */
 import type * as NodeFs from "node:fs";
 import { hasCode } from "../runtime/errors.ts";
+import { type FileInfo, loadNodeFs, type OpenFile, type OpenOptions, system } from "../runtime/system.ts";
 
 /** Maximum number of tries if a file is replaced while it is being opened. More replacements are an attack. */
 const MAX_OPEN_ATTEMPTS = 100;
@@ -24,20 +25,20 @@ const WRITABLE_BY_OTHERS = 0o022;
  * @throws {Deno.errors.NotFound} If it is missing.
  * @throws {NotRegularFileError} If it is a link, a directory, a pipe, a socket or a device.
  */
-export function openRegularFile(path: string, options: Deno.OpenOptions = { read: true }): Deno.FsFile {
+export function openRegularFile(path: string, options: OpenOptions = { read: true }): OpenFile {
   return retryWhileReplaced(() => openIfUnchanged(path, statRegularFile(path), options));
 }
 
 /** Checks that a path is a regular file. */
-function statRegularFile(path: string): Deno.FileInfo {
-  const info = Deno.lstatSync(path);
+function statRegularFile(path: string): FileInfo {
+  const info = system.lstatSync(path);
   if (!info.isFile) throw new NotRegularFileError(info);
   return info;
 }
 
 /** Opens a file; returns `undefined` if another one has replaced it since the check. */
-function openIfUnchanged(path: string, expected: Deno.FileInfo, options: Deno.OpenOptions): Deno.FsFile | undefined {
-  const file = Deno.openSync(path, options);
+function openIfUnchanged(path: string, expected: FileInfo, options: OpenOptions): OpenFile | undefined {
+  const file = system.openSync(path, options);
   try {
     if (isSameInode(file.statSync(), expected)) return file;
   } catch (error) {
@@ -78,10 +79,10 @@ export function readRegularFile(path: string, isShared = false, maxBytes = Infin
 /** Reads a regular file that the caller has checked. Returns `undefined` if it was replaced or truncated since. */
 export function readIfUnchanged(
   path: string,
-  expected: Deno.FileInfo,
+  expected: FileInfo,
   isShared: boolean,
 ): Uint8Array<ArrayBuffer> | undefined {
-  return isShared && Deno.build.os === "linux" ? readNonBlocking(path, expected) : readBlocking(path, expected);
+  return isShared && system.build.os === "linux" ? readNonBlocking(path, expected) : readBlocking(path, expected);
 }
 
 /** Reads a file as text, as {@linkcode readRegularFile} does. */
@@ -94,12 +95,12 @@ export function readRegularTextFile(path: string, maxBytes = Infinity): string {
  *
  * @param info the directory
  */
-export function isSharedDirectory({ mode }: Deno.FileInfo): boolean {
+export function isSharedDirectory({ mode }: FileInfo): boolean {
   return mode !== null && (mode & WRITABLE_BY_OTHERS) !== 0;
 }
 
 /** Whether two results of `stat` are of the same file. */
-export function isSameInode(info: Deno.FileInfo, other: Deno.FileInfo): boolean {
+export function isSameInode(info: FileInfo, other: FileInfo): boolean {
   return info.ino === other.ino && info.dev === other.dev;
 }
 
@@ -125,13 +126,13 @@ export class NotRegularFileError extends Error {
   readonly isDirectory: boolean;
 
   /** @param info the file */
-  constructor(info: Deno.FileInfo) {
+  constructor(info: FileInfo) {
     super(`it is ${describeFileType(info)}, not a file`);
     this.isDirectory = info.isDirectory;
   }
 }
 
-function describeFileType({ isSymlink, isDirectory, isFifo, isSocket }: Deno.FileInfo): string {
+function describeFileType({ isSymlink, isDirectory, isFifo, isSocket }: FileInfo): string {
   if (isSymlink) return "a symbolic link";
   if (isDirectory) return "a directory";
   if (isFifo) return "a named pipe";
@@ -139,7 +140,7 @@ function describeFileType({ isSymlink, isDirectory, isFifo, isSocket }: Deno.Fil
 }
 
 /** Reads a file; returns `undefined` if it was replaced or truncated since the check. */
-function readBlocking(path: string, expected: Deno.FileInfo): Uint8Array<ArrayBuffer> | undefined {
+function readBlocking(path: string, expected: FileInfo): Uint8Array<ArrayBuffer> | undefined {
   using file = openIfUnchanged(path, expected, { read: true });
   return file && readExactly(expected.size, (bytes) => file.readSync(bytes));
 }
@@ -158,10 +159,7 @@ export function readExactly(
   return bytes;
 }
 
-/** Deno's `node:fs`. It takes 20 ms to load, so it is loaded when it is needed. */
-let nodeFs: typeof NodeFs | undefined;
-
-function readNonBlocking(path: string, expected: Deno.FileInfo): Uint8Array<ArrayBuffer> | undefined {
+function readNonBlocking(path: string, expected: FileInfo): Uint8Array<ArrayBuffer> | undefined {
   try {
     return useDescriptor(path, expected, (fs, file) => readExactly(expected.size, (bytes) => fs.readSync(file, bytes)));
   } catch (error) {
@@ -180,14 +178,14 @@ function readNonBlocking(path: string, expected: Deno.FileInfo): Uint8Array<Arra
  */
 export function useDescriptor<Result>(
   path: string,
-  expected: Deno.FileInfo,
+  expected: FileInfo,
   use: (fs: typeof NodeFs, descriptor: number) => Result,
 ): Result | undefined {
-  const fs = nodeFs ??= globalThis.process.getBuiltinModule("node:fs");
+  const fs = loadNodeFs();
   const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
   // Where the flags have no effect, opening a pipe only for reading would block. Opening it for writing as well does
   // not.
-  const flags = Deno.build.os === "linux" ? O_RDONLY | O_NOFOLLOW | O_NONBLOCK : expected.isFile ? "r+" : "r";
+  const flags = system.build.os === "linux" ? O_RDONLY | O_NOFOLLOW | O_NONBLOCK : expected.isFile ? "r+" : "r";
   const file = fs.openSync(path, flags);
   try {
     const { ino, dev } = fs.fstatSync(file);

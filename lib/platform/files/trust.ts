@@ -6,6 +6,7 @@
  * @module
  */
 import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
+import { createSystemError, type FileInfo, hasPermission, type OpenFile, system } from "../runtime/system.ts";
 import { getParentDirectory, lstatIfExists, normalizePath, resolvePath, toAbsolutePath } from "./paths.ts";
 import { isSameInode } from "./regular_file.ts";
 import {
@@ -67,7 +68,7 @@ export interface InspectedPath {
   /** The absolute path without links. */
   readonly path: string;
   /** The file; `undefined` if it is missing, or cannot be inspected. */
-  readonly info?: Deno.FileInfo;
+  readonly info?: FileInfo;
   /** The first component that another user can change. The path is exposed if it has one. */
   readonly exposedPath?: string;
   /** The first component that is missing, if any user could create it, as in `/tmp`. */
@@ -78,9 +79,9 @@ export interface InspectedPath {
 export function identifyCaller(): void {
   if (caller.trustedPaths !== undefined) return;
   caller.trustedPaths = [];
-  const isGranted = (query: Deno.PermissionDescriptor) => Deno.permissions.querySync(query).state === "granted";
-  const readVariable = (variable: string) => isGranted({ name: "env", variable }) ? Deno.env.get(variable) : undefined;
-  if (isGranted({ name: "sys", kind: "uid" })) caller.uid = Deno.uid() ?? undefined;
+  const readVariable = (variable: string) =>
+    hasPermission({ name: "env", variable }) ? system.env.get(variable) : undefined;
+  if (hasPermission({ name: "sys", kind: "uid" })) caller.uid = system.uid() ?? undefined;
   caller.sudoUid = Number(readVariable("SUDO_UID") ?? 0);
   // An entry that cannot be resolved must not stop the subcommands that do not use it.
   const paths = tryOrUndefined(() => readVariable("OLLIE_TRUSTED_PATHS"))?.split(":") ?? [];
@@ -136,7 +137,7 @@ function findUserId(path: string): number | undefined {
   return caller.uid;
 }
 
-function tryStat(path: string, mayReadAll = false): Deno.FileInfo | undefined {
+function tryStat(path: string, mayReadAll = false): FileInfo | undefined {
   return mayReadAll || hasDenoPermission("read", path) ? tryOrUndefined(() => lstatIfExists(path)) : undefined;
 }
 
@@ -147,7 +148,7 @@ function tryStat(path: string, mayReadAll = false): Deno.FileInfo | undefined {
  * planted a link to a place that is not that user's own.
  */
 export function inspectPath(userPath: string, use: PathUse = "write"): InspectedPath {
-  if (Deno.build.os === "windows" || (use === "read" && DESCRIPTOR_PATH.test(userPath))) return { path: userPath };
+  if (system.build.os === "windows" || (use === "read" && DESCRIPTOR_PATH.test(userPath))) return { path: userPath };
   identifyCaller();
   const absolute = toAbsolutePath(userPath);
   const root = tryStat("/");
@@ -158,7 +159,7 @@ export function inspectPath(userPath: string, use: PathUse = "write"): Inspected
   // In a user namespace, the files of the system's root have another owner.
   const isForeign = (uid: number, directory: string) =>
     !isTrusted && uid !== 0 && uid !== root?.uid && uid !== (findUserId(absolute) ?? findUserId(directory) ?? uid);
-  const isOpen = ({ mode, gid }: Deno.FileInfo) => {
+  const isOpen = ({ mode, gid }: FileInfo) => {
     const bits = isTrusted ? 0 : mode ?? 0;
     // Many systems give each user a group with the same id, and the umask 002.
     const isOwnGroup = () => use !== "run" && gid !== 0 && (bits & SETGID_BIT) === 0 && gid === findUserId(absolute);
@@ -169,7 +170,7 @@ export function inspectPath(userPath: string, use: PathUse = "write"): Inspected
    * Resolves `target`, after which the path continues with `rest`. `users` are the others who can change where `target`
    * leads, from the root directory down.
    */
-  function walk(target: string, rest: string[]): { path: string; info?: Deno.FileInfo; users: number[] } {
+  function walk(target: string, rest: string[]): { path: string; info?: FileInfo; users: number[] } {
     isTrusted ||= isTrustedPath([target, ...rest].join("/"));
     let [path, info] = ["", root];
     let users: number[] = [];
@@ -202,7 +203,7 @@ export function inspectPath(userPath: string, use: PathUse = "write"): Inspected
       }
       if (!info?.isSymlink) continue;
       if (++links > MAX_LINKS) throw new Error("there are too many levels of symbolic links; name their target");
-      const text = Deno.readLinkSync(path);
+      const text = system.readLinkSync(path);
       const resolved = walk(text.startsWith("/") ? text : `${parent}/${text}`, remaining);
       if (users.some((user) => user === SEVERAL_USERS || user !== resolved.users[0])) {
         const reason = `${path} is a symbolic link that another user may have created`;
@@ -241,11 +242,13 @@ export function checkPath(userPath: string, use: PathUse = "write"): InspectedPa
  * @throws {UntrustedPathError} As {@linkcode checkPath} does.
  * @throws {Deno.errors.NotFound} If the file is no longer there.
  */
-export function confirmPath(userPath: string, file?: Deno.FsFile, use: PathUse = "write"): void {
+export function confirmPath(userPath: string, file?: OpenFile, use: PathUse = "write"): void {
   const { info, exposedPath, vacantPath } = checkPath(userPath, use);
   const isRemoved = info === undefined && (vacantPath ?? exposedPath) !== undefined;
   const isReplaced = info !== undefined && file !== undefined && !isSameInode(info, file.statSync());
-  if (isRemoved || isReplaced) throw new Deno.errors.NotFound("another process has removed or replaced it; try again");
+  if (isRemoved || isReplaced) {
+    throw createSystemError("NotFound", "another process has removed or replaced it; try again");
+  }
 }
 
 /**

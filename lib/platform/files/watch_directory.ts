@@ -3,6 +3,8 @@
  *
  * @module
  */
+import { tryOrUndefined } from "../runtime/errors.ts";
+import { isDeno, loadNodeFs } from "../runtime/system.ts";
 import { ignoreNotFound } from "./paths.ts";
 import { isSharedDirectory } from "./regular_file.ts";
 
@@ -25,6 +27,21 @@ export function watchDirectory(path: string): { readonly watcher: Deno.FsWatcher
   const info = Deno.build.os === "linux" ? ignoreNotFound(() => Deno.statSync(path)) : undefined;
   const watched = info !== undefined && isSharedDirectory(info) ? padToMaxLength(path) : path;
   return { watcher: Deno.watchFs(watched, { recursive: false }), path: watched };
+}
+
+/**
+ * Calls a function after each change in a directory, on any runtime, until the signal is aborted or the watch fails.
+ *
+ * @throws {Error} If the directory does not exist, or the system provides no watch.
+ */
+export function watchForChanges(path: string, onChange: () => void, signal: AbortSignal): void {
+  if (!isDeno) return void loadNodeFs().watch(path, { signal }, onChange).on("error", () => {});
+  const { watcher } = watchDirectory(path);
+  signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
+  const read = async () => {
+    for await (const _ of watcher) onChange();
+  };
+  read().catch(() => {});
 }
 
 function padToMaxLength(path: string): string {

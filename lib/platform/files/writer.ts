@@ -11,6 +11,14 @@
  */
 import { writeAllSync } from "../encoding/bytes.ts";
 import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
+import {
+  createSystemError,
+  type FileInfo,
+  hasPermission,
+  isSystemError,
+  type OpenFile,
+  system,
+} from "../runtime/system.ts";
 import { retryWhileOutOfDescriptors } from "./descriptor_retry.ts";
 import { findNameStart, getParentDirectory, ignoreNotFound, lstatIfExists } from "./paths.ts";
 import { openRegularFile, useDescriptor } from "./regular_file.ts";
@@ -50,7 +58,7 @@ export type FileKind = "file" | "directory" | "writers' file" | "writers' direct
  *
  * @param directory the directory that will hold it
  */
-export function inheritPermissions({ uid, gid, mode }: Deno.FileInfo, kind: FileKind): Permissions {
+export function inheritPermissions({ uid, gid, mode }: FileInfo, kind: FileKind): Permissions {
   const parent = mode ?? 0o755;
   const writeBits = parent & 0o022;
   // Files that other programs create there, such as SQLite's log, then get the right group.
@@ -69,12 +77,12 @@ export function inheritPermissions({ uid, gid, mode }: Deno.FileInfo, kind: File
 }
 
 /** Whether a file has one of some mode bits. Never on Windows, where Deno reports the same bits for all users. */
-export function hasModeBit({ mode }: Deno.FileInfo, bits: number): boolean {
-  return Deno.build.os !== "windows" && ((mode ?? 0) & bits) !== 0;
+export function hasModeBit({ mode }: FileInfo, bits: number): boolean {
+  return system.build.os !== "windows" && ((mode ?? 0) & bits) !== 0;
 }
 
 /** Returns the permissions of a file, for another one that replaces or copies it. */
-export function copyPermissions({ uid, gid, mode }: Deno.FileInfo): Permissions {
+export function copyPermissions({ uid, gid, mode }: FileInfo): Permissions {
   return { uid, gid, mode: (mode ?? 0o600) & 0o666 };
 }
 
@@ -83,9 +91,9 @@ export function copyPermissions({ uid, gid, mode }: Deno.FileInfo): Permissions 
  *
  * @returns whether anything has changed
  */
-function applyPermissions(path: string, created: Deno.FileInfo, permissions: Permissions): boolean {
+function applyPermissions(path: string, created: FileInfo, permissions: Permissions): boolean {
   // On Windows, Deno derives a mode from the read-only attribute, and a file inherits its access control list.
-  if (created.mode === null || Deno.build.os === "windows") return false;
+  if (created.mode === null || system.build.os === "windows") return false;
   const { uid, gid, mode, isRequired } = permissions;
   const createdMode = created.mode & 0o7777;
   const needsOwner = created.uid === 0 && uid !== null && uid !== 0;
@@ -103,9 +111,12 @@ function applyPermissions(path: string, created: Deno.FileInfo, permissions: Per
   }) ?? false;
 }
 
-function checkOwner(file: Deno.FileInfo, { uid, gid }: Permissions): void {
+function checkOwner(file: FileInfo, { uid, gid }: Permissions): void {
   if (file.uid === uid && file.gid === gid) return;
-  throw new Deno.errors.PermissionDenied(`it must keep the owner ${uid} and the group ${gid}; run this as that user`);
+  throw createSystemError(
+    "PermissionDenied",
+    `it must keep the owner ${uid} and the group ${gid}; run this as that user`,
+  );
 }
 
 /** Changes permissions. Returns `false` if this user may not, or the file system has none. */
@@ -127,8 +138,8 @@ function tryChangePermissions(change: () => void): boolean {
  * @returns the file, open for reading and for writing at its end
  * @throws {Deno.errors.AlreadyExists} If the name is taken.
  */
-export function createFile(path: string, content: Uint8Array | string, permissions: Permissions): Deno.FsFile {
-  const file = Deno.openSync(path, { read: true, write: true, createNew: true, mode: permissions.mode });
+export function createFile(path: string, content: Uint8Array | string, permissions: Permissions): OpenFile {
+  const file = system.openSync(path, { read: true, write: true, createNew: true, mode: permissions.mode });
   try {
     applyPermissions(path, file.statSync(), permissions);
     if (permissions.isRequired) checkOwner(file.statSync(), permissions);
@@ -153,15 +164,15 @@ export function writeFileAtomically(
   content: string,
   permissions: Permissions,
   disposition: "create" | "replace",
-): Deno.FsFile {
+): OpenFile {
   const temporary = generateTemporaryPath(path);
   using cleanup = new DisposableStack();
   const file = cleanup.use(createFile(temporary, content, permissions));
   try {
-    file.tryLockSync(true);
+    file.tryLockSync?.(true);
     file.syncSync();
-    if (disposition === "replace") Deno.renameSync(temporary, path);
-    else Deno.linkSync(temporary, path);
+    if (disposition === "replace") system.renameSync(temporary, path);
+    else system.linkSync(temporary, path);
   } finally {
     removeQuietly(temporary);
   }
@@ -177,7 +188,7 @@ export function writeFileAtomically(
  */
 export function tryLinkFile(existing: string, path: string): boolean {
   try {
-    Deno.linkSync(existing, path);
+    system.linkSync(existing, path);
     return true;
   } catch {
     return false;
@@ -190,13 +201,13 @@ export function tryLinkFile(existing: string, path: string): boolean {
  */
 export function isMountPoint(path: string): boolean {
   // Windows mounts only directories, and may refuse to remove the link while SQLite has the file open.
-  if (Deno.build.os === "windows") return false;
+  if (system.build.os === "windows") return false;
   const probe = generateTemporaryPath(path);
   try {
     // In a directory such as /tmp, only the owner of the file could remove the link.
-    const isSticky = ((Deno.statSync(getParentDirectory(path)).mode ?? 0) & STICKY_BIT) !== 0;
-    if (isSticky) Deno.mkdirSync(probe, { mode: 0o700 });
-    Deno.linkSync(path, isSticky ? `${probe}/link` : probe);
+    const isSticky = ((system.statSync(getParentDirectory(path)).mode ?? 0) & STICKY_BIT) !== 0;
+    if (isSticky) system.mkdirSync(probe, { mode: 0o700 });
+    system.linkSync(path, isSticky ? `${probe}/link` : probe);
     return false;
   } catch (error) {
     return hasCode(error, "EXDEV");
@@ -215,7 +226,7 @@ export function generateTemporaryPath(path: string): string {
 /** Removes a file or a directory that is not needed. It ignores a failure, since the caller may have an earlier one. */
 export function removeQuietly(path: string): void {
   // It may be missing. If it stays, it does no harm.
-  tryOrUndefined(() => Deno.removeSync(path, { recursive: true }));
+  tryOrUndefined(() => system.removeSync(path, { recursive: true }));
 }
 
 // Directories and lock files.
@@ -232,23 +243,23 @@ export function createDirectory(path: string, permissions: Permissions): void {
 function createDirectoryAtomically(path: string, mode: number, choosePermissions: (mode: number) => Permissions): void {
   if (lstatIfExists(path) !== undefined) return;
   const temporary = generateTemporaryPath(path);
-  Deno.mkdirSync(temporary, { mode });
+  system.mkdirSync(temporary, { mode });
   try {
-    const created = Deno.lstatSync(temporary);
+    const created = system.lstatSync(temporary);
     if (
       !isNewDirectory(created) || !applyPermissions(temporary, created, choosePermissions((created.mode ?? 0) & 0o7777))
     ) {
       // Unlike a rename, this cannot replace the empty directory that another process has just created.
-      Deno.removeSync(temporary);
-      Deno.mkdirSync(path, { mode });
+      system.removeSync(temporary);
+      system.mkdirSync(path, { mode });
     } else if (lstatIfExists(path) === undefined) {
-      Deno.renameSync(temporary, path);
+      system.renameSync(temporary, path);
     }
   } catch (error) {
     if (lstatIfExists(path) === undefined) throw error;
   } finally {
     // Not recursively: another directory may have this name by now.
-    tryOrUndefined(() => Deno.removeSync(temporary));
+    tryOrUndefined(() => system.removeSync(temporary));
   }
   syncParent(path);
 }
@@ -257,7 +268,7 @@ function createDirectoryAtomically(path: string, mode: number, choosePermissions
  * `mkdir` returns no descriptor, so another user can rename a private directory into the place of a new one. That sets
  * its change time, but leaves its other times. Deno rounds the change time down to a second.
  */
-function isNewDirectory({ isDirectory, birthtime, mtime, ctime }: Deno.FileInfo): boolean {
+function isNewDirectory({ isDirectory, birthtime, mtime, ctime }: FileInfo): boolean {
   return isDirectory && Number(ctime) - Math.min(Number(birthtime) || Infinity, Number(mtime)) <= MAX_MKDIR_MS;
 }
 
@@ -265,7 +276,7 @@ function isNewDirectory({ isDirectory, birthtime, mtime, ctime }: Deno.FileInfo)
 export function createLockFile(path: string, explicitPermissions?: Permissions): void {
   if (lstatIfExists(path) !== undefined) return;
   const permissions = explicitPermissions ??
-    inheritPermissions(Deno.statSync(getParentDirectory(path)), "writers' file");
+    inheritPermissions(system.statSync(getParentDirectory(path)), "writers' file");
   const temporary = generateTemporaryPath(path);
   createFile(temporary, "", permissions).close();
   const isLinked = tryLinkFile(temporary, path);
@@ -273,7 +284,7 @@ export function createLockFile(path: string, explicitPermissions?: Permissions):
   try {
     if (!isLinked) createFile(path, "", permissions).close();
   } catch (error) {
-    if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
+    if (!(isSystemError(error, "AlreadyExists"))) throw error;
   }
 }
 
@@ -284,18 +295,18 @@ export function createLockFile(path: string, explicitPermissions?: Permissions):
  * @throws {Deno.errors.AlreadyExists} If the path contains a dangling symbolic link.
  */
 export function createDirectories(userPath: string): void {
-  if (ignoreNotFound(() => Deno.statSync(userPath)) !== undefined) return;
+  if (ignoreNotFound(() => system.statSync(userPath)) !== undefined) return;
   const path = userPath.replace(/(?<=.)\/+$/, "");
   const parent = getParentDirectory(path);
   if (hasDenoPermission("read", parent) && hasDenoPermission("write", parent)) {
     createDirectories(parent);
-    const { uid, mode } = Deno.statSync(parent);
+    const { uid, mode } = system.statSync(parent);
     const groupBits = mode !== null && (mode & SETGID_BIT) !== 0 ? mode & GROUP_BITS : 0;
     const owner = ((mode ?? 0) & STICKY_BIT) === 0 ? uid : null;
     createDirectoryAtomically(path, 0o777, (created) => ({ uid: owner, gid: null, mode: created | groupBits }));
   }
   // Deno lets a program create the parents of a directory that it may write to, but only together with the directory.
-  Deno.mkdirSync(path, { recursive: true });
+  system.mkdirSync(path, { recursive: true });
 }
 
 /**
@@ -306,7 +317,7 @@ export function createDirectories(userPath: string): void {
  */
 export function createPrivateDirectory(path: string, userId = probeUserId(getParentDirectory(path))): boolean {
   createDirectory(path, { ...PRIVATE_FILE, mode: 0o700 });
-  const { isDirectory, uid, mode } = Deno.lstatSync(path);
+  const { isDirectory, uid, mode } = system.lstatSync(path);
   return isDirectory && (uid ?? 0) === userId && ((mode ?? 0) & 0o022) === 0;
 }
 
@@ -320,7 +331,7 @@ export function probeUserId(directory: string): number {
 
 /** Whether this program holds a permission. To use a path without it would make Deno ask the user. */
 export function hasDenoPermission(name: "read" | "write", path: string): boolean {
-  return Deno.permissions.querySync({ name, path }).state === "granted";
+  return hasPermission({ name, path });
 }
 
 // Syncs.
@@ -367,12 +378,12 @@ export function syncParent(path: string): void {
     using file = openToSync(directory);
     file.syncSync();
   } catch (error) {
-    if (!(error instanceof Deno.errors.PermissionDenied)) ignoreUnsupported(error);
+    if (!(isSystemError(error, "PermissionDenied"))) ignoreUnsupported(error);
   }
 }
 
-function openToSync(path: string): Deno.FsFile {
-  return Deno.statSync(path).isDirectory ? Deno.openSync(path) : openRegularFile(path);
+function openToSync(path: string): OpenFile {
+  return system.statSync(path).isDirectory ? system.openSync(path) : openRegularFile(path);
 }
 
 /** Some network file systems cannot sync a directory. Their servers store each name at once. */
@@ -381,5 +392,5 @@ function ignoreUnsupported(error: unknown): void {
 }
 
 function ignoreUnreadable(error: unknown): void {
-  if (!(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.PermissionDenied)) throw error;
+  if (!(isSystemError(error, "NotFound") || isSystemError(error, "PermissionDenied"))) throw error;
 }

@@ -75,7 +75,7 @@ export const CWD_REMOVED_REASON = "the working directory has been removed; chang
 const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working directory)\b/i;
 
 /**
- * Returns the reason in an error, without the number and the call that Deno adds.
+ * Returns the reason in an error, without the number and the call that the runtime adds.
  *
  * @param directory the directory that the caller works on, if the error may be about a file in it
  * @returns such as `permission denied` or `no space left on device`
@@ -86,7 +86,7 @@ export function errorReason(error: unknown, directory?: string): string {
   if (!(error instanceof Error)) return String(error);
   const permissionProblem = explainPermissionError(error.message, directory);
   if (permissionProblem !== undefined) return permissionProblem;
-  const reason = /^(.+?)\.? \(os error \d+\)/.exec(error.message)?.[1];
+  const reason = (/^(.+?)\.? \(os error \d+\)/.exec(error.message) ?? /^E[A-Z]+: (.+?), /.exec(error.message))?.[1];
   if (reason === undefined) return error.message;
   if (error.name === "NotADirectory") return "it is not a directory";
   return reason[0].toLowerCase() + reason.slice(1);
@@ -111,6 +111,7 @@ const DISK_FULL_NUMBERS: Readonly<Record<string, readonly number[]>> = { darwin:
 /** Whether an error means that the disk is full: no block, no inode, or none left in the user's quota. */
 export function isDiskFull(error: unknown): boolean {
   const numbers = DISK_FULL_NUMBERS[getDenoRuntime()?.build.os ?? ""] ?? [28, 122];
+  if (hasCode(error, "ENOSPC", "EDQUOT")) return true;
   return error instanceof Error && numbers.some((number) => error.message.includes(`(os error ${number})`));
 }
 

@@ -14,6 +14,7 @@ import { ignoreNotFound } from "../files/paths.ts";
 import { openRegularFile } from "../files/regular_file.ts";
 import { createLockFile, removeQuietly } from "../files/writer.ts";
 import { tryOrUndefined } from "../runtime/errors.ts";
+import { createSystemError, type OpenFile, SEEK, system } from "../runtime/system.ts";
 import { isIoError, Sqlite } from "./sqlite.ts";
 
 /** The layout of a WAL, in bytes. See https://sqlite.org/fileformat.html, section 4.1. */
@@ -50,8 +51,8 @@ export class DurableSqlite extends Sqlite {
   #sync: boolean | undefined;
   #isClosed = false;
   /** The marker and the WAL stay open, since each commit reads them and Deno takes long to resolve a path. */
-  #marker: { readonly file: Deno.FsFile; readonly expiresAt: number } | undefined;
-  #wal: Deno.FsFile | undefined;
+  #marker: { readonly file: OpenFile; readonly expiresAt: number } | undefined;
+  #wal: OpenFile | undefined;
   /** The salt of the last WAL that was full, and the size at which it is full again. */
   #fullWal: { readonly salt: number; readonly bytes: number } | undefined;
 
@@ -69,7 +70,7 @@ export class DurableSqlite extends Sqlite {
   commit<Result>(change: () => Result, sync = true): Result {
     this.#configure(sync);
     if (this.hasFailed || this.#isMarked) {
-      if (!this.checkpoint("TRUNCATE")) throw new Deno.errors.Busy();
+      if (!this.checkpoint("TRUNCATE")) throw createSystemError("Busy");
     }
     return this.#recordIoError(() => this.transaction(change));
   }
@@ -124,10 +125,10 @@ export class DurableSqlite extends Sqlite {
 
   get #isMarked(): boolean {
     const marker = this.#marker;
-    if (marker && performance.now() < marker.expiresAt) return marker.file.seekSync(0, Deno.SeekMode.End) > 0;
+    if (marker && performance.now() < marker.expiresAt) return marker.file.seekSync(0, SEEK.end) > 0;
     marker?.file.close();
     this.#marker = undefined;
-    const info = ignoreNotFound(() => Deno.lstatSync(this.#options.getFailureMarker()));
+    const info = ignoreNotFound(() => system.lstatSync(this.#options.getFailureMarker()));
     // A process that fails replaces a marker which has a second name.
     const file = info?.nlink === 1
       ? tryOrUndefined(() => openRegularFile(this.#options.getFailureMarker()))
@@ -140,7 +141,7 @@ export class DurableSqlite extends Sqlite {
   #setMarker(hasFailed: boolean): void {
     const path = this.#options.getFailureMarker();
     // It may be a hard link to that of a backup, or to another user's file.
-    if (ignoreNotFound(() => Deno.lstatSync(path))?.nlink !== 1) removeQuietly(path);
+    if (ignoreNotFound(() => system.lstatSync(path))?.nlink !== 1) removeQuietly(path);
     createLockFile(path);
     using file = openRegularFile(path, { write: true });
     if (file.statSync().nlink === 1) file.truncateSync(Number(hasFailed));
@@ -172,17 +173,17 @@ export class DurableSqlite extends Sqlite {
 }
 
 /** Grows or shrinks a file that reserves disk space, so that its size is within two bounds. */
-export function resizeReserve(file: Deno.FsFile, minBytes: number, maxBytes: number, stepBytes = 64 * 1024): void {
-  let size = file.seekSync(0, Deno.SeekMode.End);
+export function resizeReserve(file: OpenFile, minBytes: number, maxBytes: number, stepBytes = 64 * 1024): void {
+  let size = file.seekSync(0, SEEK.end);
   // Random bytes, since some file systems allocate no blocks for zeros.
   for (; size < minBytes; size += stepBytes) writeAllSync(file, crypto.getRandomValues(new Uint8Array(stepBytes)));
   if (size > maxBytes) file.truncateSync(maxBytes);
 }
 
 /** Reads a part of a file. The bytes beyond its end are zero. */
-export function readAt(file: Deno.FsFile, offset: number, length: number): Uint8Array {
+export function readAt(file: OpenFile, offset: number, length: number): Uint8Array {
   const bytes = new Uint8Array(length);
-  file.seekSync(offset, Deno.SeekMode.Start);
+  file.seekSync(offset, SEEK.start);
   file.readSync(bytes);
   return bytes;
 }

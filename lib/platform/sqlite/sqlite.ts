@@ -9,6 +9,7 @@
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import { sleep } from "../async/timers.ts";
 import { errorMessage, hasCode, isDiskFull, tryOrUndefined } from "../runtime/errors.ts";
+import { isSystemError } from "../runtime/system.ts";
 
 /** Default time to wait for a lock, in milliseconds. */
 const LOCK_TIMEOUT_MS = 10_000;
@@ -27,7 +28,7 @@ function matchesSqliteError(error: unknown, messages: RegExp): boolean {
 
 /** Whether another process holds a lock that is needed. */
 export function isLocked(error: unknown): boolean {
-  return matchesSqliteError(error, /database is locked|locking protocol/) || error instanceof Deno.errors.Busy;
+  return matchesSqliteError(error, /database is locked|locking protocol/) || isSystemError(error, "Busy");
 }
 
 /** Options of {@linkcode retryWhileLocked}. */
@@ -100,6 +101,18 @@ export function provideSqlite(module: typeof sqlite): void {
   sqlite = module;
 }
 
+/** An empty blob that has an address in memory. */
+const EMPTY_BLOB = /* @__PURE__ */ new Uint8Array(1).subarray(0, 0);
+
+/** Replaces the empty blobs among some values. Node 22 binds one without an address as `NULL`. */
+function toBindable(values: SQLInputValue[]): SQLInputValue[] {
+  for (let at = 0; at < values.length; at++) {
+    const value = values[at];
+    if (typeof value === "object" && value?.byteLength === 0) values[at] = EMPTY_BLOB;
+  }
+  return values;
+}
+
 /** An open database. Each statement is prepared once. No method waits for a lock: see {@linkcode isLocked}. */
 export class Sqlite {
   /** Number of transactions that have failed. */
@@ -117,7 +130,7 @@ export class Sqlite {
    */
   constructor(location: string, { readOnly = false } = {}) {
     sqlite ??= globalThis.process?.getBuiltinModule?.("node:sqlite");
-    if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later");
+    if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.16 or later");
     this.#connection = new sqlite.DatabaseSync(location, { readOnly });
   }
 
@@ -165,18 +178,18 @@ export class Sqlite {
 
   /** Runs a statement that changes rows, and returns their number. */
   run(sql: string, ...values: SQLInputValue[]): number {
-    return Number(this.#prepareCached(sql).run(...values).changes);
+    return Number(this.#prepareCached(sql).run(...toBindable(values)).changes);
   }
 
   /** Runs a statement that inserts one row, and returns its rowid. */
   insert(sql: string, ...values: SQLInputValue[]): number {
-    return Number(this.#prepareCached(sql).run(...values).lastInsertRowid);
+    return Number(this.#prepareCached(sql).run(...toBindable(values)).lastInsertRowid);
   }
 
   /** Returns the first row of a query. */
   get<Row>(sql: string, ...values: SQLInputValue[]): Row | undefined {
     // The tables are strict, so the query decides the types.
-    return this.#prepareCached(sql).get(...values) as Row | undefined;
+    return this.#prepareCached(sql).get(...toBindable(values)) as Row | undefined;
   }
 
   /** Returns the column `number` of the first row of a query; `undefined` if it is `NULL`, or there is no row. */
@@ -187,7 +200,7 @@ export class Sqlite {
   /** Returns all rows of a query. */
   all<Row>(sql: string, ...values: SQLInputValue[]): Row[] {
     // As above.
-    return this.#prepareCached(sql).all(...values) as Row[];
+    return this.#prepareCached(sql).all(...toBindable(values)) as Row[];
   }
 
   /** Returns all rows of a query as arrays, which take half of the time of objects. Use its text only here. */

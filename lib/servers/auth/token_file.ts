@@ -7,6 +7,7 @@
 import { openLocked, readLocked, writeLocked } from "../../platform/files/locked_file.ts";
 import { confirmPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit, PRIVATE_FILE } from "../../platform/files/writer.ts";
+import type { FileInfo } from "../../platform/runtime/system.ts";
 import { hashToken, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
 
 /** Random bytes in a token: 192 bits, and 32 characters. */
@@ -87,7 +88,7 @@ export async function revokeTokens(path: string, nameOrId: string): Promise<read
   return revoked;
 }
 
-async function rewriteTokenFile(path: string, change: (text?: string, info?: Deno.FileInfo) => string): Promise<void> {
+async function rewriteTokenFile(path: string, change: (text?: string, info?: FileInfo) => string): Promise<void> {
   const target = resolveTrustedSymlink(path);
   using file = await openLocked(target);
   if (file !== undefined) confirmPath(target, file);

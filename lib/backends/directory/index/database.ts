@@ -15,6 +15,7 @@ import {
   syncPath,
 } from "../../../platform/files/writer.ts";
 import { isDiskFull } from "../../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../../platform/runtime/system.ts";
 import {
   CorruptDatabaseError,
   isCorrupt,
@@ -58,7 +59,7 @@ export class IndexDatabase extends Sqlite {
   wasDamaged = false;
   readonly #path: string;
   /** The database and its side files, as they were last seen. */
-  #files: (Deno.FileInfo | undefined)[] = [];
+  #files: (FileInfo | undefined)[] = [];
   #verifiedAt = -Infinity;
   #isClosed = false;
 
@@ -152,7 +153,7 @@ export class IndexDatabase extends Sqlite {
   }
 
   /** Its file, as it was last seen; `undefined` if it is in memory. */
-  get file(): Deno.FileInfo | undefined {
+  get file(): FileInfo | undefined {
     return this.#files[0];
   }
 

@@ -12,6 +12,7 @@
 import type { EventParts } from "../../../core/event/event.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import {
   EventTable,
@@ -136,7 +137,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
   }
 
   /** Caches a payload that a subscriber has read, for the next replay. It writes a page of them at a time. */
-  cachePayload(name: string, payload: Uint8Array, file: Deno.FileInfo): void {
+  cachePayload(name: string, payload: Uint8Array, file: FileInfo): void {
     if (payload.length > MAX_INLINE_BYTES || !this.#isGrantedToIndexUsers(file, READ_BIT)) return;
     if (this.#pendingCacheRows.push([fingerprintFile(file), payload.slice(), toSortKey(name)]) < ROWS_PER_PAGE) return;
     const rows = this.#pendingCacheRows.splice(0);
@@ -150,7 +151,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
   }
 
   /** Whether each user who can open the index has a permission for a file. An index in memory caches nothing. */
-  #isGrantedToIndexUsers({ uid, gid, mode }: Deno.FileInfo, permission: number): boolean {
+  #isGrantedToIndexUsers({ uid, gid, mode }: FileInfo, permission: number): boolean {
     const { file } = this.database;
     if (!file?.mode || mode === null) return false;
     const [group, others] = [permission << 3, permission].map((bit) => (mode & bit) !== 0);
@@ -217,7 +218,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
     else this.database.writeDurably(transaction);
   }
 
-  #statEventFile(name: string): Deno.FileInfo | undefined {
+  #statEventFile(name: string): FileInfo | undefined {
     if (!isEventName(name)) return undefined;
     const info = statEvent(this.busPath, name);
     return info?.isDirectory ? undefined : info;

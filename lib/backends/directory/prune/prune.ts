@@ -14,6 +14,7 @@ import { isSameInode } from "../../../platform/files/regular_file.ts";
 import { caller } from "../../../platform/files/trust.ts";
 import { generateTemporaryPath, syncPath, TEMPORARY_FILE_PREFIX, tryLinkFile } from "../../../platform/files/writer.ts";
 import { errorReason, isDiskFull, tryOrUndefined, warn } from "../../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
 import { releaseKeys, sweepKeys } from "../../store/ledger.ts";
@@ -142,7 +143,7 @@ class DirectoryPruning extends Pruner {
   readonly #busPath: string;
   readonly #database: SharedDatabase;
   /** The directories from which files were removed, as they were at the first removal. */
-  readonly #subdirectories = new Map<Subdirectory, Deno.FileInfo>();
+  readonly #subdirectories = new Map<Subdirectory, FileInfo>();
   /** The removals that run on other threads. One that fails leaves an orphan in `tmp/`. */
   readonly #freeing: Promise<void>[] = [];
   /** The events that a quick run has removed. */
@@ -441,7 +442,7 @@ class DirectoryPruning extends Pruner {
   }
 
   /** Checks a directory immediately before a removal. The files in another directory must not be removed. */
-  #checkUnchanged(subdirectory: Subdirectory): Deno.FileInfo {
+  #checkUnchanged(subdirectory: Subdirectory): FileInfo {
     const info = checkSubdirectory(this.#busPath, subdirectory);
     if (!isSameInode(info, this.#subdirectories.get(subdirectory) ?? info)) {
       throw new Error(`${this.#busPath}/${subdirectory} has been replaced by another directory`);

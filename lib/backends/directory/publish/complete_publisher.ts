@@ -191,7 +191,7 @@ function checkOtherWriter(temporary: string, waitedMs: number): "writing" | "gon
 function isLocked(path: string): boolean {
   try {
     using file = openRegularFile(path);
-    return !file.tryLockSync(false);
+    return file.tryLockSync?.(false) === false;
   } catch (error) {
     if (isOutOfDescriptors(error)) throw error;
     return false;

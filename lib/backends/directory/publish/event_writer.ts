@@ -28,6 +28,7 @@ import {
   tryLinkFile,
 } from "../../../platform/files/writer.ts";
 import { errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import type { OpenFile } from "../../../platform/runtime/system.ts";
 import type { NewEvent } from "../../store/ledger.ts";
 import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
 import { isEventName, type Origin, parseNameTime } from "../name.ts";
@@ -67,7 +68,7 @@ interface PendingWrite {
 export interface StagedWrite extends PendingWrite {
   readonly name: string;
   /** Its file in `tmp/`, if it needs one. It is open until step 3. */
-  readonly file: Deno.FsFile | undefined;
+  readonly file: OpenFile | undefined;
 }
 
 /** An event after step 3. */
@@ -297,7 +298,7 @@ class Batch {
   readonly #startedAt = performance.now();
   readonly #names = new Set<string>();
   /** The open files, each with whether to sync it. */
-  readonly #files = new Map<Deno.FsFile, boolean>();
+  readonly #files = new Map<OpenFile, boolean>();
   /** The directories of the sidecar files that are synced. */
   readonly #sidecarDirectories = new Set<string>();
   /** The path of a sidecar file, by its content. Further events with that content get a hard link to it. */
@@ -315,12 +316,12 @@ class Batch {
   }
 
   /** Creates the files of an event. Returns the one in `tmp/`; `undefined` if the name is taken. */
-  stage(name: string, event: EventFile): Deno.FsFile | undefined {
+  stage(name: string, event: EventFile): OpenFile | undefined {
     const { payload, sync = true } = event;
     const permissions = this.#checkSubdirectory("events");
     this.#checkSubdirectory("tmp");
     const temporary = `${this.#busPath}/tmp/${name}`;
-    let file: Deno.FsFile;
+    let file: OpenFile;
     try {
       file = createFile(temporary, payload, permissions);
     } catch (error) {
@@ -330,7 +331,7 @@ class Batch {
     let isFree = false;
     try {
       // The lock shows that the writer is alive, however long its syncs take.
-      file.tryLockSync(true);
+      file.tryLockSync?.(true);
       isFree = this.#nameChecker.isFree(`${this.#busPath}/events/${name}`);
     } finally {
       if (!isFree) {

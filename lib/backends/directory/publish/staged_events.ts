@@ -12,6 +12,7 @@ import { toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
 import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
 import { syncPath } from "../../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { catchRefusal } from "../../../platform/sqlite/group_commit.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { type Clock, systemClock, toEpochMs } from "../../../platform/time/clock.ts";
@@ -148,7 +149,7 @@ export class StagedEvents implements BatchLedger {
 }
 
 /** Identifies the content of a file, also after a backup has been restored. */
-function formatVersion({ size, mtime }: Deno.FileInfo): string {
+function formatVersion({ size, mtime }: FileInfo): string {
   return `${size} ${Math.floor((mtime?.getTime() ?? 0) / 1000)}`;
 }
 

@@ -12,6 +12,7 @@ import { findExistingPath, ignoreNotFound } from "../../../platform/files/paths.
 import { isSameInode, openRegularFile } from "../../../platform/files/regular_file.ts";
 import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../platform/files/writer.ts";
 import { errorReason, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import type { FileInfo, OpenFile } from "../../../platform/runtime/system.ts";
 import { DurableSqlite, resizeReserve } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
 import {
@@ -131,7 +132,7 @@ export class SharedDatabase implements AsyncDisposable {
 export class DirectoryDatabase implements GroupDatabase, Disposable {
   readonly sql: DurableSqlite;
   readonly #path: string;
-  readonly #file: Deno.FileInfo;
+  readonly #file: FileInfo;
   readonly #reserve: DiskReserve;
   readonly #queue = new CommitQueue<"publish" | "work">(async (changes) => {
     const sync = changes.some(({ sync }) => sync);
@@ -142,7 +143,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   });
   #isClosed = false;
 
-  private constructor(busPath: string, path: string, file: Deno.FileInfo) {
+  private constructor(busPath: string, path: string, file: FileInfo) {
     this.#path = path;
     this.#file = file;
     this.#reserve = new DiskReserve(busPath);
@@ -294,7 +295,7 @@ class DiskReserve {
     }
   }
 
-  #open(): Deno.FsFile {
+  #open(): OpenFile {
     checkSubdirectory(this.#busPath, "work");
     const path = `${this.#busPath}/work/reserve`;
     createLockFile(path);
@@ -303,7 +304,7 @@ class DiskReserve {
 }
 
 /** Finds out why SQLite cannot open a file, since it names no reason. */
-function explainOpenError(error: unknown, busPath: string, path: string, { uid }: Deno.FileInfo): unknown {
+function explainOpenError(error: unknown, busPath: string, path: string, { uid }: FileInfo): unknown {
   try {
     openRegularFile(path).close();
     return error;

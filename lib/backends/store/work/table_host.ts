@@ -10,10 +10,11 @@
  * @module
  */
 import type { SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
-import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
-import { openRegularFile } from "../../../platform/files/regular_file.ts";
+import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
 import { createFile, createLockFile, inheritPermissions } from "../../../platform/files/writer.ts";
 import { isDiskFull, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { loadNodeFs, system } from "../../../platform/runtime/system.ts";
+import { FileLock, isLockHeld } from "../../../platform/sqlite/file_lock.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { type EventTable, type IdFormat, type Row, ROWS_PER_PAGE } from "../event_table.ts";
@@ -121,37 +122,38 @@ export abstract class TableHost {
     const key = crypto.randomUUID();
     const path = this.#getLockPath(key);
     const { database } = this;
-    const file = this.#createLock(path);
-    file.lockSync(true);
+    this.#createLockFile(path);
+    const lock = new FileLock(path);
+    lock.tryLock("exclusive");
     this.#ownLockKeys.add(key);
     return {
       key,
       renew() {
-        const { mtime } = file.statSync();
-        if (Math.abs(Date.now() - Number(mtime)) > LOCK_TOUCH_INTERVAL_MS) file.utimeSync(new Date(), new Date());
-        return ignoreNotFound(() => Deno.lstatSync(path)) !== undefined && database?.isRemoved === false;
+        const { mtime } = lstatIfExists(path) ?? {};
+        if (mtime === undefined) return false;
+        const now = new Date();
+        // Unlike Deno's own call, this one neither follows a link nor opens the file.
+        if (Math.abs(Number(now) - Number(mtime)) > LOCK_TOUCH_INTERVAL_MS) loadNodeFs().lutimesSync(path, now, now);
+        return database?.isRemoved === false;
       },
       [Symbol.dispose]: () => {
-        file.close();
+        lock[Symbol.dispose]();
         this.#ownLockKeys.delete(key);
-        ignoreNotFound(() => Deno.removeSync(this.#getLockPath(key)));
+        ignoreNotFound(() => system.removeSync(this.#getLockPath(key)));
         this.#ensureSpareFile();
       },
     };
   }
 
   /** Uses the spare file if no inode is left. Otherwise no worker could start, and prune would keep all events. */
-  #createLock(path: string): Deno.FsFile {
+  #createLockFile(path: string): void {
     try {
-      const file = createFile(path, "", inheritPermissions(Deno.statSync(getParentDirectory(path)), "writers' file"));
+      createFile(path, "", inheritPermissions(system.statSync(getParentDirectory(path)), "writers' file")).close();
       this.#ensureSpareFile();
-      return file;
     } catch (error) {
       if (!isDiskFull(error)) throw error;
-      ignoreNotFound(() => Deno.renameSync(`${this.checkLockDirectory()}/spare`, path));
-      const file = ignoreNotFound(() => openRegularFile(path, { read: true, write: true }));
-      if (file === undefined) throw error;
-      return file;
+      ignoreNotFound(() => system.renameSync(`${this.checkLockDirectory()}/spare`, path));
+      if (lstatIfExists(path) === undefined) throw error;
     }
   }
 
@@ -167,9 +169,8 @@ export abstract class TableHost {
     if (!/^[\w-]+$/.test(key)) return false;
     return ignoreNotFound(() => {
       const path = this.#getLockPath(key);
-      using file = openRegularFile(path);
-      if (!file.tryLockSync(false)) return true;
-      Deno.removeSync(path);
+      if (isLockHeld(path)) return true;
+      system.removeSync(path);
     }) ?? false;
   }
 

@@ -6,6 +6,7 @@
  */
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
+import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { type Finding, ok, problem } from "./finding.ts";
 import type { Account } from "./system_facts.ts";
 
@@ -39,7 +40,7 @@ interface User extends Account {
 export async function checkPermissions(bus: string, account: Account | undefined): Promise<Finding> {
   const busInfo = Deno.statSync(bus);
   const users = listUsers(busInfo, account);
-  let firstViolation: { readonly path: string; readonly info: Deno.FileInfo; readonly user: User } | undefined;
+  let firstViolation: { readonly path: string; readonly info: FileInfo; readonly user: User } | undefined;
   let count = 0;
   for await (const { path, info } of walk(bus, [...READER_PATHS, ...WRITER_PATHS])) {
     const user = users.find((user) => !hasRights(user, info, getRequiredRights(user, path, info)));
@@ -59,7 +60,7 @@ export async function checkPermissions(bus: string, account: Account | undefined
   );
 }
 
-function listUsers(bus: Deno.FileInfo, account: Account | undefined): User[] {
+function listUsers(bus: FileInfo, account: Account | undefined): User[] {
   const groups = bus.gid === null ? [] : [bus.gid];
   const accounts = [
     ...account === undefined ? [] : [{ ...account, name: "you" }],
@@ -71,13 +72,13 @@ function listUsers(bus: Deno.FileInfo, account: Account | undefined): User[] {
     .map((user) => ({ ...user, mayWrite: hasRights(user, bus, WRITE) }));
 }
 
-function getRequiredRights({ mayWrite }: User, path: string, { isDirectory }: Deno.FileInfo): number {
+function getRequiredRights({ mayWrite }: User, path: string, { isDirectory }: FileInfo): number {
   if (!mayWrite && !READER_PATHS.includes(path.split("/", 1)[0])) return 0;
   if (isDirectory) return READ | EXECUTE | (mayWrite ? WRITE : 0);
   return READ | (CHANGED_IN_PLACE.test(path) ? WRITE : 0);
 }
 
-function hasRights(user: Account, { uid, gid, mode }: Deno.FileInfo, rights: number): boolean {
+function hasRights(user: Account, { uid, gid, mode }: FileInfo, rights: number): boolean {
   if (mode === null || gid === null) return true;
   const shift = user.uid === uid ? 6 : user.groups.includes(gid) ? 3 : 0;
   return (mode >> shift & rights) === rights;
@@ -87,7 +88,7 @@ function hasRights(user: Account, { uid, gid, mode }: Deno.FileInfo, rights: num
 async function* walk(
   bus: string,
   paths: Iterable<string> | AsyncIterable<string>,
-): AsyncGenerator<{ readonly path: string; readonly info: Deno.FileInfo }> {
+): AsyncGenerator<{ readonly path: string; readonly info: FileInfo }> {
   try {
     for await (const path of paths) {
       const info = ignoreNotFound(() => Deno.lstatSync(`${bus}/${path}`));
@@ -108,7 +109,7 @@ async function* listDirectory(bus: string, path: string): AsyncGenerator<string>
 }
 
 /** Returns commands that repair the parts of a bus, and leave other files there alone. */
-function suggestRemedy(bus: string, { uid, gid, mode }: Deno.FileInfo, user: User): string {
+function suggestRemedy(bus: string, { uid, gid, mode }: FileInfo, user: User): string {
   const isGroupWritable = ((mode ?? 0) >> 3 & WRITE) !== 0;
   if (isGroupWritable && user.uid === uid && gid !== null && !user.groups.includes(gid)) {
     return `add the owner of the bus to the group ${gid}`;

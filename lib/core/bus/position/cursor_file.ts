@@ -19,7 +19,13 @@
  */
 import { writeAllSync } from "../../../platform/encoding/bytes.ts";
 import { type BusError, wrapError } from "../../../platform/errors/bus_error.ts";
-import { breakHardLink, openLocked, readLocked, writeLocked } from "../../../platform/files/locked_file.ts";
+import {
+  breakHardLink,
+  lockForAllRuntimes,
+  openLocked,
+  readLocked,
+  writeLocked,
+} from "../../../platform/files/locked_file.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { caller, confirmPath, resolveTrustedSymlink } from "../../../platform/files/trust.ts";
 import {
@@ -31,6 +37,7 @@ import {
   STICKY_BIT,
 } from "../../../platform/files/writer.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
+import { type OpenFile, SEEK, system } from "../../../platform/runtime/system.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 
 const HEADER = "ollie cursor 2";
@@ -54,7 +61,8 @@ const DAMAGED_FILE_REMEDY = "remove it to start again";
 export class CursorFile implements Cursor {
   readonly state: CursorState = new CursorState();
   readonly #path: string;
-  #file: Deno.FsFile | undefined;
+  #file: OpenFile | undefined;
+  #lock: Disposable | undefined;
   #checksum = CHECKSUM_BASIS;
   /** Number of records in the file when it was last replaced, and number of lines that have been appended since. */
   #compactedLines = 0;
@@ -73,6 +81,7 @@ export class CursorFile implements Cursor {
     let cursor = new CursorFile(path);
     try {
       cursor = new CursorFile(resolveTrustedSymlink(path));
+      cursor.#lock = await lockForAllRuntimes(cursor.#path);
       cursor.#file = await openLocked(cursor.#path);
       if (cursor.#file !== undefined) confirmPath(cursor.#path, cursor.#file);
       const text = cursor.#file === undefined ? RESERVED_TEXT : readLocked(cursor.#file);
@@ -106,7 +115,8 @@ export class CursorFile implements Cursor {
   /** Closes the file, which unlocks it. */
   [Symbol.dispose](): void {
     this.#file?.close();
-    this.#file = undefined;
+    this.#lock?.[Symbol.dispose]();
+    this.#file = this.#lock = undefined;
   }
 
   #wrapError(error: unknown): BusError {
@@ -157,12 +167,12 @@ export class CursorFile implements Cursor {
     this.#compactedLines = records.length;
     const text = `${HEADER}\n${records.map((record) => this.#formatNextLine(JSON.stringify(record))).join("")}`;
     if (caller.isConfined && this.#file !== undefined) {
-      this.#file.seekSync(0, Deno.SeekMode.Start);
+      this.#file.seekSync(0, SEEK.start);
       const padded = text.padEnd(SECTOR_BYTES);
       writeAllSync(this.#file, padded);
       this.#file.syncSync();
-      this.#file.truncateSync(this.#file.seekSync(0, Deno.SeekMode.Current));
-      this.#file.seekSync(text.length - padded.length, Deno.SeekMode.Current);
+      this.#file.truncateSync(this.#file.seekSync(0, SEEK.current));
+      this.#file.seekSync(text.length - padded.length, SEEK.current);
       return;
     }
     const file = writeLocked(this.#path, text, choosePermissions(this.#path), mode);
@@ -179,10 +189,10 @@ export async function reserveCursorFile(path: string): Promise<void> {
 
 /** A cursor keeps its permissions. A new one is for the users who could replace it. */
 function choosePermissions(path: string): Permissions {
-  const old = ignoreNotFound(() => Deno.lstatSync(path));
+  const old = ignoreNotFound(() => system.lstatSync(path));
   if (old !== undefined) return copyPermissions(old);
   const parent = getParentDirectory(path);
-  const directory = hasDenoPermission("read", parent) ? ignoreNotFound(() => Deno.statSync(parent)) : undefined;
+  const directory = hasDenoPermission("read", parent) ? ignoreNotFound(() => system.statSync(parent)) : undefined;
   if (directory === undefined || ((directory.mode ?? 0) & STICKY_BIT) !== 0) return PRIVATE_FILE;
   return inheritPermissions(directory, "writers' file");
 }

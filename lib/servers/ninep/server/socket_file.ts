@@ -11,6 +11,7 @@ import { isSameInode } from "../../../platform/files/regular_file.ts";
 import { resolveTrustedSymlink } from "../../../platform/files/trust.ts";
 import { generateTemporaryPath } from "../../../platform/files/writer.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../../platform/runtime/system.ts";
 
 /** Maximum bytes of a path: that of the system, less the part that the temporary directory adds. */
 const MAX_SOCKET_PATH_BYTES = 100;
@@ -21,7 +22,7 @@ export class SocketFile implements Disposable {
   readonly #mode: number;
   readonly #directory: string;
   /** The file information of the directory when it was made. */
-  readonly #directoryInfo: Deno.FileInfo;
+  readonly #directoryInfo: FileInfo;
   /** The inode of the socket that a killed server has left behind, if there is one. */
   readonly #staleInode: number | null | undefined;
   #inode: number | null | undefined;
@@ -92,7 +93,7 @@ export class SocketFile implements Disposable {
   }
 
   /** Checks the socket before its mode is set: a symbolic link in its place would set the mode of another file. */
-  #verifySocket(): Deno.FileInfo {
+  #verifySocket(): FileInfo {
     const socket = Deno.lstatSync(this.path);
     if (socket.isSocket && isSameInode(Deno.lstatSync(this.#directory), this.#directoryInfo)) return socket;
     throw new Error(`another process has replaced the socket in ${this.#directory}`);
