@@ -5,16 +5,20 @@ import assert from "node:assert/strict";
 
 /** Exact versions, so that a test fails only after a change of Ollie. */
 const PACKAGES = ["ws@8.23.0", "eventsource@4.1.0", "node@22.23.3", "bun@1.4.5"];
+const NEWEST_NODE = "node@26.15.1";
 
-function install(): string {
-  const args = ["--yes", ...PACKAGES.flatMap((name) => ["--package", name]), "--call", 'printf %s "$PATH"'];
+function install(packages: readonly string[]): string {
+  const args = ["--yes", ...packages.flatMap((name) => ["--package", name]), "--call", 'printf %s "$PATH"'];
   const { success, stdout } = new Deno.Command("npx", { args, stdin: "null", stderr: "inherit" }).outputSync();
-  assert(success, `cannot install ${PACKAGES.join(", ")}`);
+  assert(success, `cannot install ${packages.join(", ")}`);
   const [binaries] = new TextDecoder().decode(stdout).split(":");
   return binaries.replace(/\/\.bin$/, "");
 }
 
 /** The directory with the packages. */
-export const modules = install();
+export const modules = install(PACKAGES);
 export const node = `${modules}/.bin/node`;
 export const bun = `${modules}/.bin/bun`;
+
+/** The executables of the runtimes that the npm package supports, by name. */
+export const RUNTIMES = { "Node 22": node, "Node 26": `${install([NEWEST_NODE])}/.bin/node`, Bun: bun };

@@ -15,7 +15,7 @@ import { parseArgs } from "node:util";
 import { type ArchivedFile, pack } from "./archive.ts";
 import { collectExtraFiles } from "./contents.ts";
 import { compileOllie } from "./executable.ts";
-import { buildClientPackage, CLIENT_FILE } from "./npm_client.ts";
+import { CLIENT, CLIENT_FILE, packModules } from "./npm_module.ts";
 import { getArchiveName, getDirectoryName, type Target, TARGETS } from "./targets.ts";
 import project from "../../deno.json" with { type: "json" };
 
@@ -49,7 +49,7 @@ async function release(args: readonly string[]): Promise<void> {
     console.log(`${output}/${name}: ${(archive.length / 1e6).toFixed(1)} MB`);
   };
   for (const target of targets) await write(getArchiveName(target), await buildArchive(target, extraFiles));
-  await write(CLIENT_FILE, await buildClientPackage());
+  await write(CLIENT_FILE, await packModules(CLIENT));
   await Deno.writeTextFile(`${output}/${CHECKSUM_FILE}`, sums.join(""));
 }
 

@@ -13,7 +13,7 @@
 import { PACKAGE_METADATA } from "./about.ts";
 import { packNpmPackage } from "./archive.ts";
 import { NOTICES } from "./notices.ts";
-import { buildClientPackage } from "./npm_client.ts";
+import { buildModules, CLIENT, LIBRARY, packModules } from "./npm_module.ts";
 import { ROOT } from "./program.ts";
 import { getDirectoryName, type Target, TARGETS } from "./targets.ts";
 import { unpack } from "./unpack.ts";
@@ -63,7 +63,7 @@ export async function buildPlatformPackage(target: Target, unpacked: string, rep
 }
 
 /**
- * Builds the package that users install.
+ * Builds the package that users install: the modules and the command.
  *
  * @param unpacked the directory of any unpacked archive
  * @param repository the URL of the project's repository
@@ -71,20 +71,18 @@ export async function buildPlatformPackage(target: Target, unpacked: string, rep
  */
 export async function buildMainPackage(unpacked: string, repository?: string): Promise<Uint8Array> {
   const launcher = await Deno.readFile(new URL("tools/release/npm/ollie.cjs", ROOT));
-  const copied = ["LICENSE", NOTICES, "README.md", "ollie.1"].map(async (path) => {
+  const copied = [NOTICES, "ollie.1"].map(async (path) => {
     return { path, content: await Deno.readFile(`${unpacked}/${path}`), executable: false };
   });
+  const { manifest, files } = await buildModules(LIBRARY, { repository });
   return await packNpmPackage({
-    name: PACKAGE_METADATA.name,
-    ...COMMON_MANIFEST,
-    repository,
-    engines: { node: ">=20" },
+    ...manifest,
     bin: { ollie: "ollie.cjs" },
     man: ["ollie.1"],
     optionalDependencies: Object.fromEntries(
       TARGETS.map((target) => [getPackageName(target), PACKAGE_METADATA.version]),
     ),
-  }, [{ path: "ollie.cjs", content: launcher, executable: true }, ...await Promise.all(copied)]);
+  }, [...files, { path: "ollie.cjs", content: launcher, executable: true }, ...await Promise.all(copied)]);
 }
 
 if (import.meta.main) {
@@ -100,7 +98,7 @@ if (import.meta.main) {
         await buildPlatformPackage(target, unpacked, repository),
       );
     }
-    await Deno.writeFile(`${output}/client.tgz`, await buildClientPackage(repository));
+    await Deno.writeFile(`${output}/client.tgz`, await packModules(CLIENT, { repository }));
     const [target] = TARGETS;
     await Deno.writeFile(
       `${output}/ollie.tgz`,

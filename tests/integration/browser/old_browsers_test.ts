@@ -7,7 +7,7 @@ import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { bundle, bundleDashboard } from "../../../tools/release/browser_bundle.ts";
 import { CLIENT_SCRIPTS, OLDEST_BROWSERS } from "../../../tools/release/browsers.ts";
-import { EXPORTS } from "../../../tools/release/npm_client.ts";
+import { CLIENT } from "../../../tools/release/npm_module.ts";
 import { ROOT } from "../../../tools/release/program.ts";
 import { connected, startBrowser, Tabs } from "./browser.ts";
 import { tailIs } from "./page_parts.ts";
@@ -85,7 +85,7 @@ Deno.test("the search for recent APIs finds globals, static members and methods"
 
 Deno.test("no bundle for browsers uses a recent API without a polyfill or a guard", async () => {
   let bundles = await bundleDashboard("page.tsx");
-  for (const entry of new Set(Object.values({ ...CLIENT_SCRIPTS, ...EXPORTS }))) {
+  for (const entry of new Set(Object.values({ ...CLIENT_SCRIPTS, ...CLIENT.exports }))) {
     bundles += await bundle(entry, "--external:npm:*");
   }
   // esbuild writes the path of each module before its code.

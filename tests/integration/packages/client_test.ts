@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { extname } from "node:path";
 import { gunzipSync } from "node:zlib";
-import { buildClientPackage } from "../../../tools/release/npm_client.ts";
+import { CLIENT, packModules } from "../../../tools/release/npm_module.ts";
 import { ROOT } from "../../../tools/release/program.ts";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -13,7 +13,7 @@ import { createViteProject, run, succeed, TYPESCRIPT } from "./npm_project.ts";
 
 const OLD_NODE = "node@20.20.2";
 
-const tarball = await buildClientPackage();
+const tarball = await packModules(CLIENT);
 
 const SERVICE = `
 import { BusError, Spoke } from "@ollie/client";

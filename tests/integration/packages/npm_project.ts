@@ -1,6 +1,7 @@
 /** Creates a new user's projects with npm and Vite's templates. Running this module fills npm's cache for them. */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
+import { LIBRARY, packModules } from "../../../tools/release/npm_module.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { node } from "../runtimes.ts";
@@ -72,6 +73,21 @@ export async function createViteProject(
   }
   await succeed(project, `npm install ${packages.join(" ")}`);
   return project;
+}
+
+/**
+ * Builds the modules of `@ollie/ollie`, and installs them in a new project, without the executable.
+ *
+ * @param project an empty directory
+ * @param options `packages` are further packages to install. `types` takes ten seconds more
+ */
+export async function installLibrary(
+  project: string,
+  { packages = [], types = false }: { readonly packages?: readonly string[]; readonly types?: boolean } = {},
+): Promise<void> {
+  Deno.writeFileSync(`${project}/ollie.tgz`, await packModules(LIBRARY, { types }));
+  Deno.writeTextFileSync(`${project}/package.json`, '{ "type": "module" }');
+  await succeed(project, `npm install ./ollie.tgz ${packages.join(" ")}`);
 }
 
 if (import.meta.main) {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { buildClientPackage } from "../../../tools/release/npm_client.ts";
+import { CLIENT, packModules } from "../../../tools/release/npm_module.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
@@ -90,7 +90,7 @@ async function dropAcknowledgement(tab: Page, text: string): Promise<void> {
 
 Deno.test("the React app of the guide builds, and works in a browser", async (t) => {
   using directory = temporaryDirectory();
-  const project = await createViteProject(directory.path, "react-ts", await buildClientPackage());
+  const project = await createViteProject(directory.path, "react-ts", await packModules(CLIENT));
   const ports = { hub: await freePort(), backend: await freePort() };
   writeFiles(project, ports);
   await succeed(project, findCommand("openssl"));

@@ -1,0 +1,226 @@
+/**
+ * Builds the ES modules and the types of the npm packages: `@ollie/ollie`, which npm.ts completes with the command, and
+ * `@ollie/client`, which has only `Spoke` and `createPubSub`.
+ *
+ * ```sh
+ * deno run --allow-all tools/release/npm_module.ts   # writes dist/ollie-module.tgz and dist/ollie-client.tgz
+ * ```
+ *
+ * @module
+ */
+import { posix, relative } from "node:path";
+import { fileURLToPath } from "node:url";
+import { build, type Plugin, stop } from "esbuild";
+import project from "../../deno.json" with { type: "json" };
+import { PACKAGE_METADATA } from "./about.ts";
+import { type ArchivedFile, packNpmPackage } from "./archive.ts";
+import { BROWSER_TARGETS, POLYFILLS_PATH } from "./browsers.ts";
+import { ROOT } from "./program.ts";
+
+/** A package of modules. */
+export interface ModulePackage {
+  readonly name: string;
+  readonly description: string;
+  /** The versions of Node that it runs on. */
+  readonly node: string;
+  /** The path of its README. */
+  readonly readme: string;
+  /** The paths of its modules, by the names under which it exports them. */
+  readonly exports: Readonly<Record<string, string>>;
+  /** The names that only JSR exports. Their import throws an error that says so. */
+  readonly denoExports: readonly string[];
+}
+
+/** The content of a package. */
+export interface BuiltPackage {
+  readonly manifest: Record<string, unknown>;
+  readonly files: ArchivedFile[];
+}
+
+const DENO_EXPORTS = ["./directory", "./ninep", "./nats", "./redis", "./iroh", "./mqtt", "./ntfy", "./cli"];
+
+/** `@ollie/ollie`. Before 22.13, Node has `node:sqlite` only behind a flag, and so has Node 23 before 23.4. */
+export const LIBRARY: ModulePackage = {
+  name: PACKAGE_METADATA.name,
+  description: PACKAGE_METADATA.description,
+  node: "^22.13 || >=23.4",
+  readme: "README.md",
+  exports: Object.fromEntries(Object.entries(project.exports).filter(([name]) => !DENO_EXPORTS.includes(name))),
+  denoExports: DENO_EXPORTS,
+};
+
+/** `@ollie/client`. */
+export const CLIENT: ModulePackage = {
+  name: `${PACKAGE_METADATA.name.split("/")[0]}/client`,
+  description: "Typed client of an Ollie hub, for browsers, Node and Bun",
+  node: ">=22",
+  readme: "tools/release/npm/client.md",
+  exports: { ".": project.exports["./spoke"], "./pubsub": project.exports["./pubsub"] },
+  denoExports: [],
+};
+
+/** The name of the client's file in a release. */
+export const CLIENT_FILE = "ollie-client.tgz";
+
+/** Deno's name for a package: its name on npm, a range of versions, and perhaps a path. */
+const NPM_SPECIFIER = /npm:(@?[^@"]+)@([^"/]+)([^"]*)/;
+
+/** An import of another module in a file of types. */
+const RELATIVE_IMPORT = /(?<=(?:from |import\()")(\.[^"]+)\.ts(?=")/g;
+
+/** Only the conformance suite needs this package, so its users install it themselves. */
+const OPTIONAL_PEER = "fast-check";
+
+/** Bun replaces a package named `ws` with a module of its own, which lacks the frame encoder. */
+const WS_ALIAS = "ollie-ws";
+
+const root = fileURLToPath(ROOT);
+
+/**
+ * Builds the content of a package.
+ *
+ * @param options `repository` is the URL of the project's repository. Without `types`, the build is ten times as fast
+ * @throws {Error} If esbuild or Deno fails.
+ */
+export async function buildModules(
+  source: ModulePackage,
+  { repository, types = true }: { readonly repository?: string; readonly types?: boolean } = {},
+): Promise<BuiltPackage> {
+  const { name, description, denoExports } = source;
+  const [{ files, packages }, declarations] = await Promise.all([
+    bundleModules(source),
+    types ? emitDeclarations(Object.values(source.exports)) : [],
+  ]);
+  const exports: Record<string, unknown> = {};
+  for (const [subpath, path] of Object.entries(source.exports)) {
+    exports[subpath] = { types: path.replace(/\.ts$/, ".d.ts"), default: path.replace(/\.ts$/, ".js") };
+  }
+  for (const subpath of denoExports) {
+    const path = `deno/${posix.basename(subpath)}.js`;
+    const specifier = posix.join(name, subpath);
+    const message = `cannot load ${specifier}: it needs Deno; import jsr:${specifier} there, or run npx ollie`;
+    exports[subpath] = `./${path}`;
+    files.push(toArchivedFile(path, `throw new Error(${JSON.stringify(message)});\n`));
+  }
+  const { [OPTIONAL_PEER]: peerRange, ...dependencies } = packages;
+  const peers = peerRange === undefined ? {} : {
+    peerDependencies: { [OPTIONAL_PEER]: peerRange },
+    peerDependenciesMeta: { [OPTIONAL_PEER]: { optional: true } },
+  };
+  return {
+    manifest: {
+      name,
+      version: PACKAGE_METADATA.version,
+      description,
+      license: PACKAGE_METADATA.license,
+      repository,
+      type: "module",
+      engines: { node: source.node },
+      exports: { ...exports, "./package.json": "./package.json" },
+      dependencies,
+      ...peers,
+    },
+    files: [
+      toArchivedFile("LICENSE", await Deno.readTextFile(new URL("LICENSE", ROOT))),
+      toArchivedFile("README.md", await Deno.readTextFile(new URL(source.readme, ROOT))),
+      ...files,
+      ...declarations,
+    ],
+  };
+}
+
+/** Builds a package as {@linkcode buildModules} does, and returns it for `npm install` or `npm publish`. */
+export async function packModules(...args: Parameters<typeof buildModules>): Promise<Uint8Array> {
+  const { manifest, files } = await buildModules(...args);
+  return await packNpmPackage(manifest, files);
+}
+
+/** Bundles the exports. They share chunks, so that an error has one class in all. Packages stay dependencies. */
+async function bundleModules(source: ModulePackage) {
+  const packages: Record<string, string> = {};
+  const sources: Plugin = {
+    name: "sources",
+    setup({ onResolve, onLoad }) {
+      // A client has a use for `ws` only in Deno, and uses Deno's WebSocket without it.
+      if (source === CLIENT) {
+        onLoad({ filter: /ws_loader\.ts$/ }, () => ({ contents: "export async function loadWs() {}" }));
+      }
+      // With `inject`, each export would load the polyfills, also in a page.
+      onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => {
+        const text = Deno.readTextFileSync(path);
+        if (!/new (Async)?DisposableStack/.test(text)) return undefined;
+        const polyfills = JSON.stringify(`${root}tools/release/node_polyfills.js`);
+        return { loader: "ts", contents: `${text}import { AsyncDisposableStack, DisposableStack } from ${polyfills};` };
+      });
+      onResolve({ filter: /^npm:/ }, ({ path }) => {
+        const [, name, range, subpath] = NPM_SPECIFIER.exec(path) ?? [];
+        const [alias, version] = name === "ws" ? [WS_ALIAS, path] : [name, range];
+        packages[alias] = version;
+        return { path: alias + subpath, external: true };
+      });
+    },
+  };
+  // An older Node would fail later, with an error that names only a missing global.
+  const runtimeCheck = `if (!Promise.withResolvers && !globalThis.WebSocket) {
+  throw new Error("cannot load ${source.name}: this runtime is too old; use Node 22 or later");
+}`;
+  const { outputFiles } = await build({
+    entryPoints: Object.values(source.exports),
+    absWorkingDir: root,
+    outbase: ".",
+    outdir: ".",
+    chunkNames: "chunks/[name]-[hash]",
+    write: false,
+    bundle: true,
+    splitting: true,
+    format: "esm",
+    target: BROWSER_TARGETS,
+    external: ["node:*", "bun:*"],
+    inject: [POLYFILLS_PATH],
+    banner: { js: runtimeCheck },
+    logLevel: "warning",
+    plugins: [sources],
+  }).finally(stop);
+  return { files: outputFiles.map(({ path, text }) => toArchivedFile(relative(root, path), text)), packages };
+}
+
+/** Returns the types of the exports, and of the modules that those refer to. */
+async function emitDeclarations(entries: readonly string[]): Promise<ArchivedFile[]> {
+  const directory = await Deno.makeTempDir({ prefix: "ollie-types-" });
+  try {
+    const { success, stderr } = await new Deno.Command(Deno.execPath(), {
+      args: ["transpile", "--quiet", "--declaration", "--outdir", directory, ...entries],
+      cwd: ROOT,
+      stdin: "null",
+    }).output();
+    if (!success) throw new Error(`cannot write the types of the package: ${new TextDecoder().decode(stderr)}`);
+    const files = [];
+    const needed = new Set(entries.map((path) => posix.normalize(path).replace(/\.ts$/, "")));
+    for (const path of needed) {
+      const text = await Deno.readTextFile(`${directory}/${path}.d.ts`);
+      for (const [, specifier] of text.matchAll(RELATIVE_IMPORT)) {
+        needed.add(posix.join(posix.dirname(path), specifier));
+      }
+      files.push(toArchivedFile(`${path}.d.ts`, adaptTypesForNpm(text)));
+    }
+    return files;
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+/** Adapts types that Deno wrote. Its `amd-module` is a path on this machine. Vite's template lacks `Symbol.dispose`. */
+function adaptTypesForNpm(types: string): string {
+  const text = types.replace(/^\/\/\/ <amd-module .*\n/m, "").replace(RELATIVE_IMPORT, "$1.js");
+  return `/// <reference lib="esnext.disposable" />\n${text.replace(new RegExp(NPM_SPECIFIER, "g"), "$1$3")}`;
+}
+
+function toArchivedFile(path: string, text: string): ArchivedFile {
+  return { path, content: new TextEncoder().encode(text), executable: false };
+}
+
+if (import.meta.main) {
+  await Deno.mkdir("dist", { recursive: true });
+  await Deno.writeFile("dist/ollie-module.tgz", await packModules(LIBRARY));
+  await Deno.writeFile(`dist/${CLIENT_FILE}`, await packModules(CLIENT));
+}
