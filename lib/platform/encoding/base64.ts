@@ -7,7 +7,7 @@ import { tryOrUndefined } from "../runtime/errors.ts";
 
 /** These are ten times as fast as `btoa` and `atob`. Node 22 lacks them, and its types do, too. */
 const native: { toBase64?(this: Uint8Array): string } = Uint8Array.prototype as object;
-const { fromBase64: nativeFromBase64 }: { fromBase64?(text: string): Uint8Array } = Uint8Array as object;
+const { fromBase64: nativeFromBase64 }: { fromBase64?(text: string): Uint8Array<ArrayBuffer> } = Uint8Array as object;
 
 /**
  * Encodes bytes in base64.
@@ -30,7 +30,7 @@ export function encodeBase64(bytes: Uint8Array): string {
  * @param text base64, with its padding or without
  * @throws {Error} If the text is not base64.
  */
-export function decodeBase64(text: string): Uint8Array {
+export function decodeBase64(text: string): Uint8Array<ArrayBuffer> {
   if (nativeFromBase64 !== undefined) return nativeFromBase64.call(Uint8Array, text);
   const characters = atob(text);
   const bytes = new Uint8Array(characters.length);
@@ -39,6 +39,6 @@ export function decodeBase64(text: string): Uint8Array {
 }
 
 /** Decodes a member of a JSON object. Returns `undefined` if it is not a text in base64. */
-export function parseBase64(member: unknown): Uint8Array | undefined {
+export function parseBase64(member: unknown): Uint8Array<ArrayBuffer> | undefined {
   return typeof member === "string" ? tryOrUndefined(() => decodeBase64(member)) : undefined;
 }

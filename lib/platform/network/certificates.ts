@@ -95,7 +95,7 @@ export function findCaProblem(ca: string): string | undefined {
 /** The faults of the certificate and the key that a server is given. */
 const OWN_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: string])[] = [
   [
-    /No certificates found/,
+    /No certificates found|no.start.line/i,
     "the certificate is not PEM, or is swapped with the key; give the text that openssl x509 -in FILE prints",
   ],
   [
@@ -103,7 +103,7 @@ const OWN_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: st
     "the key is not a private key in PEM, or has a password; write a plain one with openssl pkey -in OLD -out NEW",
   ],
   [
-    /KeyMismatch/,
+    /KeyMismatch|key.values.mismatch/i,
     "the key does not belong to the first certificate; give the matching key, and begin the chain with the server's " +
     "own certificate",
   ],

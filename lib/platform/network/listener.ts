@@ -34,6 +34,20 @@ export interface ListenOptions {
   readonly reusePort?: boolean;
 }
 
+/** Accepts connections at one address until it is closed. */
+export interface Listener {
+  /** Where it listens. */
+  readonly addr: Pick<ListenOptions, "hostname" | "port">;
+  /** Number of connections that the server has closed, and that still have a file descriptor. */
+  readonly closingCount: number;
+  /** Waits for the next connection. Resolves with `undefined` once this is closed. */
+  accept(): Promise<DuplexStream | undefined>;
+  /** Replaces the certificate for new connections. Throws if it cannot be used. */
+  useCertificate(certificate: Certificate): void;
+  /** Accepts no more connections. */
+  close(): void;
+}
+
 /**
  * Whether Deno can listen with `SO_REUSEPORT`. It needs `--unstable-net` for that, and exits without it. Other runtimes
  * load this module, too.
@@ -49,12 +63,12 @@ type TcpOptions = Required<Pick<ListenOptions, "hostname" | "port" | "reusePort"
  * opens another one at the same port before it closes the first. Linux then resets the connections that the first one
  * has yet to accept, unless `net.ipv4.tcp_migrate_req` is 1.
  */
-export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr; close(): void }> {
+export class ReplaceableListener<Bound extends { readonly addr: Deno.NetAddr; close(): void }> {
   /** Where it listens. */
   readonly addr: Deno.NetAddr;
-  readonly #bind: (options: BindOptions) => Listener;
+  readonly #bind: (options: BindOptions) => Bound;
   #options: BindOptions;
-  #listener: Listener;
+  #listener: Bound;
   #isClosed = false;
 
   /**
@@ -64,7 +78,7 @@ export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr;
    * @param bind opens a listener
    * @throws {Deno.errors.AddrInUse} If another server listens there.
    */
-  constructor({ hostname, port, tls, reusePort = false }: ListenOptions, bind: (options: BindOptions) => Listener) {
+  constructor({ hostname, port, tls, reusePort = false }: ListenOptions, bind: (options: BindOptions) => Bound) {
     if (reusePort && !canSharePort) throw new Error("Deno can share a port only with --unstable-net");
     // A trial listener fails if another server has the port. With `SO_REUSEPORT` alone, two servers of one user could
     // share it by mistake. For port 0, the system chooses one that no server has.
@@ -80,7 +94,7 @@ export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr;
   }
 
   /** The current listener; `undefined` once this is closed. */
-  protected get listener(): Listener | undefined {
+  protected get listener(): Bound | undefined {
     return this.#isClosed ? undefined : this.#listener;
   }
 
@@ -117,8 +131,8 @@ export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr;
   }
 }
 
-/** Accepts connections at one address until it is closed. */
-export class ServerListener extends ReplaceableListener<Deno.TcpListener | Deno.TlsListener> {
+/** The {@linkcode Listener} of Deno. */
+export class ServerListener extends ReplaceableListener<Deno.TcpListener | Deno.TlsListener> implements Listener {
   readonly #tlsConnections = new TlsConnections();
 
   /**
@@ -136,12 +150,10 @@ export class ServerListener extends ReplaceableListener<Deno.TcpListener | Deno.
     );
   }
 
-  /** Number of connections that the server has closed, and that still have a file descriptor. */
   get closingCount(): number {
     return this.listener === undefined ? 0 : this.#tlsConnections.closingCount;
   }
 
-  /** Waits for the next connection. Resolves with `undefined` once this is closed. */
   async accept(): Promise<DuplexStream | undefined> {
     while (this.listener !== undefined) {
       const connection = await acceptConnection<Deno.TcpConn | Deno.TlsConn>(this.listener);

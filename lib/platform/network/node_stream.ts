@@ -156,6 +156,33 @@ export class NodeStream extends Duplex {
   }
 }
 
+/** Returns a socket of `node:net` or `node:tls` as a connection. The socket must allow half-close. */
+export function adaptNodeSocket(socket: Duplex & { readonly remoteAddress?: string }): DuplexStream {
+  // Reads and writes report the errors.
+  const chunks = socket.on("error", () => {}).iterator({ destroyOnReturn: false });
+  let unread: Uint8Array | undefined;
+  return {
+    remoteAddr: { transport: "tcp", hostname: socket.remoteAddress },
+    async read(buffer) {
+      if (!unread?.length) unread = (await chunks.next()).value;
+      if (unread === undefined) return null;
+      const count = Math.min(unread.length, buffer.length);
+      buffer.set(unread.subarray(0, count));
+      unread = unread.subarray(count);
+      return count;
+    },
+    write(bytes) {
+      // A socket reports only the end of a write, and the caller must see that a slow client makes progress.
+      const part = bytes.subarray(0, LARGE_CHUNK_BYTES);
+      return new Promise((resolve, reject) =>
+        socket.write(part, (error) => error ? reject(error) : resolve(part.length))
+      );
+    },
+    closeWrite: () => new Promise((resolve) => socket.end(resolve)),
+    close: () => socket.destroy(),
+  };
+}
+
 function isLargeChunk({ length }: Uint8Array): boolean {
   return length > LARGE_CHUNK_BYTES;
 }

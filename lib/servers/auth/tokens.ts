@@ -54,7 +54,7 @@ export class Tokens implements TokenVerifier {
         "the file is empty; add a token with ollie token add, or write a comment, which begins with #",
       );
     }
-    const tokens = await Promise.try(parseTokenLines, text.split("\n"));
+    const tokens = await Promise.resolve(text.split("\n")).then(parseTokenLines);
     const access = tokens.flatMap((token) => token === undefined ? [] : [[token.hash, token.access] as const]);
     return new Tokens(new Map(access));
   }

@@ -5,8 +5,8 @@
  * @see https://www.standardwebhooks.com
  * @module
  */
+import { parseBase64 } from "../../platform/encoding/base64.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
-import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 
 /** Begins a secret of Standard Webhooks. The key follows in base64. */
 export const STANDARD_SECRET_PREFIX = "whsec_";
@@ -88,7 +88,7 @@ export async function verifyWebhook(
 /** Returns the key in a secret of Standard Webhooks; `undefined` if the secret has another form. */
 export function decodeStandardKey(secret: string): Uint8Array<ArrayBuffer> | undefined {
   const key = secret.startsWith(STANDARD_SECRET_PREFIX)
-    ? tryDecodeBase64(secret.slice(STANDARD_SECRET_PREFIX.length))
+    ? parseBase64(secret.slice(STANDARD_SECRET_PREFIX.length))
     : undefined;
   return key?.length === 0 ? undefined : key;
 }
@@ -97,11 +97,12 @@ function parseSignatures(headers: Headers, { signatureHeader, idHeader, timestam
   const text = headers.get(signatureHeader) ?? "";
   if (timestampHeader === undefined) {
     const [, digits = ""] = /^sha256=([\da-f]{64})$/i.exec(text) ?? [];
-    return { values: [Uint8Array.fromHex(digits)], preamble: "", decodeKey: (secret) => utf8.encode(secret) };
+    const value = Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16));
+    return { values: [value], preamble: "", decodeKey: (secret) => utf8.encode(secret) };
   }
   // A sender that changes its secret signs with the old and the new one. Other versions than `v1` are not HMACs.
   const values = text.split(" ").filter((word) => word.startsWith("v1,")).slice(0, MAX_SIGNATURES)
-    .flatMap((word) => tryDecodeBase64(word.slice("v1,".length)) ?? []);
+    .flatMap((word) => parseBase64(word.slice("v1,".length)) ?? []);
   const preamble = `${headers.get(idHeader) ?? ""}.${headers.get(timestampHeader) ?? ""}.`;
   return { values, preamble, decodeKey: decodeStandardKey };
 }
@@ -129,10 +130,6 @@ function checkTimestamp(headers: Headers, name: string, now: number): void {
   throw createUnauthorizedError(
     `its ${name} is not within ${TIMESTAMP_TOLERANCE_SECONDS} seconds of the hub's time; sign it again, or correct the clocks`,
   );
-}
-
-function tryDecodeBase64(text: string): Uint8Array<ArrayBuffer> | undefined {
-  return tryOrUndefined(() => Uint8Array.fromBase64(text));
 }
 
 function createUnauthorizedError(reason: string): HttpError {

@@ -3,17 +3,21 @@
  *
  * @module
  */
+import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Bus } from "../../core/bus/bus.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { isLoopback } from "../../platform/network/address.ts";
+import type { ByteStream } from "../../platform/network/byte_stream.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 import { createDenoPeer } from "../http/transports/deno.ts";
-import { requireDeno } from "../shared/runtime.ts";
+import type { Peer } from "../http/transports/transport.ts";
+import type { WsConnections } from "../http/transports/ws.ts";
 import type { Hub } from "./hub.ts";
 import { DRAIN_TIMEOUT_MS, type HubHandlerOptions } from "./options.ts";
 import type { HubServer } from "./routes/server.ts";
+import type { TextSocket } from "./transports/socket.ts";
 
 /** The controls of a hub that runs. */
 export interface HubControls extends AsyncDisposable {
@@ -32,7 +36,7 @@ export interface HubControls extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** All routes of a hub, as a handler for `Deno.serve`. */
+/** All routes of a hub, as a handler for `Deno.serve`, and as listeners for a server of `node:http`. */
 export interface HubHandler extends HubControls {
   /**
    * Responds to a request.
@@ -41,7 +45,11 @@ export interface HubHandler extends HubControls {
    * one that Hono's `mount` makes
    * @param info the second argument of a handler of `Deno.serve`, which Hono calls `env`. It has the client's address
    */
-  (request: Request, info?: { readonly remoteAddr?: Deno.Addr }): Promise<Response>;
+  (request: Request, info?: Pick<ByteStream, "remoteAddr">): Promise<Response>;
+  /** Responds to a request of `node:http` or Express. No middleware may have read its body. */
+  handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void>;
+  /** Opens a WebSocket. It takes the arguments of the event `upgrade` of a server of `node:http`. */
+  handleUpgrade(request: IncomingMessage, socket: unknown, head: Uint8Array): Promise<void>;
 }
 
 /**
@@ -73,25 +81,47 @@ export interface HubHandler extends HubControls {
  * ```
  */
 export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}): Promise<HubHandler> {
-  requireDeno("serve a hub", 'run ollie hub, and connect with openBus("ws://HOST:PORT")');
   const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
+  const { maxMessageBytes = 1024 * 1024, log = () => {} } = options;
   const loopback = tokens === undefined && !anonymous;
   const remedy = "its program can pass tokens, or anonymous: true";
   const proxyRemedy = loopback ? remedy : undefined;
   const policy = new OriginPolicy({ loopback, addressesOnly: anonymous, allowed, proxyRemedy });
   const server = await startServer(bus, policy, options);
-  const handle = async (request: Request, info?: { readonly remoteAddr?: Deno.Addr }) => {
-    const peer = createDenoPeer(request, info);
-    // `Deno.serve` listens at every address unless the program names one.
+  const handle = async (request: Request, peer: Peer<TextSocket>) => {
+    // A server listens at every address unless the program names one.
     if (!loopback || isLoopback(peer.address ?? "localhost")) return await server.handle(request, peer);
     const reason = `this hub serves only its own machine; ${remedy}`;
     options.onRefused?.(reason);
     return new Response(`${reason}\n`, { status: 403 });
   };
+  let upgraded: WsConnections | undefined;
   let closed: Promise<void> | undefined;
-  const close = () => closed ??= waitAtMost(DRAIN_TIMEOUT_MS, server.close());
-  const changeTokens = (tokens: TokenVerifier) => server.changeTokens(tokens);
-  return Object.assign(handle, { hub: server.hub, changeTokens, close, [Symbol.asyncDispose]: close });
+  const close = () => closed ??= waitAtMost(DRAIN_TIMEOUT_MS, server.close().then(() => upgraded?.shutdown()));
+  const members: Pick<HubHandler, keyof HubHandler> = {
+    hub: server.hub,
+    handleRequest: async (request, response) => await (await loadWs()).respondOnNode(request, response, handle),
+    async handleUpgrade(request, _socket, head) {
+      // `node:http` has removed its own listener, and an error without one would end the process.
+      request.socket.on("error", () => {});
+      const { WsConnections } = await loadWs();
+      if (closed !== undefined) return void request.socket.destroy();
+      upgraded ??= new WsConnections({ isSecure: false, maxMessageBytes, log });
+      upgraded.serveUpgrade(request, head, handle);
+    },
+    changeTokens: (tokens) => server.changeTokens(tokens),
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+  return Object.assign(
+    (...[request, info]: Parameters<HubHandler>) => handle(request, createDenoPeer(request, info)),
+    members,
+  );
+}
+
+/** Loads the transport `ws`, which takes a tenth of a second. */
+export function loadWs(): Promise<typeof import("../http/transports/ws.ts")> {
+  return import("../http/transports/ws.ts");
 }
 
 /**

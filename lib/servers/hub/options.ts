@@ -17,9 +17,9 @@ export const EXTRA_TCP_CONNECTIONS = 64;
 /** The name of a server of HTTP and WebSocket. */
 export type HubTransport = "deno" | "ws";
 
-/** Returns the transport of a hub whose operator names none: `ws` if untrusted clients can reach it. */
+/** Returns the transport of a hub whose operator names none: `ws` in Node and Bun, or for untrusted clients. */
 export function chooseDefaultTransport(hostname: string, trustedProxies: readonly string[]): HubTransport {
-  return isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws";
+  return "Deno" in globalThis && isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws";
 }
 
 /** How long connections may take to close, in milliseconds. */

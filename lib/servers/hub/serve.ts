@@ -11,9 +11,9 @@ import type { Certificate } from "../../platform/network/listener.ts";
 import { serveOnDeno } from "../http/transports/deno.ts";
 import type { HttpServer } from "../http/transports/transport.ts";
 import type { WsConnections } from "../http/transports/ws.ts";
-import { changeCertificate, createOriginPolicy, startListening } from "../shared/listening.ts";
+import { changeCertificate, createListenError, createOriginPolicy } from "../shared/listening.ts";
 import { requireDeno } from "../shared/runtime.ts";
-import { type HubControls, startServer } from "./handler.ts";
+import { type HubControls, loadWs, startServer } from "./handler.ts";
 import {
   chooseDefaultTransport,
   DRAIN_TIMEOUT_MS,
@@ -28,7 +28,7 @@ export interface ServeHubOptions extends HubHandlerOptions {
   /**
    * The server below the routes. `deno` is `Deno.serve`, which speaks HTTP/2 over TLS. `ws` is `node:http` with the npm
    * package `ws`, which withstands hostile clients: it limits the size of a message, and closes the connection of a
-   * client that is silent or does not read.
+   * client that is silent or does not read. Node and Bun have only `ws`.
    *
    * @default `ws` if other machines can reach `hostname` or there are `trustedProxies`, else `deno`
    */
@@ -128,9 +128,9 @@ const HANDOVER_MS = 3000;
  * ```
  */
 export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise<ServedHub> {
-  requireDeno("serve a hub", 'run ollie hub, and connect with openBus("ws://HOST:PORT")');
   const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [], log = () => {} } = options;
   const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;
+  if (transport === "deno") requireDeno("serve a hub on the transport deno", "leave out the option transport");
   const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;
   const { maxTcpConnections = maxConnections + EXTRA_TCP_CONNECTIONS } = options;
   const policy = createOriginPolicy("a hub", { ...options, hostname, port }, trustedProxies);
@@ -148,10 +148,13 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
   };
   let http: HttpServer;
   try {
-    http = startListening(listenOptions, transport === "deno" ? serveOnDeno : (await loadWs()).serveOnWs);
+    http = transport === "deno" ? serveOnDeno(listenOptions) : (await loadWs()).serveOnWs(
+      listenOptions,
+      "Deno" in globalThis ? undefined : await (await loadNodeListener()).listenOnNode(listenOptions),
+    );
   } catch (error) {
     await server.close();
-    throw error;
+    throw createListenError(listenOptions, error);
   }
   let externalConnections: Promise<WsConnections> | undefined;
   let closed: Promise<void> | undefined;
@@ -186,7 +189,6 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
   };
 }
 
-/** The transport `ws` takes a tenth of a second to load. */
-function loadWs() {
-  return import("../http/transports/ws.ts");
+function loadNodeListener() {
+  return import("../../platform/network/node_listener.ts");
 }

@@ -8,7 +8,7 @@ import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { isLoopback, joinHostPort } from "../../platform/network/address.ts";
 import { explainOwnCertificateError } from "../../platform/network/certificates.ts";
 import type { Certificate, ListenOptions } from "../../platform/network/listener.ts";
-import { errorReason } from "../../platform/runtime/errors.ts";
+import { errorReason, hasCode } from "../../platform/runtime/errors.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import type { ClientLimiter } from "../auth/limiter.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
@@ -137,13 +137,16 @@ export function startListening<Options extends Address, Server>(
   try {
     return listen(options);
   } catch (error) {
-    const address = joinHostPort(options.hostname, options.port);
-    const remedy = error instanceof Deno.errors.AddrInUse ? "; stop the program there or choose another port" : "";
-    throw wrapError(
-      error,
-      `cannot listen at ${address}: ${explainOwnCertificateError(error) ?? errorReason(error)}${remedy}`,
-    );
+    throw createListenError(options, error);
   }
+}
+
+/** Returns the error of a server that cannot listen at an address. */
+export function createListenError({ hostname, port }: Address, error: unknown): BusError {
+  const reason = hasCode(error, "EADDRINUSE")
+    ? "address already in use; stop the program there or choose another port"
+    : explainOwnCertificateError(error) ?? errorReason(error);
+  return wrapError(error, `cannot listen at ${joinHostPort(hostname, port)}: ${reason}`);
 }
 
 /**

@@ -7,6 +7,7 @@
 import { Client, runFor } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { throttleLog } from "../../../platform/network/accept.ts";
+import type { ByteStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { type Certificate, ReplaceableListener } from "../../../platform/network/listener.ts";
@@ -28,11 +29,13 @@ const RETRY_DELAY_MS = 100;
  * @param request the very request that `Deno.serve` has made: Deno cannot upgrade a copy
  * @param info the second argument of a handler of `Deno.serve`
  */
-export function createDenoPeer(request: Request, info?: { readonly remoteAddr?: Deno.Addr }): Peer<WebSocket> {
-  const remoteAddress = info?.remoteAddr;
+export function createDenoPeer(request: Request, info?: Pick<ByteStream, "remoteAddr">): Peer<WebSocket> {
   return {
-    address: remoteAddress !== undefined && "hostname" in remoteAddress ? remoteAddress.hostname : undefined,
+    address: info?.remoteAddr?.hostname,
     upgrade(protocol, onSocket) {
+      if (!("Deno" in globalThis)) {
+        throw new HttpError(501, "cannot open a WebSocket for a Request: that needs Deno; use the hub's handleUpgrade");
+      }
       // Deno would report nothing, and the client would wait for ever.
       if (isCopiedRequest(request)) {
         throw new HttpError(

@@ -35,7 +35,7 @@ export interface HttpServerOptions<Socket> extends Omit<ListenOptions, "alpnProt
 /** A transport that listens. */
 export interface HttpServer {
   /** Where it listens. */
-  readonly addr: Deno.NetAddr;
+  readonly addr: Pick<ListenOptions, "hostname" | "port">;
   /**
    * Replaces the certificate of a server that speaks TLS.
    *

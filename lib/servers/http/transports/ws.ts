@@ -11,8 +11,8 @@ import { Account, Client, isTurnOver, runFor, waitForTurn } from "../../../platf
 import { EVICTION_REASON, runAcceptLoop } from "../../../platform/network/accept.ts";
 import { closeStream, type DuplexStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
-import { ServerListener } from "../../../platform/network/listener.ts";
-import { NodeStream } from "../../../platform/network/node_stream.ts";
+import { type Listener, ServerListener } from "../../../platform/network/listener.ts";
+import { adaptNodeSocket, NodeStream } from "../../../platform/network/node_stream.ts";
 import { errorStack, hasCode } from "../../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../../platform/runtime/memory_budget.ts";
 import { createSizedResponse } from "../app.ts";
@@ -65,9 +65,9 @@ export interface WsOptions {
  */
 export function serveOnWs(
   options: HttpServerOptions<WsSocket> & { readonly maxMessageBytes: number; readonly maxConnections: number },
+  listener: Listener = new ServerListener({ ...options, alpnProtocols: ["http/1.1"] }),
 ): HttpServer {
   const { tls, maxConnections, handle, log } = options;
-  const listener = new ServerListener({ ...options, alpnProtocols: ["http/1.1"] });
   const connections = new WsConnections({ ...options, isSecure: tls !== undefined });
   const accepting = runAcceptLoop<DuplexStream>({
     accept: () => listener.accept(),
@@ -183,12 +183,12 @@ export class WsConnections {
     const { maxMessageBytes } = options;
     const memory = new MemoryBudget(Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * maxMessageBytes));
     this.#upgrader = new WsUpgrader(maxMessageBytes, memory);
-    this.#server.on("request", (request, response) => this.#enqueue(request, response));
+    this.#server.on("request", (request, response) => this.#enqueue(asConnection(request.socket), request, response));
     this.#server.on("upgrade", (request, stream, head) => {
       // From here on, `node:http` leaves the stream alone.
       stream.on("error", () => {});
       stream.unshift(head);
-      this.#enqueue(request, undefined);
+      this.#enqueue(asConnection(stream), request, undefined);
     });
     // A server that does not listen closes each connection after one response, and has no timer for `headersTimeout`.
     Object.defineProperties(this.#server, { listening: { value: true }, httpAllowHalfOpen: { value: true } });
@@ -208,6 +208,18 @@ export class WsConnections {
    * @returns the same connection. Its `destroy` closes it at once, and it emits `close`
    */
   serve(stream: DuplexStream, handle: Handler<WsSocket>): Duplex {
+    const connection = this.#addConnection(stream, handle);
+    this.#server.emit("connection", connection);
+    return connection;
+  }
+
+  /** Takes over a connection for which another server of `node:http` has emitted `upgrade`. */
+  serveUpgrade(incoming: IncomingMessage, head: Uint8Array, handle: Handler<WsSocket>): void {
+    incoming.socket.unshift(head);
+    this.#enqueue(this.#addConnection(adaptNodeSocket(incoming.socket), handle), incoming, undefined);
+  }
+
+  #addConnection(stream: DuplexStream, handle: Handler<WsSocket>): Connection {
     const connection = new Connection(stream, this.#sendBudget, handle);
     connection.client = new Client(this.#newcomers);
     this.#connections.add(connection);
@@ -219,7 +231,6 @@ export class WsConnections {
       // `node:http` destroys the connection of such a request without an answer.
       if (hasCode(error, "ERR_HTTP_REQUEST_TIMEOUT")) logDrop("the client sent its request too slowly");
     });
-    this.#server.emit("connection", connection);
     if (this.#closing !== undefined) connection.destroy();
     return connection;
   }
@@ -247,8 +258,7 @@ export class WsConnections {
   }
 
   /** Responds to a request once the one before has been answered, since each response may be large. */
-  #enqueue(incoming: IncomingMessage, outgoing: ServerResponse | undefined): void {
-    const connection = asConnection(incoming.socket);
+  #enqueue(connection: Connection, incoming: IncomingMessage, outgoing: ServerResponse | undefined): void {
     const respond = () => runFor(connection.client, () => this.#respond(connection, incoming, outgoing));
     if (++connection.pendingRequests > MAX_PIPELINED_REQUESTS) {
       return void connection.dropConnection("the client sent too many requests at once");
@@ -275,19 +285,18 @@ export class WsConnections {
     const peer: Peer<WsSocket> = {
       address: connection.connection.remoteAddr?.hostname,
       upgrade: (protocol, onSocket) => {
-        if (outgoing !== undefined) return createBadRequestResponse("it is not a WebSocket handshake");
+        if (outgoing !== undefined) return refuseUpgrade();
         isUpgraded = true;
         this.#httpConnections.delete(connection);
         connection.socket = this.#upgrader.accept(incoming, connection, protocol);
         if (connection.socket !== undefined) onSocket(connection.socket);
-        return new Response(null, { status: 101 });
+        // Node refuses to make a response with this status.
+        return Object.defineProperty(new Response(), "status", { value: 101 });
       },
     };
     try {
       const request = toRequest(incoming, this.#options.isSecure, disconnected.signal);
-      const response = request === undefined
-        ? createBadRequestResponse("its method or its host is malformed")
-        : await connection.handle(request, peer);
+      const response = request instanceof Request ? await connection.handle(request, peer) : request;
       if (!isUpgraded) await sendResponse(response, outgoing ?? createUpgradeRefusal(incoming), disconnected.signal);
     } catch (error) {
       this.#options.log(`internal error: ${errorStack(error)}`);
@@ -306,6 +315,26 @@ export class WsConnections {
   }
 }
 
+/** Responds to a request that another server of `node:http` has received. That server keeps the connection. */
+export async function respondOnNode(
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+  handle: Handler<WsSocket>,
+): Promise<void> {
+  const disconnected = new AbortController();
+  outgoing.on("close", () => disconnected.abort());
+  if (incoming.socket.destroyed) return;
+  const request = toRequest(incoming, false, disconnected.signal);
+  const peer = { address: incoming.socket.remoteAddress, upgrade: refuseUpgrade };
+  const response = request instanceof Request ? await runFor(new Client(), () => handle(request, peer)) : request;
+  await sendResponse(response, outgoing, disconnected.signal);
+  incoming.resume();
+}
+
+function refuseUpgrade(): Response {
+  return createBadRequestResponse("it is not a WebSocket handshake");
+}
+
 function asConnection(stream: Duplex): Connection {
   // The server has no other streams.
   return stream as Connection;
@@ -315,22 +344,30 @@ function createBadRequestResponse(reason: string): Response {
   return createSizedResponse(`cannot read this request: ${reason}\n`, { status: 400, headers: {} });
 }
 
-/** Converts a request; `undefined` if a `Request` cannot have its method or its URL. */
-function toRequest(incoming: IncomingMessage, isSecure: boolean, signal: AbortSignal): Request | undefined {
-  const { method, url = "/", rawHeaders, headers: { host = "localhost" } } = incoming;
+/** Converts a request, or returns the response that refuses it. Express shortens `url`, and keeps `originalUrl`. */
+function toRequest(
+  incoming: IncomingMessage & { readonly originalUrl?: string },
+  isSecure: boolean,
+  signal: AbortSignal,
+): Request | Response {
+  const { method, originalUrl: url = incoming.url ?? "/", rawHeaders, headers: { host = "localhost" } } = incoming;
+  if (incoming.readableDidRead) return createBadRequestResponse("its body is gone; mount the hub before body parsers");
+  const scheme = isSecure || "encrypted" in incoming.socket ? "https" : "http";
   // Each character of the target is a byte.
   const target = url.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`).replace(/^\*$/, "/");
   try {
-    return new Request(target.startsWith("/") ? `${isSecure ? "https" : "http"}://${host}${target}` : target, {
+    return new Request(target.startsWith("/") ? `${scheme}://${host}${target}` : target, {
       method,
       headers: rawHeaders.flatMap((name, index): [string, string][] =>
         index % 2 === 0 ? [[name, rawHeaders[index + 1]]] : []
       ),
       body: method === "GET" || method === "HEAD" ? undefined : toBody(incoming),
       signal,
+      // Node needs this for a stream, and Deno's types lack it.
+      ...{ duplex: "half" },
     });
   } catch {
-    return undefined;
+    return createBadRequestResponse("its method or its host is malformed");
   }
 }
 

@@ -11,7 +11,7 @@ import { type BusEvent, type EventHeaders, isJsonMediaType, readPayload } from "
 import { MAX_HEADER_CHARACTERS } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson, toSingleLineJson } from "../../../core/event/json.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
-import { parseBase64 } from "../../../platform/encoding/base64.ts";
+import { encodeBase64, parseBase64 } from "../../../platform/encoding/base64.ts";
 import { isPortableJson, minifyJson, parsePlainJson, visitRawMembers } from "../../../platform/encoding/json.ts";
 import { decodePercentEscapes } from "../../../platform/network/address.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
@@ -159,7 +159,7 @@ function formatDataMembers(payload: Uint8Array, declaredType: string | undefined
       }
     } else if (!NON_UTF8_CHARSET.test(type)) return `${formatTypeMember(type)},"data":${JSON.stringify(readable.text)}`;
   }
-  return `${formatTypeMember(declaredType)},"data_base64":"${payload.toBase64()}"`;
+  return `${formatTypeMember(declaredType)},"data_base64":"${encodeBase64(payload)}"`;
 }
 
 /** Encodes an attribute for a header: a space, `"`, `%`, and all that is not printable ASCII. */
