@@ -233,11 +233,6 @@ for (
     await using hub = await startHub();
     const program = write(directory, "anywhere.js", "./ollie/");
     await says([executable, program, hub.url], directory.path, ELSEWHERE);
-    const serve =
-      'import("./ollie/lib/servers/hub/mod.ts").then((hub) => hub.serveHub()).catch((e) => console.log(e.message))';
-    await says([executable, "-e", serve], directory.path, [
-      'cannot serve a hub: that needs Deno; run ollie hub, and connect with openBus("ws://HOST:PORT")',
-    ]);
   });
 }
 

@@ -1,0 +1,34 @@
+/**
+ * A service in Node or Bun with a hub. Its arguments are `alone` or `express`, and the hub's options as JSON. It prints
+ * the hub's URL, takes a new certificate from each line of its input, and closes the hub at the end of that.
+ */
+import { once } from "node:events";
+import process from "node:process";
+import { createInterface } from "node:readline";
+import { openBus } from "@ollie/ollie";
+import { createHubHandler, serveHub, Tokens } from "@ollie/ollie/hub";
+
+async function mountInExpress(bus, options) {
+  const { default: express } = await import("express");
+  const hub = await createHubHandler(bus, { ...options, prefix: "/bus" });
+  const app = express().use("/bus/pub/parsed", express.json()).use("/bus", hub.handleRequest);
+  const server = app.listen(0, "127.0.0.1").on("upgrade", hub.handleUpgrade);
+  await once(server, "listening");
+  return { url: `http://127.0.0.1:${server.address().port}/bus`, close: () => hub.close().then(() => server.close()) };
+}
+
+const { address = "mem:", tokens, ...options } = JSON.parse(process.argv[3]);
+const bus = await openBus(address);
+try {
+  const start = process.argv[2] === "express" ? mountInExpress : serveHub;
+  const hub = await start(bus, { port: 0, tokens: tokens && await Tokens.parse(tokens), ...options });
+  console.log(hub.url);
+  for await (const line of createInterface({ input: process.stdin })) {
+    hub.changeCertificate(JSON.parse(line));
+    console.log("changed");
+  }
+  await hub.close();
+} catch (error) {
+  console.log(`${error.name}: ${error.message}`);
+}
+await bus.close();

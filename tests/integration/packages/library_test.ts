@@ -1,0 +1,203 @@
+/** The modules of the npm package `@ollie/ollie` in a new project: their types, and a hub in Node and Bun. */
+import assert from "node:assert/strict";
+import { createHmac } from "node:crypto";
+import { posix } from "node:path";
+import { Spoke } from "../../../lib/spoke/mod.ts";
+import { openBus } from "../../../mod.ts";
+import { LIBRARY } from "../../../tools/release/npm_module.ts";
+import { EventStream, parseStreamedEnvelope } from "../../servers/hub/event_stream.ts";
+import { OPCODE, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { until, within } from "../../support/deadline.ts";
+import { Running } from "../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { RUNTIMES } from "../runtimes.ts";
+import { certificate, getOverTls } from "../tls/certificate.ts";
+import { installLibrary, run, succeed, TYPESCRIPT } from "./npm_project.ts";
+
+const directory = temporaryDirectory();
+addEventListener("unload", () => directory[Symbol.dispose]());
+const project = directory.path;
+await installLibrary(project, { types: true, packages: [TYPESCRIPT, "@types/node@26.6.12", "express@5.1.0"] });
+Deno.copyFileSync(new URL("hub_service.js", import.meta.url), `${project}/hub_service.js`);
+
+const SPECIFIERS = Object.keys(LIBRARY.exports).map((name) => posix.join(LIBRARY.name, name));
+
+const TYPED_PROGRAM = `
+${SPECIFIERS.map((specifier, index) => `export * as module${index} from "${specifier}";`).join("\n")}
+import { createServer } from "node:http";
+import { openBus } from "@ollie/ollie";
+import { createHubHandler } from "@ollie/ollie/hub";
+
+const bus = await openBus("mem:");
+const hub = await createHubHandler(bus);
+createServer(hub.handleRequest).on("upgrade", hub.handleUpgrade);
+// @ts-expect-error -- a topic is a string
+await bus.publish(1, "red");
+`;
+
+Deno.test("the types of the package check without those of Deno", async () => {
+  Deno.writeTextFileSync(`${project}/typed.ts`, TYPED_PROGRAM);
+  for (const options of ["--module nodenext", "--module preserve --moduleResolution bundler"]) {
+    await succeed(project, `npx tsc --noEmit --strict --target es2023 --types node ${options} typed.ts`);
+  }
+});
+
+Deno.test("the package does not install fast-check", () => {
+  assert(!exists(`${project}/node_modules/fast-check`));
+});
+
+/** Starts hub_service.js. Returns its first line, which is the hub's URL or an error. */
+async function startService(executable: string, mode: string, options: object) {
+  const service = new Running([executable, `${project}/hub_service.js`, mode, JSON.stringify(options)]);
+  const url = await service.stdout.next() ?? assert.fail((await service.stderr.rest()).join("\n"));
+  const expectExit = async () => {
+    await service.closeInput();
+    assert.equal((await within(service.status, "the end of the service")).code, 0);
+    assert.deepEqual(await service.stdout.rest(), []);
+  };
+  return { service, url, expectExit, [Symbol.asyncDispose]: () => service[Symbol.asyncDispose]() };
+}
+
+async function fetchText(url: string, init?: RequestInit): Promise<string> {
+  const response = await fetch(url, init);
+  return `${response.status} ${await response.text()}`;
+}
+
+async function checkRoutes(t: Deno.TestContext, url: string): Promise<void> {
+  const { host, port, pathname } = new URL(`${url}/`);
+  const headers = { authorization: "Bearer s3cret" };
+  await using bus = await openBus(`ws://:s3cret@${host}${pathname}`);
+
+  await t.step("it refuses a client without a token", async () => {
+    assert.match(await fetchText(`${url}/metrics`), /^401 /);
+    await assert.rejects(RawWebSocket.connect(Number(port), { path: pathname }), /401/);
+  });
+
+  await t.step("it serves the dashboard, the client, its metrics and its description", async () => {
+    assert.match(await fetchText(`${url}/`, { headers: { ...headers, accept: "text/html" } }), /^200 <!doctype/i);
+    for (const path of ["spoke.js", "metrics", "openapi.json"]) {
+      assert.match(await fetchText(`${url}/${path}`, { headers }), /^200 /, path);
+    }
+  });
+
+  await t.step("it passes a short and a long body to an event stream and to a WebSocket", async () => {
+    await using stream = await EventStream.open(`${url}/sub/text`, headers);
+    await using events = bus.subscribe("text");
+    await events.ready;
+    for (const body of ["red", "long".repeat(100_000)]) {
+      assert.match(await fetchText(`${url}/pub/text`, { method: "POST", headers, body }), /^20\d /);
+      assert.equal(parseStreamedEnvelope(await stream.event()).payload, body);
+      assert.equal((await events.next()).value?.text(), body);
+    }
+  });
+
+  await t.step("it forgets an event stream whose client has left", async () => {
+    await until("one connection", async () => /^ollie_\w*connections 1$/m.test(await fetchText(`${url}/metrics`, { headers })));
+  });
+
+  await t.step("it checks the signature of a webhook", async () => {
+    const post = (secret: string) => {
+      const signature = `sha256=${createHmac("sha256", secret).update("push").digest("hex")}`;
+      const headers = { authorization: "Bearer h00k", "x-hub-signature-256": signature };
+      return fetchText(`${url}/pub/hook`, { method: "POST", body: "push", headers });
+    };
+    assert.match(await post("key"), /^20\d /);
+    assert.match(await post("guess"), /^401 /);
+  });
+
+  await t.step("it hands out a job, and passes on the answer", async () => {
+    await using worker = bus.work("shouts", "shout", (job) => job.text().toUpperCase());
+    await worker.ready;
+    assert.equal((await bus.request("shout", "hello")).text(), "HELLO");
+  });
+
+  await t.step("it reports who is present", async () => {
+    await using spoke = new Spoke(`ws://${host}${pathname}`, { token: "s3cret" });
+    const room = spoke.presence("room");
+    await room.ready;
+    assert.deepEqual(room.members.map(({ name }) => name), ["ana"]);
+  });
+
+  await t.step("it refuses a body and a message that exceed the limit", async () => {
+    const body = new Uint8Array(2_000_000);
+    assert.match(await fetchText(`${url}/pub/text`, { method: "POST", headers, body }), /^413 /);
+    using client = await RawWebSocket.connect(Number(port), { path: pathname, headers });
+    await client.send({ opcode: OPCODE.text, payload: "x", length: 100_000_000 });
+    assert.equal((await client.ending())?.code, 1009);
+  });
+}
+
+for (const [runtime, executable] of Object.entries(RUNTIMES)) {
+  Deno.test(`${runtime} requires each module, and gets no new global`, async () => {
+    const specifiers = JSON.stringify(SPECIFIERS.filter((specifier) => !specifier.endsWith("/conformance")));
+    const program = `const before = new Set(Reflect.ownKeys(globalThis));
+      for (const specifier of ${specifiers}) require(specifier);
+      console.log(JSON.stringify(Object.getOwnPropertyNames(globalThis).filter((name) => !before.has(name))));`;
+    Deno.writeTextFileSync(`${project}/required.cjs`, program);
+    assert.equal(await succeed(project, `${executable} required.cjs 2>/dev/null`), "[]\n");
+  });
+
+  Deno.test(`${runtime} gets a sentence for a module that needs Deno`, async () => {
+    Deno.writeTextFileSync(`${project}/nats.js`, 'import "@ollie/ollie/nats";');
+    const { output } = await run(project, `${executable} nats.js`);
+    assert.match(output, /^error: cannot load @ollie\/ollie\/nats: it needs Deno; /im);
+  });
+
+  for (const mode of ["alone", "express"]) {
+    Deno.test(`a hub in ${runtime} serves its routes: ${mode}`, async (t) => {
+      const tokens = "s3cret ana\nh00k github pub=hook secret=key\n";
+      await using hub = await startService(executable, mode, { tokens });
+      await checkRoutes(t, hub.url);
+      const headers = { authorization: "Bearer s3cret", "content-type": "application/json" };
+      if (mode === "express") {
+        await t.step("it refuses a request whose body a middleware has read", async () => {
+          const answer = await fetchText(`${hub.url}/pub/parsed`, { method: "POST", headers, body: "{}" });
+          assert.match(answer, /^400 .*mount the hub before body parsers/);
+        });
+      }
+      await t.step("the process exits once the hub has closed its clients", async () => {
+        await using spoke = new Spoke(`${hub.url.replace("http", "ws")}/`, { token: "s3cret" });
+        await spoke.publish("color", "red");
+        await using _stream = await EventStream.open(`${hub.url}/sub/text`, headers);
+        await hub.expectExit();
+      });
+    });
+  }
+
+  Deno.test(`a hub in ${runtime} speaks TLS, and replaces its certificate`, async () => {
+    const create = async (name: string) => {
+      const [cert, key] = (await certificate(project, name)).map((path) => Deno.readTextFileSync(path));
+      return { cert, key };
+    };
+    const [first, second] = [await create("first"), await create("second")];
+    await using hub = await startService(executable, "alone", { tls: first });
+    const port = Number(new URL(hub.url).port);
+    await using bus = await openBus(`wss://localhost:${port}`, { ca: first.cert });
+    await bus.publish("color", "red");
+    await hub.service.write(`${JSON.stringify(second)}\n`);
+    assert.equal(await hub.service.stdout.next(), "changed");
+    await assert.rejects(getOverTls(port, first.cert));
+    using _silent = await Deno.connect({ port });
+    assert.match(await getOverTls(port, second.cert), /ok/);
+    assert.equal((await bus.publish("color", "green")).id, "2");
+    await hub.expectExit();
+
+    await using refused = await startService(executable, "alone", { tls: { ...first, key: second.key } });
+    assert.match(refused.url, /^BusError: cannot listen at \S+ the key does not belong to the first certificate; /);
+  });
+
+  Deno.test(`two hubs in ${runtime} share a port only with reusePort`, async () => {
+    await using first = await startService(executable, "alone", { reusePort: true });
+    const port = Number(new URL(first.url).port);
+    await using second = await startService(executable, "alone", { port, reusePort: true });
+    assert.equal(second.url, first.url);
+    await using third = await startService(executable, "alone", { port });
+    assert.match(third.url, /^BusError: cannot listen at \S+ address already in use; stop the program there/);
+    await third.expectExit();
+  });
+
+  Deno.test(`a hub in ${runtime} refuses the transport deno`, async () => {
+    await using hub = await startService(executable, "alone", { transport: "deno" });
+    assert.match(hub.url, /^BusError: cannot serve a hub on the transport deno: that needs Deno; /);
+  });
+}
