@@ -62,8 +62,17 @@ export { MAX_PAYLOAD_BYTES } from "./lib/core/event/limits.ts";
 export { BusError, type ErrorCode, RefusedEventError, SlowConsumerError } from "./lib/platform/errors/bus_error.ts";
 export { GapError, UnreadableEventError } from "./lib/core/event/errors.ts";
 export { reply, RequestError } from "./lib/core/bus/request.ts";
-export { Job, JobCancelledError, type RetryOptions } from "./lib/core/work/job.ts";
-export type { GroupStatus, Jobs, JobStatus, WorkerStatus, WorkOptions } from "./lib/core/work/work.ts";
+export { Job, type JobAnswer, JobCancelledError, type RetryOptions } from "./lib/core/work/job.ts";
+export type {
+  GroupStatus,
+  JobHandler,
+  Jobs,
+  JobStatus,
+  JobWorker,
+  JobWorkerOptions,
+  WorkerStatus,
+  WorkOptions,
+} from "./lib/core/work/work.ts";
 export type { Position, StartPosition } from "./lib/core/bus/position/position.ts";
 export { TopicError } from "./lib/core/event/topic.ts";
 export { FilterError } from "./lib/core/filter/filter.ts";

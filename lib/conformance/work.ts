@@ -80,6 +80,44 @@ export function testWork(backend: Backend): void {
     },
   );
 
+  test(backend, "a handler's result answers a request, and its error does once the job is dead", async (bus) => {
+    const attempts: string[] = [];
+    await using worker = bus.work("g", "n", (job) => {
+      attempts.push(`${job.text()} ${job.attempt}`);
+      if (job.text() === "hopeless") return job.fail("no such user");
+      if (job.text() === "bad" || job.attempt === 1) throw new Error(`no disk in attempt ${job.attempt}`);
+      return { size: 3 };
+    }, { retries: 1, backoffMs: [1, 1] });
+    await worker.ready;
+    assert.deepEqual((await bus.request("n", "good")).json(), { size: 3 });
+    await assert.rejects(bus.request("n", "bad"), /failed: no disk in attempt 2$/);
+    await assert.rejects(bus.request("n", "hopeless"), /failed: no such user$/);
+    await worker.close();
+    assert.deepEqual(attempts, ["good 1", "good 2", "bad 1", "bad 2", "hopeless 1"]);
+    assert.deepEqual((await bus.groups.jobs("g")).map(({ state, reason }) => [state, reason]), [
+      ["dead", "no disk in attempt 2"],
+      ["dead", "no such user"],
+    ]);
+  });
+
+  test(backend, "a worker that closes finishes its running jobs, and takes no others", async (bus) => {
+    const [full, finished] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    let started = 0;
+    const worker = bus.work("g", "n", async () => {
+      if (++started === 3) full.resolve();
+      await finished.promise;
+    }, { concurrency: 3 });
+    await worker.ready;
+    for (let count = 0; count < 5; count++) await bus.publish("n", "x");
+    await within(full.promise, "three jobs at once");
+    const closing = worker.close();
+    await bus.groups.list();
+    finished.resolve();
+    await closing;
+    const [{ jobs, done }] = await bus.groups.list();
+    assert.deepEqual([started, done, jobs], [3, 3, { waiting: 2, running: 0, retrying: 0, dead: 0 }]);
+  });
+
   test(backend, "a cancelled worker returns its jobs without counting the attempt", async (bus) => {
     const first = bus.work("g");
     await first.ready;

@@ -7,8 +7,10 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { normalizeTime } from "../../platform/time/parse.ts";
 import type { BusEvent } from "../event/event.ts";
 import { toFilterList } from "../filter/filter.ts";
+import { type SendReply, startWorker } from "../work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../work/rules.ts";
-import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from "../work/work.ts";
+import { checkGroupName, checkGroupSettings } from "../work/work.ts";
+import type { JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../work/work.ts";
 import type {
   Bus,
   Published,
@@ -20,7 +22,7 @@ import type {
 } from "./bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
 import { type BatchEvent, type BatchOptions, publishEach, type PublishResult } from "./publish/batch.ts";
-import { request } from "./request.ts";
+import { reply, request } from "./request.ts";
 import { DurableSubscription } from "./subscription/durable.ts";
 import { findPeriodConflict } from "./subscription/period.ts";
 
@@ -29,6 +31,9 @@ import { findPeriodConflict } from "./subscription/period.ts";
  * kilobyte. Clients of a server can create a thousand groups.
  */
 const MAX_GROUP_FILTERS = 100;
+
+/** One filter or several. */
+type Filters = string | readonly string[];
 
 /**
  * Base class of a bus. A subclass implements `publish`, `subscribeTo`, `identity` and `closeBackend`.
@@ -65,6 +70,7 @@ const MAX_GROUP_FILTERS = 100;
 export abstract class AbstractBus implements Bus {
   /** The subscriptions whose cursors are open. */
   readonly #durableSubscriptions = new Set<DurableSubscription>();
+  readonly #workers = new Set<JobWorker>();
 
   /** None by default. A bus with optional features overrides it. */
   get capabilities(): Capabilities {
@@ -140,7 +146,16 @@ export abstract class AbstractBus implements Bus {
     return request(this, topic, payload, options);
   }
 
-  work(group: string, filter?: string | readonly string[], options: WorkOptions = {}): Jobs {
+  work(group: string, filter: Filters | undefined, handler: JobHandler, options?: JobWorkerOptions): JobWorker;
+  work(group: string, filter?: Filters, options?: WorkOptions): Jobs;
+  work(group: string, filter?: Filters, handler: JobHandler | WorkOptions = {}, options?: JobWorkerOptions) {
+    const join = (options: WorkOptions) => this.#joinGroup(group, filter, options);
+    if (typeof handler !== "function") return join(handler);
+    const sendReply: SendReply = (job, value, error) => reply(this, job, encodeResult(value), error);
+    return startWorker({ workers: this.#workers, join, sendReply }, group, handler, options);
+  }
+
+  #joinGroup(group: string, filter: Filters | undefined, options: WorkOptions): Jobs {
     checkGroupName(group);
     checkGroupSettings(group, options);
     if (typeof filter === "object" && filter.length > MAX_GROUP_FILTERS) {
@@ -164,16 +179,25 @@ export abstract class AbstractBus implements Bus {
   }
 
   async close(): Promise<void> {
+    // Running jobs still need the bus. Without any, it is closed before this call returns.
+    const closing = Array.from(this.#workers, (worker) => worker.close());
+    if (closing.length > 0) await Promise.allSettled(closing);
     await Promise.all([
       ...Array.from(this.#durableSubscriptions, (subscription) => subscription.return()),
       this.closeBackend(),
     ]);
+    await Promise.all(closing);
   }
 
   /** Closes the bus. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
+}
+
+/** Returns the payload for the result of a handler. */
+function encodeResult(value: unknown): Uint8Array | string {
+  return typeof value === "string" || value instanceof Uint8Array ? value : JSON.stringify(value) ?? "";
 }
 
 /** Converts the times in the options to the form of `formatTime`. */

@@ -5,7 +5,7 @@
  */
 import type { GapError, UnreadableEventError } from "../event/errors.ts";
 import type { BusEvent, EventHeaders, EventKey } from "../event/event.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../work/work.ts";
+import type { JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkGroups, WorkOptions } from "../work/work.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
@@ -103,8 +103,24 @@ export interface Bus extends Publisher {
   select(options?: Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable">): Selection;
 
   /**
-   * Handles events as a member of a work group. Each event is a job for one worker of each group. A job that fails, or
-   * whose worker vanishes, is tried again.
+   * Calls a function for the jobs of a work group. Each event is a job for one worker of each group. A job that fails,
+   * or whose worker vanishes, is tried again. Closing the bus waits for the running jobs.
+   *
+   * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
+   * @param filter the events of the group, 100 filters at most, the same for all its workers
+   * @param handler Its result answers a request: text and bytes as they are, `undefined` as an empty payload, and any
+   * other value as JSON.
+   * @throws {FilterError} If one of the filters is invalid.
+   * @throws {BusError} If the name or an option is invalid, there are too many filters, or the bus has no work groups.
+   */
+  work(
+    group: string,
+    filter: string | readonly string[] | undefined,
+    handler: JobHandler,
+    options?: JobWorkerOptions,
+  ): JobWorker;
+  /**
+   * Returns the jobs of a work group, for a loop that answers each of them itself.
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
    * @param filter the events of the group, 100 filters at most, the same for all its workers

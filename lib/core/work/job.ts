@@ -170,7 +170,7 @@ export interface JobOwner {
  */
 export class Job extends BusEvent {
   readonly #owner: JobOwner;
-  #answered: { readonly type: JobAnswer["type"]; readonly recorded: Promise<void> } | undefined;
+  #answered: { readonly answer: JobAnswer; readonly recorded: Promise<void> } | undefined;
   /** Log output not yet sent to the group. */
   #pendingOutput = NO_OUTPUT;
   /** Set while a log flush is scheduled or in flight. */
@@ -203,6 +203,11 @@ export class Job extends BusEvent {
    */
   get signal(): AbortSignal {
     return this.#owner.signal;
+  }
+
+  /** The answer that this worker has given, unless the group has failed to record it. */
+  get answer(): JobAnswer | undefined {
+    return this.#answered?.answer;
   }
 
   /**
@@ -304,8 +309,8 @@ export class Job extends BusEvent {
   /** Gives one answer. Repeating it has no effect. If the group could not record it, the worker can answer again. */
   #answer(answer: JobAnswer): Promise<void> {
     if (this.#answered !== undefined) {
-      if (this.#answered.type === answer.type) return this.#answered.recorded;
-      const reason = `its answer was "${this.#answered.type}"`;
+      if (this.#answered.answer.type === answer.type) return this.#answered.recorded;
+      const reason = `its answer was "${this.#answered.answer.type}"`;
       const id = JSON.stringify(this.id);
       return Promise.reject(new BusError("conflict", `cannot answer the job ${id} with "${answer.type}": ${reason}`));
     }
@@ -316,7 +321,7 @@ export class Job extends BusEvent {
       this.#answered = undefined;
       throw error;
     });
-    this.#answered = { type: answer.type, recorded };
+    this.#answered = { answer, recorded };
     return recorded;
   }
 }

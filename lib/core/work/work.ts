@@ -100,6 +100,36 @@ export interface WorkOptions extends GroupSettings {
   readonly signal?: AbortSignal;
 }
 
+/** Options of a worker that calls a function. */
+export interface JobWorkerOptions extends WorkOptions {
+  /** Maximum number of jobs that the worker handles at once, from 1 on. `@default {1}` */
+  readonly concurrency?: number;
+}
+
+/**
+ * Handles one job. Returning acknowledges the job, and answers a request with the result. Throwing fails the attempt,
+ * and the group records the error. A requester gets the error once the job is dead.
+ *
+ * A handler may also answer the job itself, as with `job.fail()`. That answer stands.
+ */
+export type JobHandler<Taken = Job, Result = unknown> = (job: Taken) => Result | PromiseLike<Result>;
+
+/** A worker that calls a {@linkcode JobHandler} for each job. */
+export interface JobWorker extends AsyncDisposable {
+  /** Resolves once the group exists, so that it receives each later event. Rejects if the worker could not join. */
+  readonly ready: Promise<void>;
+  /**
+   * Resolves once the worker has closed. Rejects if it cannot continue, for example because its token was revoked.
+   * Like any rejection, that ends the process unless the program handles it.
+   */
+  readonly closed: Promise<void>;
+  /**
+   * Takes no more jobs, and resolves once the running ones have ended and their answers are recorded. So a handler
+   * that calls this method must not await it. Aborting the worker's signal and closing its bus do the same.
+   */
+  close(): Promise<void>;
+}
+
 /** A request to join a group. */
 export interface WorkRequest {
   /** Name of the group. */
@@ -118,7 +148,7 @@ export type WorkOrder = "none" | "topic" | "id";
  * once: a worker has as many jobs at a time as it has asked for and not answered. Leaving the loop, disposing of the
  * jobs and aborting the signal all cancel the worker. It then gives back the jobs that it has not answered.
  */
-export interface Jobs extends AsyncIterableIterator<Job, undefined>, AsyncDisposable {
+export interface Jobs<Taken = Job> extends AsyncIterableIterator<Taken, undefined>, AsyncDisposable {
   /**
    * Resolves once the group exists, so that it receives each event published from then on. No job comes before. Rejects
    * if the worker could not begin.
@@ -129,11 +159,11 @@ export interface Jobs extends AsyncIterableIterator<Job, undefined>, AsyncDispos
    *
    * @throws {BusError} If the worker cannot continue.
    */
-  next(): Promise<IteratorResult<Job, undefined>>;
+  next(): Promise<IteratorResult<Taken, undefined>>;
   /** Cancels the worker. Resolves once its jobs have been given back. */
-  return(): Promise<IteratorResult<Job, undefined>>;
+  return(): Promise<IteratorResult<Taken, undefined>>;
   /** Returns the jobs. */
-  [Symbol.asyncIterator](): Jobs;
+  [Symbol.asyncIterator](): Jobs<Taken>;
 }
 
 /** The state of an unfinished job: it waits for a worker, has one, waits for an attempt, or for an operator. */
