@@ -118,8 +118,26 @@ export function testWork(backend: Backend): void {
     assert.deepEqual([started, done, jobs], [3, 3, { waiting: 2, running: 0, retrying: 0, dead: 0 }]);
   });
 
-  test(backend, "a cancelled worker returns its jobs without counting the attempt", async (bus) => {
-    const first = bus.work("g");
+  test(backend, "a loop that throws has failed an attempt, until the job is dead", async (bus) => {
+    const attempts: number[] = [];
+    for (let starts = 0; starts < 3; starts++) {
+      const jobs = bus.work("g", "n", { retries: 2, backoffMs: [1, 1] });
+      await jobs.ready;
+      if (starts === 0) await bus.publish("n", "not JSON");
+      await assert.rejects(async () => {
+        for await (const job of jobs) {
+          attempts.push(job.attempt);
+          job.json();
+        }
+      }, SyntaxError);
+    }
+    const [{ state, reason }] = await bus.groups.jobs("g");
+    assert.deepEqual([attempts, state], [[1, 2, 3], "dead"]);
+    assert.equal(reason, "the worker's loop ended without an answer to the job");
+  });
+
+  test(backend, "a cancelled proxy returns its jobs without counting the attempt", async (bus) => {
+    const first = bus.work("g", undefined, { proxy: true });
     await first.ready;
     await bus.publish("a", "x");
     const job = await takeJob(first);
@@ -203,7 +221,7 @@ export function testWork(backend: Backend): void {
   });
 
   test(backend, "a job that a leaving worker has not answered waits for that worker's time to stop", async (bus) => {
-    const first = bus.work("g", "n", { graceMs: 300 });
+    const first = bus.work("g", "n", { graceMs: 300, backoffMs: [1, 1] });
     await first.ready;
     await bus.publish("n", "x");
     const job = await takeJob(first);
@@ -213,7 +231,7 @@ export function testWork(backend: Backend): void {
     const [again] = await Promise.all([takeJob(second), first.return()]);
     // The clocks of a server and of this process round differently.
     assert(Date.now() - leftAt >= 295);
-    assert.deepEqual([again.id, again.attempt], [job.id, 1]);
+    assert.deepEqual([again.id, again.attempt], [job.id, 2]);
   });
 
   test(backend, "a leased job outlives its worker, until the holder of the lease answers", async (bus) => {

@@ -1,5 +1,5 @@
 /**
- * The client as a hub serves it in `/spoke.js`. Most pages need neither `work` nor `SpokeRelay`, and do not load them.
+ * The client as a hub serves it in `/spoke.js`. Most pages need neither jobs nor `SpokeRelay`, and do not load them.
  *
  * @module
  */
@@ -21,7 +21,7 @@ export type {
 } from "../core/event/typed_events.ts";
 export { FilterError } from "../core/filter/filter.ts";
 export {
-  Spoke,
+  BaseSpoke as Spoke,
   type SpokeOptions,
   type SpokePublishOptions,
   type SpokeStatusType,

@@ -91,82 +91,11 @@ interface Registration {
   readonly onAbort: () => void;
 }
 
-/** The client of each `Spoke`, and the signal that is aborted when it closes. `work` uses them. */
-export const spokeInternals: WeakMap<object, { readonly client: HubClient; readonly signal: AbortSignal }> =
-  new WeakMap();
+/** Returns the client of a `Spoke`, for its subclass. A protected member would be a part of the public types. */
+export let getClient: <Events extends EventMap<Events>>(spoke: BaseSpoke<Events>) => HubClient;
 
-/**
- * A client of a hub, as an `EventTarget`.
- *
- * - `addEventListener(name, listener)` subscribes. Removing the last listener unsubscribes. An event is dispatched as
- *   a {@linkcode SpokeEvent}, once for each name with a listener that matches it.
- * - {@linkcode Spoke.subscribe} returns events for a loop, and can begin with stored ones.
- * - {@linkcode Spoke.history} returns older events, and {@linkcode Spoke.presence} the users in a topic.
- * - {@linkcode Spoke.request} waits for the answer of `reply(spoke, …)`, and `work(spoke, …)` takes jobs.
- * - {@linkcode Spoke.publish} and `dispatchEvent(new CustomEvent(name, { detail }))` publish. The event is not
- *   dispatched locally: the hub sends it to every subscriber, this `Spoke` included if it has subscribed.
- *
- * A name is `type` or `type:id`. The id begins after the first colon, and may be any text. To a subscriber, a name with
- * a wildcard is a filter, such as `message.>` or `room:*`. The methods also take a name as `{ type, id }`, whose id
- * is never a wildcard; only those of `EventTarget` need a string.
- *
- * With a URL, the `Spoke` connects at once and reconnects whenever the connection closes. Then its subscriptions
- * resume. If the bus stores its events, none is missed, and none is received twice. Events that are published without a
- * connection are queued, up to `maxQueueBytes`. An event that the hub had not acknowledged is sent again. It is never
- * lost, and is stored once if the bus still remembers it.
- *
- * If the hub refuses a fixed token, the `Spoke` is closed, and `ready` rejects with the reason. If that token expires
- * or is revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.
- *
- * With a {@linkcode TokenProvider}, the `Spoke` renews its token on the open connection. It reports each failure as an
- * `__error`, and retries. Subscriptions and workers that the new token does not allow fail with `forbidden`. A token
- * for another user closes the `Spoke`.
- *
- * With an open socket, a port or a worker ({@linkcode SpokeTransport}) there is one connection. When that closes, the
- * `Spoke` dispatches `__disconnected` and is closed: `ready` rejects, and publishing throws a {@linkcode BusError}.
- * Two `Spoke`s at the ends of a port or a worker exchange live events without a hub.
- *
- * Status events are `CustomEvent`s with a {@linkcode SpokeStatus}:
- *
- * | type | when |
- * | --- | --- |
- * | `__connected` | a connection has opened |
- * | `__disconnected` | the connection has closed; with a URL, the `Spoke` reconnects, unless its login has ended |
- * | `__missed` | events were removed or cannot be read, or may have been missed, since the bus stores none |
- * | `__error` | a connection could not be made, or the hub refused a request |
- *
- * @typeParam Events the arguments of `publish` for each type, as {@linkcode EventMap} shows. Payloads are not checked
- * when they arrive
- *
- * @example
- * ```ts
- * import { MemoryBus } from "@ollie/ollie";
- * import { Hub } from "@ollie/ollie/hub";
- * import { Spoke } from "@ollie/ollie/spoke";
- * import assert from "node:assert/strict";
- *
- * // A minimal hub server.
- * await using bus = new MemoryBus();
- * const hub = new Hub(bus);
- * const server = Deno.serve({ port: 0, onListen() {} }, (request) => {
- *   const { socket, response } = Deno.upgradeWebSocket(request, { protocol: "ollie.batch.v1" });
- *   socket.onopen = () => hub.addConnection(socket);
- *   return response;
- * });
- *
- * const spoke = new Spoke<{ said: [room: string, payload: { text: string }] }>(`ws://localhost:${server.addr.port}`);
- * const heard = new Promise((resolve) => {
- *   spoke.addEventListener("said:*", ({ name, detail }) => resolve(`${name.id}: ${detail.text}`));
- * });
- * await spoke.publish("said:Living Room", { text: "hello" });
- * assert.equal(await heard, "Living Room: hello");
- *
- * await spoke.close();
- * await hub.close();
- * await server.shutdown();
- * ```
- */
-export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTarget {
+/** The members of a `Spoke` that need no code of jobs. A hub's `/spoke.js` has only these, to keep pages small. */
+export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends EventTarget {
   readonly #client: HubClient;
   readonly #presence: ClientPresence;
   readonly #listeners = new Map<string, Registration[]>();
@@ -174,8 +103,12 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   readonly #subscriptions = new Map<string, ClientSubscription>();
   /** The names that the hub has refused. The next connection may have other permissions. */
   readonly #refusedNames = new Set<string>();
-  /** Cancels the presences and workers of this `Spoke`. */
+  /** Cancels the presences of this `Spoke`. */
   readonly #closeController = new AbortController();
+
+  static {
+    getClient = (spoke) => spoke.#client;
+  }
 
   /**
    * Starts to connect.
@@ -189,7 +122,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     const client = new HubClient(resolveTransport(transport, options), { maxQueueBytes: options.maxQueueBytes });
     this.#client = client;
     this.#presence = new ClientPresence(client);
-    spokeInternals.set(this, { client, signal: this.#closeController.signal });
     client.observers.add({
       onOpen: () => {
         for (const name of [...this.#refusedNames]) this.#subscribeListeners(name);

@@ -1,7 +1,7 @@
 /** Two Spokes without a hub. */
 import assert from "node:assert/strict";
 import type { parentPort, Worker as NodeWorker } from "node:worker_threads";
-import { Spoke, work } from "../../lib/spoke/mod.ts";
+import { Spoke } from "../../lib/spoke/mod.ts";
 
 /** Compiles only if a Spoke takes the types of Node, too. */
 function connect(port: Worker | MessagePort | NodeWorker | NonNullable<typeof parentPort>): Spoke {
@@ -25,7 +25,7 @@ Deno.test("a Spoke refuses the features of a hub when the other end is a Spoke",
   await assert.rejects(spoke.subscribe("color", { from: "start" }).next(), refusal);
   await assert.rejects(spoke.presence("color").ready, refusal);
   await assert.rejects(spoke.publish("color", "red", { deduplicationId: "1" }), refusal);
-  await assert.rejects(work(spoke, "group").next(), refusal);
+  await assert.rejects(spoke.work("group").next(), refusal);
 });
 
 Deno.test("a Spoke fails with the reason when its peer is closed at once", async () => {

@@ -3,7 +3,7 @@
  * `xargs`; and the time until a worker receives a job. Each queue is filled first and syncs, and its jobs do nothing.
  */
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { Spoke, work } from "../../lib/spoke/mod.ts";
+import { Spoke } from "../../lib/spoke/mod.ts";
 import type { Jobs } from "../../mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { createToken } from "./durable.ts";
@@ -55,7 +55,7 @@ async function compareWithQueues(scratch: string): Promise<Row[]> {
     ];
     const [served, bullmq, value, huey] = await runInterleaved(
       ROUNDS,
-      (round) => measureJobRate(work(spoke, `${concurrency}-${round}`, TOPIC), concurrency),
+      (round) => measureJobRate(spoke.work(`${concurrency}-${round}`, TOPIC), concurrency),
       () => peer("node", `${PEERS_DIRECTORY}/bullmq.mjs`, packages, `${redis.port}`),
       ...onDirectory,
     );

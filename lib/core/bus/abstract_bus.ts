@@ -7,7 +7,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { normalizeTime } from "../../platform/time/parse.ts";
 import type { BusEvent } from "../event/event.ts";
 import { toFilterList } from "../filter/filter.ts";
-import { type SendReply, startWorker } from "../work/job_worker.ts";
+import { closeAfterWorkers, type SendReply, startWorker } from "../work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../work/rules.ts";
 import { checkGroupName, checkGroupSettings } from "../work/work.ts";
 import type { JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../work/work.ts";
@@ -178,15 +178,11 @@ export abstract class AbstractBus implements Bus {
     throw new BusError("unsupported", `cannot work on the group ${group}: ${NO_WORK_GROUPS}`);
   }
 
-  async close(): Promise<void> {
-    // Running jobs still need the bus. Without any, it is closed before this call returns.
-    const closing = Array.from(this.#workers, (worker) => worker.close());
-    if (closing.length > 0) await Promise.allSettled(closing);
-    await Promise.all([
+  close(): Promise<void> {
+    return closeAfterWorkers(this.#workers, () => [
       ...Array.from(this.#durableSubscriptions, (subscription) => subscription.return()),
       this.closeBackend(),
     ]);
-    await Promise.all(closing);
   }
 
   /** Closes the bus. */

@@ -48,7 +48,7 @@ export type PayloadByName<Events, Name> = {
 }[keyof Events];
 
 /** The names that need no declaration: those of answers, or every name for {@linkcode AnyEvents}. */
-export type UndeclaredName<Events> = string extends keyof Events ? string | TypeAndId : `reply.${string}`;
+export type UndeclaredName<Events> = `reply.${string}` | (string extends keyof Events ? string | TypeAndId : never);
 
 /** The names that need no declaration, and the filters that match several types. */
 export type UndeclaredFilter<Events> =

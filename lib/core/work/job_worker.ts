@@ -99,6 +99,17 @@ export function startWorker<Taken extends Job>(
   return worker;
 }
 
+/**
+ * Closes the workers of a bus or a `Spoke`, and then the host, which their running jobs still need. A host without
+ * workers begins to close before this function returns.
+ */
+export async function closeAfterWorkers(workers: Set<JobWorker>, closeHost: () => Promise<unknown>[]): Promise<void> {
+  const closing = Array.from(workers, (worker) => worker.close());
+  if (closing.length > 0) await Promise.allSettled(closing);
+  await Promise.all(closeHost());
+  await Promise.all(closing);
+}
+
 const RELEASE = { type: "release" } as const;
 
 /** Calls a handler, answers the request if the job is one, and returns the answer to the job. */

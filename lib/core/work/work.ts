@@ -146,7 +146,8 @@ export type WorkOrder = "none" | "topic" | "id";
 /**
  * The jobs of one worker, to be read with `for await` or by calling `next()`. Several calls of `next()` may wait at
  * once: a worker has as many jobs at a time as it has asked for and not answered. Leaving the loop, disposing of the
- * jobs and aborting the signal all cancel the worker. It then gives back the jobs that it has not answered.
+ * jobs and aborting the signal all cancel the worker. Each job that it has received and not answered has then
+ * failed an attempt. To give a job back without that, call `job.release()` first.
  */
 export interface Jobs<Taken = Job> extends AsyncIterableIterator<Taken, undefined>, AsyncDisposable {
   /**

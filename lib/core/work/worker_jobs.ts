@@ -4,11 +4,14 @@
  * @module
  */
 import { isExpired } from "../event/headers.ts";
-import type { Job } from "./job.ts";
-import type { Jobs } from "./work.ts";
+import { isLost, type Job } from "./job.ts";
+import type { Jobs, WorkOptions } from "./work.ts";
 
 /** Maximum time to release the jobs of a worker that leaves, in milliseconds. Then it counts as dead. */
 export const LEAVE_TIMEOUT_MS = 5000;
+
+/** The answer to a job that the caller has left unanswered. Its code may still run, so `retry` would not do. */
+const UNANSWERED = { type: "abandon", reason: "the worker's loop ended without an answer to the job" } as const;
 
 const DONE = { done: true, value: undefined } as const;
 
@@ -36,7 +39,11 @@ export class WorkerJobs implements Jobs {
    * that a group can claim them together. Unlike more calls of `next()`, this demand can fall again.
    */
   countSpareCapacity: (() => number) | undefined;
+  /** Whether the caller only passes its jobs on. Then leaving one unanswered does not fail its attempt. */
+  isProxy: boolean;
   readonly #source: JobSource;
+  /** The jobs that the caller has received. Each new one removes those that have ended. */
+  readonly #handedOut = new Set<Job>();
   readonly #prefetched: Job[] = [];
   readonly #pendingReads: PendingRead[] = [];
   readonly #cancelled = new AbortController();
@@ -48,11 +55,8 @@ export class WorkerJobs implements Jobs {
   #failure: { readonly error: unknown } | undefined;
   #leaving: Promise<void> | undefined;
 
-  /**
-   * @param source the group
-   * @param signal cancels the worker
-   */
-  constructor(source: JobSource, signal: AbortSignal | undefined) {
+  constructor(source: JobSource, { signal, proxy = false }: WorkOptions) {
+    this.isProxy = proxy;
     this.#source = source;
     this.ready = Promise.resolve().then(() => source.join());
     // A failure reaches next(), too.
@@ -83,16 +87,23 @@ export class WorkerJobs implements Jobs {
     // The group releases the jobs of a worker that leaves.
     if (this.signal.aborted) return;
     const pendingRead = isExpired(job) ? undefined : this.#pendingReads.shift();
-    if (pendingRead !== undefined) pendingRead.resolve({ done: false, value: job });
+    if (pendingRead !== undefined) pendingRead.resolve(this.#handOut(job));
     else job.release().catch((error) => this.fail(error));
   }
 
-  /** Ends the worker with an error. */
+  #handOut(job: Job): IteratorResult<Job, undefined> {
+    for (const other of this.#handedOut) if (other.answer !== undefined || isLost(other)) this.#handedOut.delete(other);
+    if (!this.isProxy) this.#handedOut.add(job);
+    return { done: false, value: job };
+  }
+
+  /** Ends the worker with an error. No job has caused that, so the attempts do not count. */
   fail(error: unknown): void {
     if (this.#leaving !== undefined || this.#failure !== undefined) return;
     const pendingRead = this.#pendingReads.shift();
     if (pendingRead === undefined) this.#failure = { error };
     else pendingRead.reject(error);
+    this.#handedOut.clear();
     this.#cancel();
   }
 
@@ -104,7 +115,7 @@ export class WorkerJobs implements Jobs {
     }
     if (this.#leaving !== undefined) return Promise.resolve(DONE);
     for (let job; (job = this.#prefetched.shift()) !== undefined;) {
-      if (!isExpired(job)) return Promise.resolve({ done: false, value: job });
+      if (!isExpired(job)) return Promise.resolve(this.#handOut(job));
       // The group's next claim ends the job.
       job.release().catch((error) => this.fail(error));
     }
@@ -125,6 +136,9 @@ export class WorkerJobs implements Jobs {
     for (const pendingRead of this.#pendingReads.splice(0)) pendingRead.resolve(DONE);
     this.#prefetched.length = 0;
     this.#cancelled.abort();
+    // The group records these answers before the worker leaves. If it cannot, it treats the jobs as all others.
+    for (const job of this.#handedOut) if (job.answer === undefined) job.perform(UNANSWERED).catch(() => {});
+    this.#handedOut.clear();
     await this.#source.leave();
   }
 

@@ -72,8 +72,11 @@ export class JobSession {
     const worker = [client?.access?.()?.name, options.worker ?? client?.name].filter(Boolean).join(" ");
     const proxyOptions = client && { worker, address: client.address, proxy: true };
     this.#jobs = bus.work(group, filters, { ...options, ...proxyOptions });
+    if (!(this.#jobs instanceof WorkerJobs)) return;
+    // The session decides which attempts count, also for `ollie work`, whose death does count.
+    this.#jobs.isProxy = true;
     const capacity = client?.capacity;
-    if (capacity && this.#jobs instanceof WorkerJobs) this.#jobs.countSpareCapacity = () => capacity() - this.size - 1;
+    if (capacity) this.#jobs.countSpareCapacity = () => capacity() - this.size - 1;
   }
 
   /** Resolves once the group exists. Rejects if the worker could not join. */

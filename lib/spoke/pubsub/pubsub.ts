@@ -22,7 +22,7 @@ import {
 } from "../../core/event/typed_events.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import type { SpokeEvent } from "../event.ts";
-import type { Spoke } from "../spoke.ts";
+import type { Spoke } from "../full_spoke.ts";
 import type { SpokeSubscribeOptions } from "../subscription.ts";
 import { Repeater } from "./library.ts";
 

@@ -6,7 +6,7 @@ import { encodeEventJson, PAYLOAD_ENCODINGS } from "../../../lib/core/event/json
 import { toPayloadBytes } from "../../../lib/core/event/payload.ts";
 import { decodeEnvelopePayload, formatEnvelope, parseEnvelope } from "../../../lib/protocols/hub/envelope.ts";
 import { createPubSub } from "../../../lib/spoke/pubsub/pubsub.ts";
-import { Spoke } from "../../../lib/spoke/spoke.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";
 

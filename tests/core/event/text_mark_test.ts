@@ -6,7 +6,7 @@ import { serveHub } from "../../../lib/servers/hub/serve.ts";
 import { serveNinep } from "../../../lib/servers/ninep/serve.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/serve.ts";
 import { createPubSub } from "../../../lib/spoke/pubsub/pubsub.ts";
-import { Spoke } from "../../../lib/spoke/spoke.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { type Bus, type BusEvent, MemoryBus, openBus, type Subscription } from "../../../mod.ts";
 import { BareServer } from "../../servers/hub/bare_server.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";

@@ -16,7 +16,7 @@ Deno.test("two processes talk over a hub with GraphQL Yoga's createPubSub", asyn
     program,
     `
     import { createPubSub } from ${JSON.stringify(import.meta.resolve("@graphql-yoga/subscription"))};
-    import { Spoke } from ${JSON.stringify(new URL("../../../lib/spoke/spoke.ts", import.meta.url).href)};
+    import { Spoke } from ${JSON.stringify(new URL("../../../lib/spoke/mod.ts", import.meta.url).href)};
     const spoke = new Spoke(Deno.args[0]);
     const pubSub = createPubSub<{ said: [room: string, { n: number }]; answered: [{ twice: number }] }>({ eventTarget: spoke });
     const questions = pubSub.subscribe("said", "kitchen");

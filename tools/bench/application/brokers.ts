@@ -4,7 +4,7 @@ import { connect } from "@nats-io/transport-node";
 import { createClient } from "@redis/client";
 import { HubBus } from "../../../lib/backends/hub/hub_bus.ts";
 import type { Jobs } from "../../../lib/core/work/work.ts";
-import { Spoke, work } from "../../../lib/spoke/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { OLLIE } from "../../../tests/support/ollie.ts";
 import { createToken } from "../durable.ts";
 import { NatsServer } from "../nats_server.ts";
@@ -53,7 +53,7 @@ export function connectSpokes(server: Server, token: string): Broker {
       spoke.addEventListener<Message>(`app.${shard}.*`, ({ detail }) => onMessage(detail));
       await spoke.ready;
     },
-    connectWorker: (onAcknowledged) => handleJobs(work(open(), GROUP, `app.${WORKER_SHARD}.*`), onAcknowledged),
+    connectWorker: (onAcknowledged) => handleJobs(open().work(GROUP, `app.${WORKER_SHARD}.*`), onAcknowledged),
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
   };
 }

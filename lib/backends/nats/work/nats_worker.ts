@@ -61,7 +61,7 @@ export function startNatsWorker(connect: () => Promise<GroupSource>, request: Wo
       await worker?.leave();
       onLeft();
     },
-  }, options.signal);
+  }, options);
   return jobs;
 }
 

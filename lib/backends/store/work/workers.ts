@@ -98,7 +98,7 @@ export class Workers {
       join: () => this.#join(worker, filters, options),
       onDemand: () => group.wakeup.notify(),
       leave: () => this.#leave(worker),
-    }, options.signal);
+    }, options);
     const worker: Worker = { group, jobs, syncs: options.sync ?? true, isReady: false };
     group.workers.add(worker);
     this.#activeWorkers.add(worker);

@@ -1,6 +1,6 @@
 /** The order by id, as each interface asks for it. */
 import assert from "node:assert/strict";
-import { Spoke, work } from "../../../../lib/spoke/mod.ts";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { ServedDirectory } from "../../../servers/hub/served_directory.ts";
 import { ollie } from "../../../support/ollie.ts";
 
@@ -15,7 +15,7 @@ Deno.test("an urgent job waits only for its own id, with the command line, HTTP 
   assert.equal(stdout, "cab");
 
   await using spoke = new Spoke(served.url.replace("http", "ws"));
-  await using jobs = work(spoke, "spoke", "inv.>", { order: "id" });
+  await using jobs = spoke.work("spoke", "inv.>", { order: "id" });
   for (const payload of ["c", "a"]) {
     const response = await fetch(`${served.url}/work/http?order=id&wait=30`, { method: "POST" });
     assert.equal(await response.text(), payload);

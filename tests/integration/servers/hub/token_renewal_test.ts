@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { SignJWT } from "jose";
 import { HubBus } from "../../../../lib/servers/hub/mod.ts";
-import { Spoke, type SpokeStatus, type TokenProvider, work } from "../../../../lib/spoke/mod.ts";
+import { Spoke, type SpokeStatus, type TokenProvider } from "../../../../lib/spoke/mod.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
 import { until, within } from "../../../support/deadline.ts";
@@ -121,7 +121,7 @@ Deno.test("a client with a token function", async (t) => {
     const statuses = recordStatus(spoke, "__error", "__disconnected");
     const [kept, lost] = [spoke.subscribe("garden"), spoke.subscribe("hr")];
     spoke.addEventListener("hr", () => {});
-    const [room, jobs] = [spoke.presence("hr"), work(spoke, "g", "hr")];
+    const [room, jobs] = [spoke.presence("hr"), spoke.work("g", "hr")];
     const roomCode = new Promise((resolve) => room.addEventListener("error", ({ detail }) => resolve(detail.code)));
     await Promise.all([kept.ready, lost.ready, room.ready, jobs.ready]);
     ollie = "pub=> sub=garden";
@@ -149,7 +149,7 @@ Deno.test("a client with a token function", async (t) => {
     using timers = new RenewalTimers();
     await using spoke = new Spoke(url, { token: chainProviders(sign, () => sign({ sub: "bob" })) });
     await timers.wait();
-    await using jobs = work(spoke, "others", "n");
+    await using jobs = spoke.work("others", "n");
     await assert.rejects(within(jobs.ready, "the refusal"), { code: "forbidden", message: /another user/ });
   });
 

@@ -1,5 +1,5 @@
 // The worker of scenarios.mjs, for Deno, Node and browsers.
-import { reply, Spoke, work } from "../../../../lib/spoke/mod.ts";
+import { reply, Spoke } from "../../../../lib/spoke/mod.ts";
 
 const port = "postMessage" in globalThis ? self : (await import("node:worker_threads")).parentPort;
 const started = Promise.withResolvers();
@@ -18,7 +18,7 @@ const commands = {
     await spoke.close();
   },
   async hold() {
-    await work(spoke, "group", "task", { graceMs: 0 }).next();
+    await spoke.work("group", "task", { graceMs: 0 }).next();
     port.postMessage({ said: "holding" });
   },
 };

@@ -1,7 +1,7 @@
 /** Messages that take longer than each heartbeat allows, on a link of 128 kbit/s with deep buffers. */
 import assert from "node:assert/strict";
 import { HubBus, type HubTransport, serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { Spoke, work } from "../../../../lib/spoke/mod.ts";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { openBus } from "../../../../mod.ts";
 import { forwardSlowly } from "../../../support/slow_link.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -21,7 +21,7 @@ async function checkTransfers(transport: HubTransport): Promise<void> {
   const transfers = Promise.all([
     connectSpoke().history("chat").then(({ events }) => assert.equal(events.length, 50)),
     connectSpoke().subscribe("long", { from: "start" }).next().then(({ value }) => assert(value?.detail === long)),
-    work(connectSpoke(), "group", "long", { from: "start" }).next().then(({ value }) => value?.ack()),
+    connectSpoke().work("group", "long", { from: "start" }).next().then(({ value }) => value?.ack()),
     connectSpoke().publish("upload", long),
     stack.use(new HubBus(url)).publish("upload", long),
   ]);

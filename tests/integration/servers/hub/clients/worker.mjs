@@ -1,9 +1,9 @@
 // A worker of a group, by a Spoke: prints each job, and acknowledges it. It ends when the hub has recorded a job with the payload "last".
-import { Spoke, work } from "../../../../../lib/spoke/mod.ts";
+import { Spoke } from "../../../../../lib/spoke/mod.ts";
 
 const [url, group, filter] = process.argv.slice(2);
 const spoke = new Spoke(url);
-const jobs = work(spoke, group, filter);
+const jobs = spoke.work(group, filter);
 await jobs.ready;
 console.log("ready");
 for await (const job of jobs) {
