@@ -1,10 +1,13 @@
 /**
- * Work groups: jobs a second in a directory and through a hub, beside huey and BullMQ; commands a second, beside
- * `xargs`; and the time until a worker receives a job. Each queue is filled first and syncs, and its jobs do nothing.
+ * Work groups: jobs a second inside Node, through a hub and in a directory, beside BullMQ and huey; commands a second,
+ * beside `xargs`; and the time until a worker receives a job. Each queue is filled first and syncs, and its jobs do
+ * nothing.
  */
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import type { Jobs } from "../../mod.ts";
+import { installLibrary } from "../../tests/integration/packages/npm_project.ts";
+import { node } from "../../tests/integration/runtimes.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { createToken } from "./durable.ts";
 import { execute, measurePerSecond, median, quantile, type Row, runInterleaved } from "./measure.ts";
@@ -45,7 +48,9 @@ async function compareWithQueues(scratch: string): Promise<Row[]> {
     "any core",
   );
   await using spoke = new Spoke(`ws://127.0.0.1:${hub.port}/`, { token });
-  const [hubRows, directoryRows]: Row[][] = [[], []];
+  await installLibrary(scratch);
+  Deno.copyFileSync(new URL("embedded_jobs.mjs", import.meta.url), `${scratch}/embedded_jobs.mjs`);
+  const [embeddedRows, hubRows, directoryRows]: Row[][] = [[], [], []];
   for (const concurrency of [1, 8, 64]) {
     const peer = async (...command: string[]) =>
       Number(await execute([...command, `${JOBS}`, `${concurrency}`], { env }));
@@ -53,19 +58,22 @@ async function compareWithQueues(scratch: string): Promise<Row[]> {
       (round: number) => measureJobRate(bus.work(`${concurrency}-${round}`, TOPIC), concurrency),
       (round: number) => peer("python3", `${PEERS_DIRECTORY}/huey_jobs.py`, `${scratch}/${concurrency}-${round}`),
     ];
-    const [served, bullmq, value, huey] = await runInterleaved(
+    const [embedded, served, bullmq, value, huey] = await runInterleaved(
       ROUNDS,
+      (round) =>
+        peer(node, "--no-warnings", `${scratch}/embedded_jobs.mjs`, `sqlite:${scratch}/${concurrency}-${round}.db`),
       (round) => measureJobRate(spoke.work(`${concurrency}-${round}`, TOPIC), concurrency),
-      () => peer("node", `${PEERS_DIRECTORY}/bullmq.mjs`, packages, `${redis.port}`),
+      () => peer(node, `${PEERS_DIRECTORY}/bullmq.mjs`, packages, `${redis.port}`),
       ...onDirectory,
     );
     const baseline = ["BullMQ on Redis", bullmq] as const;
+    embeddedRows.push({ label: `jobs inside Node, ${concurrency} at a time`, unit: "/s", value: embedded, baseline });
     hubRows.push({ label: `jobs through a hub, ${concurrency} at a time`, unit: "/s", value: served, baseline });
     if (onDirectory.length === 0) continue;
     const ours = { label: `jobs through the API, ${concurrency} at a time`, unit: "/s", value } as const;
     directoryRows.push({ ...ours, baseline: ["huey on SQLite", huey] }, { ...ours, baseline });
   }
-  return [...hubRows, ...directoryRows];
+  return [...embeddedRows, ...hubRows, ...directoryRows];
 }
 
 async function measureJobRate(worker: Jobs, concurrency: number): Promise<number> {

@@ -5,6 +5,8 @@ import { fileURLToPath } from "node:url";
 import { until } from "../../support/deadline.ts";
 import { Running, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { installLibrary } from "../packages/npm_project.ts";
+import { bun, node } from "../runtimes.ts";
 import { parseExamples } from "./page.ts";
 
 const CONFIG = fileURLToPath(new URL("../../../deno.json", import.meta.url));
@@ -14,12 +16,20 @@ const HOUR_MS = 3_600_000;
 /** Returns a program that kills itself before the first line that contains `text`. */
 function killBefore(program: string, text: string): string {
   const line = program.split("\n").find((line) => line.includes(text)) ?? assert.fail(`the guide lacks ${text}`);
-  return program.replace(line, `Deno.kill(Deno.pid, "SIGKILL");\n${line}`);
+  return program.replace(line, `process.kill(process.pid, "SIGKILL");\n${line}`);
 }
 
-Deno.test("the outbox of the guide publishes each order once and in order", async (t) => {
+const COMMANDS = { Deno: [Deno.execPath(), "run", "-qA", "--config", CONFIG], Node: [node], Bun: [bun] };
+
+for (const [runtime, command] of Object.entries(COMMANDS)) {
+  Deno.test(`${runtime}: the outbox of the guide publishes each order once and in order`, (t) =>
+    testOutbox(t, command));
+}
+
+async function testOutbox(t: Deno.TestContext, command: readonly string[]): Promise<void> {
   using directory = temporaryDirectory();
   const home = directory.path;
+  if (command !== COMMANDS.Deno) await installLibrary(home);
   Deno.writeTextFileSync(`${home}/shop.ts`, SHOP);
   using db = new DatabaseSync(`${home}/shop.db`);
   db.exec("PRAGMA busy_timeout = 60000");
@@ -29,7 +39,7 @@ Deno.test("the outbox of the guide publishes each order once and in order", asyn
   function start(program: string, wrapper: string[] = []): Running {
     const file = `${crypto.randomUUID()}.ts`;
     Deno.writeTextFileSync(`${home}/${file}`, program);
-    return new Running(["env", "-C", home, ...wrapper, Deno.execPath(), "run", "-qA", "--config", CONFIG, file]);
+    return new Running(["env", "-C", home, ...wrapper, ...command, file]);
   }
 
   async function run(program: string, wrapper?: string[]): Promise<void> {
@@ -67,4 +77,4 @@ Deno.test("the outbox of the guide publishes each order once and in order", asyn
     }
     await expectRelayedOrders(1001);
   });
-});
+}

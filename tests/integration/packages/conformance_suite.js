@@ -1,0 +1,19 @@
+/** The conformance suite of the installed package, on `mem:` and `sqlite:`, for `node --test` and `bun test`. */
+import { mkdtempSync } from "node:fs";
+import { MemoryBus } from "@ollie/ollie";
+import { testBackend } from "@ollie/ollie/conformance";
+import { prune, SqliteBus } from "@ollie/ollie/sqlite";
+
+testBackend({ name: "memory", open: (stack) => Promise.resolve(stack.use(new MemoryBus())) });
+
+testBackend({
+  name: "a database",
+  start: () =>
+    Promise.resolve(() => {
+      const path = `${mkdtempSync("bus-")}/bus.db`;
+      return {
+        open: () => new SqliteBus(path),
+        remove: ({ length }, count, options) => prune(path, { ...options, keep: length - count }),
+      };
+    }),
+});

@@ -1,0 +1,57 @@
+/** A program that uses a bus of the installed package. Arguments: its role, the bus, and its name. */
+import process from "node:process";
+import { openBus } from "@ollie/ollie";
+
+const [role, address, name] = process.argv.slice(2);
+
+const ROLES = {
+  /** Publishes without end, eight at a time, and prints each acknowledged payload. */
+  publish(bus) {
+    let count = 0;
+    return Promise.all(Array.from({ length: 8 }, async () => {
+      for (;;) {
+        const payload = `${name}-${count++}`;
+        await bus.publish("n", payload);
+        console.log(payload);
+      }
+    }));
+  },
+
+  /** Prints the payload of each job before it is acknowledged. */
+  work: (bus) =>
+    bus.work("g", "n", (job) => console.log(job.text()), { concurrency: 8, retries: 100, backoffMs: [1, 1] }).closed,
+
+  /** Prints the attempt of one job, and never finishes it. */
+  hold: (bus) =>
+    bus.work("g", "n", (job) => new Promise(() => console.log(job.attempt)), { retries: 100, backoffMs: [1, 1] })
+      .closed,
+
+  /** Answers each ping. It never polls, so only the signal of another process can wake it. */
+  async answer(bus) {
+    const { setInterval } = globalThis;
+    globalThis.setInterval = (callback) => setInterval(callback, 3_600_000);
+    const events = bus.subscribe(["ping", "pong"]);
+    await events.ready;
+    console.log("ready");
+    for await (const event of events) {
+      if (event.topic === "ping") await bus.publish("pong", "");
+      else console.log("pong");
+    }
+  },
+
+  /** Prints the events after a cursor, whose file is the name. */
+  async resume(bus) {
+    for await (const event of bus.subscribe("n", { from: "start", cursor: name })) console.log(event.text());
+  },
+
+  /** Publishes an empty event, and exits without closing the bus. */
+  async forget(bus) {
+    await bus.publish("n", "");
+  },
+};
+
+try {
+  await ROLES[role](await openBus(address));
+} catch (error) {
+  console.log(`${error.code}: ${error.message}`);
+}
