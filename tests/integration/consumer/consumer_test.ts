@@ -52,11 +52,9 @@ const HEARD_ANYWHERE = [
   "bus one",
 ] as const;
 const IN_DENO = [...HEARD_ANYWHERE, "directory DirectoryBus", "end"];
-const ELSEWHERE = [
-  ...HEARD_ANYWHERE,
-  'directory cannot open "somewhere": such a bus needs Deno; other runtimes have mem:, ws://, wss://',
-  "end",
-];
+const NO_DIRECTORY = 'directory cannot open "somewhere": such a bus needs Deno; use one of';
+const IN_NODE = [...HEARD_ANYWHERE, `${NO_DIRECTORY} sqlite:, mem:, ws://, wss://`, "end"];
+const IN_PAGE = [...HEARD_ANYWHERE, `${NO_DIRECTORY} mem:, ws://, wss://`, "end"];
 
 function getHost({ url }: RunningHub): string {
   return new URL(url).host;
@@ -232,7 +230,7 @@ for (
     Deno.writeTextFileSync(`${directory.path}/package.json`, '{"type":"module"}');
     await using hub = await startHub();
     const program = write(directory, "anywhere.js", "./ollie/");
-    await says([executable, program, hub.url], directory.path, ELSEWHERE);
+    await says([executable, program, hub.url], directory.path, IN_NODE);
   });
 }
 
@@ -258,7 +256,7 @@ Deno.test("a web page uses the bundled module", async () => {
     const end = page.waitForEvent("console", { predicate: (message) => message.text() === "end", timeout: 60_000 });
     await page.goto(`${server.url}page#${hub.url}`);
     await end.catch(() => {});
-    assert.deepEqual(said, ELSEWHERE);
+    assert.deepEqual(said, IN_PAGE);
   } finally {
     await browser.close();
   }
