@@ -1,7 +1,9 @@
 /** Workers that join and leave a group in a directory at unfavourable moments. */
 import assert from "node:assert/strict";
+import { lutimesSync } from "node:fs";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { within } from "../../../support/deadline.ts";
+import { until, within } from "../../../support/deadline.ts";
+import { succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { runSql } from "./database.ts";
 
@@ -17,6 +19,19 @@ Deno.test("a worker that is cancelled while it joins leaves no record behind", a
   }
   assert.equal((await bus.groups.list())[0].workers, 0);
   assert.deepEqual([...Deno.readDirSync(`${path}/work/workers`)], []);
+});
+
+Deno.test("a worker touches its old lock file, which a cleaner of /tmp would remove, and keeps the lock", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  await using jobs = bus.work("g");
+  await jobs.ready;
+  const [{ name }] = Deno.readDirSync(`${path}/work/workers`);
+  const lock = `${path}/work/workers/${name}`;
+  lutimesSync(lock, 1, 1);
+  await until("the touch of the lock file", () => Number(Deno.statSync(lock).mtime) > 1000);
+  assert.equal(JSON.parse(await succeed("jobs", "-f", "json", path)).workers, 1);
 });
 
 Deno.test("workers fail if their groups or their bus are removed", async () => {
