@@ -15,6 +15,7 @@ import project from "../../deno.json" with { type: "json" };
 import { PACKAGE_METADATA } from "./about.ts";
 import { type ArchivedFile, packNpmPackage } from "./archive.ts";
 import { BROWSER_TARGETS, POLYFILLS_PATH } from "./browsers.ts";
+import { emitDeclarations, NPM_SPECIFIER } from "./npm_types.ts";
 import { ROOT } from "./program.ts";
 
 /** A package of modules. */
@@ -62,13 +63,10 @@ export const CLIENT: ModulePackage = {
 /** The name of the client's file in a release. */
 export const CLIENT_FILE = "ollie-client.tgz";
 
-/** Deno's name for a package: its name on npm, a range of versions, and perhaps a path. */
-const NPM_SPECIFIER = /npm:(@?[^@"]+)@([^"/]+)([^"]*)/;
-
-/** An import of another module in a file of types. */
-const RELATIVE_IMPORT = /(?<=(?:from |import\()")(\.[^"]+)\.ts(?=")/g;
-
-/** Only the conformance suite needs this package, so its users install it themselves. */
+/**
+ * Only the conformance suite needs this package, so its users install it themselves. It has no range of versions, since
+ * npm would refuse Ollie in each project that uses another version for its own tests.
+ */
 const OPTIONAL_PEER = "fast-check";
 
 /** Bun replaces a package named `ws` with a module of its own, which lacks the frame encoder. */
@@ -89,7 +87,7 @@ export async function buildModules(
   const { name, description, denoExports } = source;
   const [{ files, packages }, declarations] = await Promise.all([
     bundleModules(source),
-    types ? emitDeclarations(Object.values(source.exports)) : [],
+    types ? emitDeclarations(Object.values(source.exports)) : new Map<string, string>(),
   ]);
   const exports: Record<string, unknown> = {};
   for (const [subpath, path] of Object.entries(source.exports)) {
@@ -104,7 +102,7 @@ export async function buildModules(
   }
   const { [OPTIONAL_PEER]: peerRange, ...dependencies } = packages;
   const peers = peerRange === undefined ? {} : {
-    peerDependencies: { [OPTIONAL_PEER]: peerRange },
+    peerDependencies: { [OPTIONAL_PEER]: "*" },
     peerDependenciesMeta: { [OPTIONAL_PEER]: { optional: true } },
   };
   return {
@@ -124,7 +122,7 @@ export async function buildModules(
       toArchivedFile("LICENSE", await Deno.readTextFile(new URL("LICENSE", ROOT))),
       toArchivedFile("README.md", await Deno.readTextFile(new URL(source.readme, ROOT))),
       ...files,
-      ...declarations,
+      ...Array.from(declarations, ([path, text]) => toArchivedFile(path, text)),
     ],
   };
 }
@@ -182,37 +180,6 @@ async function bundleModules(source: ModulePackage) {
     plugins: [sources],
   }).finally(stop);
   return { files: outputFiles.map(({ path, text }) => toArchivedFile(relative(root, path), text)), packages };
-}
-
-/** Returns the types of the exports, and of the modules that those refer to. */
-async function emitDeclarations(entries: readonly string[]): Promise<ArchivedFile[]> {
-  const directory = await Deno.makeTempDir({ prefix: "ollie-types-" });
-  try {
-    const { success, stderr } = await new Deno.Command(Deno.execPath(), {
-      args: ["transpile", "--quiet", "--declaration", "--outdir", directory, ...entries],
-      cwd: ROOT,
-      stdin: "null",
-    }).output();
-    if (!success) throw new Error(`cannot write the types of the package: ${new TextDecoder().decode(stderr)}`);
-    const files = [];
-    const needed = new Set(entries.map((path) => posix.normalize(path).replace(/\.ts$/, "")));
-    for (const path of needed) {
-      const text = await Deno.readTextFile(`${directory}/${path}.d.ts`);
-      for (const [, specifier] of text.matchAll(RELATIVE_IMPORT)) {
-        needed.add(posix.join(posix.dirname(path), specifier));
-      }
-      files.push(toArchivedFile(`${path}.d.ts`, adaptTypesForNpm(text)));
-    }
-    return files;
-  } finally {
-    await Deno.remove(directory, { recursive: true });
-  }
-}
-
-/** Adapts types that Deno wrote. Its `amd-module` is a path on this machine. Vite's template lacks `Symbol.dispose`. */
-function adaptTypesForNpm(types: string): string {
-  const text = types.replace(/^\/\/\/ <amd-module .*\n/m, "").replace(RELATIVE_IMPORT, "$1.js");
-  return `/// <reference lib="esnext.disposable" />\n${text.replace(new RegExp(NPM_SPECIFIER, "g"), "$1$3")}`;
 }
 
 function toArchivedFile(path: string, text: string): ArchivedFile {

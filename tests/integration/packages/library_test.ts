@@ -92,10 +92,7 @@ async function checkRoutes(t: Deno.TestContext, url: string): Promise<void> {
   });
 
   await t.step("it forgets an event stream whose client has left", async () => {
-    await until(
-      "one connection",
-      async () => /^ollie_\w*connections 1$/m.test(await fetchText(`${url}/metrics`, { headers })),
-    );
+    await until("no stream", async () => /^ollie_\w*streams 0$/m.test(await fetchText(`${url}/metrics`, { headers })));
   });
 
   await t.step("it checks the signature of a webhook", async () => {

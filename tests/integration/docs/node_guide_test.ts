@@ -1,0 +1,52 @@
+/** The service of docs/guides/node.md runs from the npm package in Node and Bun, with its page in a browser. */
+import assert from "node:assert/strict";
+import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { until, within } from "../../support/deadline.ts";
+import { Running } from "../../support/ollie.ts";
+import { freePort } from "../../support/ports.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { startBrowser } from "../browser/browser.ts";
+import { installLibrary } from "../packages/npm_project.ts";
+import { RUNTIMES } from "../runtimes.ts";
+import { writeNamedExamples } from "./page.ts";
+
+const HOUR_MS = 3_600_000;
+
+Deno.test("the service of the guide to Node runs", async (t) => {
+  using directory = temporaryDirectory();
+  await installLibrary(directory.path);
+  await using browser = await startBrowser();
+
+  for (const [runtime, executable] of Object.entries(RUNTIMES)) {
+    await t.step(`in ${runtime}, it invoices orders, and reminds only of one that is not paid`, async () => {
+      const home = Deno.makeTempDirSync({ dir: directory.path });
+      const port = await freePort();
+      async function startService(remindAfterMs: number): Promise<Running> {
+        writeNamedExamples("docs/guides/node.md", home, { 3000: port, "10_000": remindAfterMs });
+        const service = new Running(["env", "-C", home, executable, "server.ts"]);
+        assert.equal(await service.stdout.next() ?? await service.stderr.rest(), `open http://127.0.0.1:${port}/`);
+        return service;
+      }
+
+      await using first = await startService(HOUR_MS);
+      await using bus = new SqliteBus(`${home}/shop.db`);
+      await using tab = await browser.newPage();
+      await tab.goto(`http://127.0.0.1:${port}/`);
+      await tab.getByRole("button", { name: "Order" }).click();
+      await tab.getByText("order.invoiced").waitFor();
+      assert.equal((await bus.later.list()).length, 1);
+      await tab.getByRole("button", { name: "Pay" }).click();
+      await until("no reminder", async () => (await bus.later.list()).length === 0);
+      await bus.close();
+      first.signal("SIGINT");
+      assert.equal((await within(first.status, "the end of the service")).code, 0);
+
+      await using _second = await startService(200);
+      await tab.getByRole("button", { name: "Order" }).click();
+      await tab.getByText("order.overdue").waitFor();
+      await tab.getByText("order.invoiced").nth(1).waitFor();
+      const types = (await tab.getByRole("listitem").allTextContents()).map((line) => line.split(/[. ]/)[1]);
+      assert.deepEqual(types.sort(), ["invoiced", "invoiced", "overdue", "paid", "placed", "placed"]);
+    });
+  }
+});
