@@ -20,8 +20,8 @@
  * | --- | --- | --- |
  * | `@ollie/ollie` | {@linkcode openBus}, {@linkcode link}, {@linkcode MemoryBus}, events, jobs and errors | anywhere |
  * | `@ollie/ollie/directory` | `DirectoryBus`, `prune` and `startRetention`: a directory as a bus | Deno |
- * | `@ollie/ollie/sqlite` | `SqliteBus` and `prune`: a SQLite file as a bus | Deno |
- * | `@ollie/ollie/hub` | `serveHub`, `Tokens`, `Hub` and `HubBus`: WebSocket and HTTP | Deno; the last two anywhere |
+ * | `@ollie/ollie/sqlite` | `SqliteBus` and `prune`: a SQLite file as a bus | servers |
+ * | `@ollie/ollie/hub` | `serveHub`, `Tokens`, `Hub` and `HubBus`: WebSocket and HTTP | servers; the last two anywhere |
  * | `@ollie/ollie/ninep` | `serveNinep` and `NinepBus`: a bus as files, over 9P | Deno |
  * | `@ollie/ollie/mqtt` | `serveMqtt`: a bus for MQTT clients | Deno |
  * | `@ollie/ollie/ntfy` | `serveNtfy`: a bus for ntfy clients | Deno |
@@ -32,12 +32,13 @@
  * | `@ollie/ollie/pubsub` | `createPubSub`: typed events by `type:id`, over a `Spoke` or a bus | anywhere |
  * | `@ollie/ollie/filter` | `FilterTree`, `compileFilter`: matching topics | anywhere |
  * | `@ollie/ollie/backend` | `LogBus`, `Log` and `AbstractBus`: a backend of your own | anywhere |
- * | `@ollie/ollie/conformance` | `testBackend`: the tests that a backend must pass | Deno |
+ * | `@ollie/ollie/conformance` | `testBackend`: the tests that a backend must pass | servers |
  * | `@ollie/ollie/cli` | `main`: the command line | Deno |
  *
- * Anywhere is Deno 2.9, Node 22, Bun 1, browsers, and later releases. In Deno, a directory needs the permission to read
- * and to write it, and a database needs both for its directory. TCP and a hub need the network. A socket in the file
- * system needs the permissions to read, to write and to use the network.
+ * Servers are Deno 2.9, Node 22.13, Bun 1.4 and later releases; Node and Bun install the package from npm. Anywhere
+ * adds browsers. In Deno, a directory needs the permission to read and to write it, and a database needs both for its
+ * directory. TCP and a hub need the network. A socket in the file system needs the permissions to read, to write and to
+ * use the network.
  *
  * @module
  */

@@ -11,8 +11,8 @@ import { decodeBase64 } from "../platform/encoding/base64.ts";
 import type { BusError } from "../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../platform/runtime/errors.ts";
 
-/** Members of a {@linkcode SpokeEvent}. */
-export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {
+/** Members of a {@linkcode SpokeEvent}. The types of Node have no name for those of a `CustomEvent`. */
+export interface SpokeEventInit<Detail> extends NonNullable<ConstructorParameters<typeof CustomEvent<Detail>>[1]> {
   /** Topic of the event. */
   readonly topic: string;
   /** Id of the event on the bus, if the hub reports it. */

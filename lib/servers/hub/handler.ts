@@ -54,7 +54,7 @@ export interface HubHandler extends HubControls {
 
 /**
  * Starts a hub for a server of your own. The handler has all routes of `ollie hub`, and checks tokens and origins. It
- * needs no permission.
+ * needs no permission. In Node and Bun, only its `handleUpgrade` opens WebSockets.
  *
  * Without `tokens` or `anonymous`, the hub is for this machine alone: it refuses other host names than `localhost`,
  * requests through a proxy, and clients whose address in `info` is not a loopback address.

@@ -30,7 +30,7 @@ export interface ServeHubOptions extends HubHandlerOptions {
    * package `ws`, which withstands hostile clients: it limits the size of a message, and closes the connection of a
    * client that is silent or does not read. Node and Bun have only `ws`.
    *
-   * @default `ws` if other machines can reach `hostname` or there are `trustedProxies`, else `deno`
+   * @default `deno` in Deno, unless other machines can reach `hostname` or there are `trustedProxies`; else `ws`
    */
   readonly transport?: HubTransport;
   /**

@@ -5,36 +5,23 @@ import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { copyTo, exports } from "../consumer/published.ts";
-import { succeed } from "../packages/npm_project.ts";
+import { installLibrary } from "../packages/npm_project.ts";
 import { bun, node } from "../runtimes.ts";
-import { parseExamples } from "./page.ts";
+import { writeNamedExamples } from "./page.ts";
 
 const RUNTIMES = { Node: [node], Bun: [bun], Deno: [Deno.execPath(), "run", "--allow-read"] };
-
-/** Writes each example into the file that its first line names. */
-function writeExamples(project: string, port: number): void {
-  for (const { code } of parseExamples("docs/guides/embedding.md")) {
-    const [, name] = /^\/\/ (\S+)\n/.exec(code) ?? assert.fail(code);
-    Deno.writeTextFileSync(`${project}/${name}`, code.replaceAll("3000", `${port}`));
-  }
-}
 
 Deno.test("the programs of the guide to embedding run", async (t) => {
   using directory = temporaryDirectory();
   const project = directory.path;
-  copyTo(`${project}/ollie`);
-  const manifest = { name: "@ollie/ollie", type: "module", exports };
-  Deno.writeTextFileSync(`${project}/ollie/package.json`, JSON.stringify(manifest));
-  Deno.writeTextFileSync(`${project}/package.json`, "{}");
-  await succeed(project, "npm install ./ollie express@5.1.0 ws@8.23.0");
+  await installLibrary(project, { packages: ["express@5.1.0", "ws@8.23.0"] });
   const start = (runtime: keyof typeof RUNTIMES, file: string) =>
     new Running(["env", "-C", project, ...RUNTIMES[runtime], file]);
 
   for (const [runtime, file] of [["Node", "express.mjs"], ["Bun", "bun.mjs"]] as const) {
     await t.step(`${file} serves a Spoke, refuses another site, and reports a slow client`, async () => {
       const port = await freePort();
-      writeExamples(project, port);
+      writeNamedExamples("docs/guides/embedding.md", project, { 3000: port });
       await using server = start(runtime, file);
       assert.equal(await server.stdout.next() ?? await server.stderr.rest(), "listening");
       await using spoke = new Spoke(`ws://127.0.0.1:${port}/`);

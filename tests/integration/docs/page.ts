@@ -69,6 +69,19 @@ export function writePythonFiles(page: string, home: string, ports: Readonly<Rec
   }
 }
 
+/**
+ * Writes each example whose first line is a comment with a file's name into that file.
+ *
+ * @param numbers replacements for numbers in the examples, such as ports
+ */
+export function writeNamedExamples(page: string, home: string, numbers: Readonly<Record<string, number>> = {}): void {
+  for (const { code } of parseExamples(page)) {
+    const [, name] = /^(?:\/\/|<!--) (\w+\.\w+)\b/.exec(code) ?? [];
+    if (name === undefined) continue;
+    Deno.writeTextFileSync(`${home}/${name}`, code.replace(/\b\d[\d_]*/g, (number) => `${numbers[number] ?? number}`));
+  }
+}
+
 /** Options of {@linkcode runPage}. */
 export interface PageOptions {
   /** The ports of running servers that the examples use, by the ports in the page. */

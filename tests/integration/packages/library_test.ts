@@ -1,15 +1,17 @@
 /** The modules of the npm package `@ollie/ollie` in a new project: their types, and a hub in Node and Bun. */
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
+import { connect } from "node:net";
 import { posix } from "node:path";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { openBus } from "../../../mod.ts";
 import { LIBRARY } from "../../../tools/release/npm_module.ts";
 import { EventStream, parseStreamedEnvelope } from "../../servers/hub/event_stream.ts";
-import { OPCODE, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { handshakeText, OPCODE, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { writeNamedExamples } from "../docs/page.ts";
 import { RUNTIMES } from "../runtimes.ts";
 import { certificate, getOverTls } from "../tls/certificate.ts";
 import { installLibrary, run, succeed, TYPESCRIPT } from "./npm_project.ts";
@@ -24,22 +26,17 @@ const SPECIFIERS = Object.keys(LIBRARY.exports).map((name) => posix.join(LIBRARY
 
 const TYPED_PROGRAM = `
 ${SPECIFIERS.map((specifier, index) => `export * as module${index} from "${specifier}";`).join("\n")}
-import { createServer } from "node:http";
-import { openBus } from "@ollie/ollie";
-import { createHubHandler } from "@ollie/ollie/hub";
-
-const bus = await openBus("mem:");
-const hub = await createHubHandler(bus);
-createServer(hub.handleRequest).on("upgrade", hub.handleUpgrade);
+import { bus } from "./shop.ts";
 // @ts-expect-error -- a topic is a string
 await bus.publish(1, "red");
 `;
 
-Deno.test("the types of the package check without those of Deno", async () => {
+Deno.test("the types of the package and the guide's service check without those of Deno", async () => {
+  writeNamedExamples("docs/guides/node.md", project);
   Deno.writeTextFileSync(`${project}/typed.ts`, TYPED_PROGRAM);
-  for (const options of ["--module nodenext", "--module preserve --moduleResolution bundler"]) {
-    await succeed(project, `npx tsc --noEmit --strict --target es2023 --types node ${options} typed.ts`);
-  }
+  const tsc = "npx tsc typed.ts server.ts --noEmit --allowImportingTsExtensions --strict --target es2023 --types node";
+  await succeed(project, `${tsc} --module nodenext --lib es2023`);
+  await succeed(project, `${tsc} --module preserve --moduleResolution bundler --lib es2023,dom`);
 });
 
 Deno.test("the package does not install fast-check", () => {
@@ -61,6 +58,12 @@ async function startService(executable: string, mode: string, options: object) {
 async function fetchText(url: string, init?: RequestInit): Promise<string> {
   const response = await fetch(url, init);
   return `${response.status} ${await response.text()}`;
+}
+
+async function sendAndReset(port: number, text: string): Promise<void> {
+  const socket = connect(port, "127.0.0.1").on("error", () => {});
+  await new Promise((resolve) => socket.write(text, resolve));
+  socket.resetAndDestroy();
 }
 
 async function checkRoutes(t: Deno.TestContext, url: string): Promise<void> {
@@ -93,6 +96,14 @@ async function checkRoutes(t: Deno.TestContext, url: string): Promise<void> {
 
   await t.step("it forgets an event stream whose client has left", async () => {
     await until("no stream", async () => /^ollie_\w*streams 0$/m.test(await fetchText(`${url}/metrics`, { headers })));
+  });
+
+  await t.step("it outlasts clients that send garbage, or reset their connections", async () => {
+    const post =
+      `POST ${pathname}pub/a HTTP/1.1\r\nhost: ${host}\r\nauthorization: Bearer s3cret\r\ncontent-length: 9\r\n\r\n`;
+    const handshakes = [headers, {}].map((headers) => handshakeText(Number(port), { path: pathname, headers }));
+    for (const text of ["\0garbage\r\n\r\n", post, ...handshakes]) await sendAndReset(Number(port), text);
+    assert.match(await fetchText(`${url}/healthz`), /^200 /);
   });
 
   await t.step("it checks the signature of a webhook", async () => {
@@ -177,6 +188,7 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
     await hub.service.write(`${JSON.stringify(second)}\n`);
     assert.equal(await hub.service.stdout.next(), "changed");
     await assert.rejects(getOverTls(port, first.cert));
+    await sendAndReset(port, "GET / HTTP/1.1\r\n\r\n");
     using _silent = await Deno.connect({ port });
     assert.match(await getOverTls(port, second.cert), /ok/);
     assert.equal((await bus.publish("color", "green")).id, "2");

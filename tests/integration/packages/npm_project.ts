@@ -79,7 +79,7 @@ export async function createViteProject(
  * Builds the modules of `@ollie/ollie`, and installs them in a new project, without the executable.
  *
  * @param project an empty directory
- * @param options `packages` are further packages to install. `types` takes ten seconds more
+ * @param options `packages` are further packages to install. `types` takes half a minute more
  */
 export async function installLibrary(
   project: string,

@@ -6,6 +6,7 @@ import { TARGETS } from "../../../tools/release/targets.ts";
 import { within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { node } from "../runtimes.ts";
 import { NpmRegistry } from "./npm_registry.ts";
 import { target, unpackTo } from "./unpacked.ts";
 
@@ -34,11 +35,13 @@ interface Ended {
   readonly stderr: string;
 }
 
-/** Returns a function that runs programs. Their npm uses only one registry, and stores its downloads in a directory. */
+/** Returns a function that runs programs. Their npm gets Ollie from a registry, and stores it in a directory. */
 function runnerFor(registry: NpmRegistry, directory: string) {
   const env = {
     NO_COLOR: "1",
-    npm_config_registry: registry.url,
+    "npm_config_@ollie:registry": registry.url,
+    // The command also runs on a Node that is too old for the modules, about which npm warns.
+    npm_config_loglevel: "error",
     npm_config_cache: `${directory}/cache`,
     npm_config_prefix: `${directory}/global`,
     npm_config_ignore_scripts: "true",
@@ -73,6 +76,11 @@ Deno.test("npm installs the executable for this machine without scripts, and npx
     assert.deepEqual(await run(project, "npx", "ollie", "--version"), version);
     assert.equal((await run(project, "npx", "ollie", "pub", "--data", "red", "./bus", "color")).code, 0);
     assert.equal((await run(project, "npx", "ollie", "sub", "--format", "text", "bus")).stdout, "color red\n");
+  });
+
+  await t.step("the same package is a module", async () => {
+    const program = 'const { MemoryBus } = require("@ollie/ollie"); console.log(MemoryBus.name)';
+    assert.equal((await run(project, node, "-e", program)).stdout, "MemoryBus\n");
   });
 
   await t.step("without a project, npx installs and runs it", async () => {
