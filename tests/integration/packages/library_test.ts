@@ -154,10 +154,11 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
     assert.match(output, /^error: cannot load @ollie\/ollie\/nats: it needs Deno; /im);
   });
 
-  for (const mode of ["alone", "express"]) {
-    Deno.test(`a hub in ${runtime} serves its routes: ${mode}`, async (t) => {
+  for (const [mode, store] of [["alone", "mem:"], ["alone", "sqlite:"], ["express", "mem:"]]) {
+    Deno.test(`a hub in ${runtime} serves its routes: ${mode}, on ${store}`, async (t) => {
       const tokens = "s3cret ana\nh00k github pub=hook secret=key\n";
-      await using hub = await startService(executable, mode, { tokens });
+      const address = store === "mem:" ? store : `${store}${project}/${runtime}.db`;
+      await using hub = await startService(executable, mode, { address, tokens });
       await checkRoutes(t, hub.url);
       const headers = { authorization: "Bearer s3cret", "content-type": "application/json" };
       if (mode === "express") {
