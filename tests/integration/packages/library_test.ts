@@ -76,6 +76,12 @@ async function checkRoutes(t: Deno.TestContext, url: string): Promise<void> {
     await assert.rejects(RawWebSocket.connect(Number(port), { path: pathname }), /401/);
   });
 
+  await t.step("it serves pages of its own origin, and refuses those of another", async () => {
+    const fetchFrom = (origin: string) => fetchText(`${url}/metrics`, { headers: { ...headers, origin } });
+    assert.match(await fetchFrom(`http://${host}`), /^200 /);
+    assert.match(await fetchFrom("https://example.com"), /^403 /);
+  });
+
   await t.step("it serves the dashboard, the client, its metrics and its description", async () => {
     assert.match(await fetchText(`${url}/`, { headers: { ...headers, accept: "text/html" } }), /^200 <!doctype/i);
     for (const path of ["spoke.js", "metrics", "openapi.json"]) {
