@@ -14,6 +14,9 @@ const IMPORTED_EXTENSION = /(?<=(?:from |import\()"\.[^"]+)\.ts(?=")/g;
 /** Deno's name for a package: its name on npm, a range of versions, and perhaps a path. */
 export const NPM_SPECIFIER = /npm:(@?[^@"]+)@([^"/]+)([^"]*)/;
 
+/** A directive that Deno writes, with a path on this machine. */
+const AMD_MODULE = /^\/\/\/ <amd-module .*\n/m;
+
 /** Vite's template lacks `Symbol.dispose`. */
 const PREAMBLE = '/// <reference lib="esnext.disposable" />';
 
@@ -79,6 +82,6 @@ function print(file: SourceFile, reached: ReadonlySet<Node>): string {
     return names.length === 0 ? [] : statement.getText().replace(list.getText(), () => `{ ${names.join(", ")} }`);
   });
   // Without an empty export, TypeScript exports each declaration of the file.
-  return [PREAMBLE, ...statements, "export {};\n"].join("\n")
+  return [PREAMBLE, ...statements, "export {};\n"].join("\n").replace(AMD_MODULE, "")
     .replace(IMPORTED_EXTENSION, ".js").replace(new RegExp(NPM_SPECIFIER, "g"), "$1$3");
 }
