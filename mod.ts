@@ -35,10 +35,10 @@
  * | `@ollie/ollie/conformance` | `testBackend`: the tests that a backend must pass | servers |
  * | `@ollie/ollie/cli` | `main`: the command line | Deno |
  *
- * Servers are Deno 2.9, Node 22.13, Bun 1.4 and later releases; Node and Bun install the package from npm. Anywhere
- * adds browsers. In Deno, a directory needs the permission to read and to write it, and a database needs both for its
- * directory. TCP and a hub need the network. A socket in the file system needs the permissions to read, to write and to
- * use the network.
+ * Servers are Deno 2.9, Node 22.20 and 24.7, Bun 1.4 and later releases; Node and Bun install the package from npm.
+ * Anywhere adds browsers. In Deno, a directory needs the permission to read and to write it, and a database needs both
+ * for its directory. TCP and a hub need the network. A socket in the file system needs the permissions to read, to
+ * write and to use the network.
  *
  * @module
  */

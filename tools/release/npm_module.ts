@@ -40,11 +40,11 @@ export interface BuiltPackage {
 
 const DENO_EXPORTS = ["./directory", "./ninep", "./nats", "./redis", "./iroh", "./mqtt", "./ntfy", "./cli"];
 
-/** `@ollie/ollie`. Before 22.13, Node has `node:sqlite` only behind a flag, and so has Node 23 before 23.4. */
+/** `@ollie/ollie`. In an older Node, `node:sqlite` cannot bind numbered parameters such as `?1`. */
 export const LIBRARY: ModulePackage = {
   name: PACKAGE_METADATA.name,
   description: PACKAGE_METADATA.description,
-  node: "^22.13 || >=23.4",
+  node: "^22.20 || >=24.7",
   readme: "README.md",
   exports: Object.fromEntries(Object.entries(project.exports).filter(([name]) => !DENO_EXPORTS.includes(name))),
   denoExports: DENO_EXPORTS,
