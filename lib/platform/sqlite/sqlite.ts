@@ -130,7 +130,7 @@ export class Sqlite {
    */
   constructor(location: string, { readOnly = false } = {}) {
     sqlite ??= globalThis.process?.getBuiltinModule?.("node:sqlite");
-    if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.16 or later");
+    if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.20 or 24.7");
     this.#connection = new sqlite.DatabaseSync(location, { readOnly });
   }
 
