@@ -65,6 +65,7 @@ export { GapError, UnreadableEventError } from "./lib/core/event/errors.ts";
 export { reply, RequestError } from "./lib/core/bus/request.ts";
 export { Job, type JobAnswer, JobCancelledError, type RetryOptions } from "./lib/core/work/job.ts";
 export type {
+  GroupFilter,
   GroupStatus,
   JobHandler,
   Jobs,

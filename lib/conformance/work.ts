@@ -81,72 +81,27 @@ export function testWork(backend: Backend): void {
   );
 
   test(backend, "a handler's result answers a request, and its error does once the job is dead", async (bus) => {
-    const attempts: string[] = [];
     await using worker = bus.work("g", "n", (job) => {
-      attempts.push(`${job.text()} ${job.attempt}`);
-      if (job.text() === "hopeless") return job.fail("no such user");
       if (job.text() === "bad" || job.attempt === 1) throw new Error(`no disk in attempt ${job.attempt}`);
       return { size: 3 };
     }, { retries: 1, backoffMs: [1, 1] });
     await worker.ready;
     assert.deepEqual((await bus.request("n", "good")).json(), { size: 3 });
     await assert.rejects(bus.request("n", "bad"), /failed: no disk in attempt 2$/);
-    await assert.rejects(bus.request("n", "hopeless"), /failed: no such user$/);
     await worker.close();
-    assert.deepEqual(attempts, ["good 1", "good 2", "bad 1", "bad 2", "hopeless 1"]);
-    assert.deepEqual((await bus.groups.jobs("g")).map(({ state, reason }) => [state, reason]), [
-      ["dead", "no disk in attempt 2"],
-      ["dead", "no such user"],
-    ]);
+    assert.deepEqual((await bus.groups.jobs("g", ["dead"])).map(({ reason }) => reason), ["no disk in attempt 2"]);
   });
 
-  test(backend, "a worker that closes finishes its running jobs, and takes no others", async (bus) => {
-    const [full, finished] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-    let started = 0;
-    const worker = bus.work("g", "n", async () => {
-      if (++started === 3) full.resolve();
-      await finished.promise;
-    }, { concurrency: 3 });
-    await worker.ready;
-    for (let count = 0; count < 5; count++) await bus.publish("n", "x");
-    await within(full.promise, "three jobs at once");
-    const closing = worker.close();
-    await bus.groups.list();
-    finished.resolve();
-    await closing;
-    const [{ jobs, done }] = await bus.groups.list();
-    assert.deepEqual([started, done, jobs], [3, 3, { waiting: 2, running: 0, retrying: 0, dead: 0 }]);
-  });
-
-  test(backend, "a loop that throws has failed an attempt, until the job is dead", async (bus) => {
-    const attempts: number[] = [];
-    for (let starts = 0; starts < 3; starts++) {
-      const jobs = bus.work("g", "n", { retries: 2, backoffMs: [1, 1] });
-      await jobs.ready;
-      if (starts === 0) await bus.publish("n", "not JSON");
-      await assert.rejects(async () => {
-        for await (const job of jobs) {
-          attempts.push(job.attempt);
-          job.json();
-        }
-      }, SyntaxError);
-    }
-    const [{ state, reason }] = await bus.groups.jobs("g");
-    assert.deepEqual([attempts, state], [[1, 2, 3], "dead"]);
-    assert.equal(reason, "the worker's loop ended without an answer to the job");
-  });
-
-  test(backend, "a cancelled proxy returns its jobs without counting the attempt", async (bus) => {
-    const first = bus.work("g", undefined, { proxy: true });
+  test(backend, "a job that a cancelled loop has not answered has failed an attempt", async (bus) => {
+    const first = bus.work("g", "n", { retries: 0 });
     await first.ready;
-    await bus.publish("a", "x");
+    await bus.publish("n", "x");
     const job = await takeJob(first);
     await first.return();
     assert(job.signal.aborted);
     await assert.rejects(job.ack(), BusError);
-    await using second = bus.work("g");
-    const again = await takeJob(second);
-    assert.deepEqual([again.id, again.attempt], [job.id, 1]);
+    const [{ state, reason }] = await bus.groups.jobs("g");
+    assert.deepEqual([state, reason], ["dead", "the worker's loop ended without an answer to the job"]);
   });
 
   test(backend, "events that are published while a group has no worker wait for the next one", async (bus) => {

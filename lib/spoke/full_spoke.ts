@@ -8,7 +8,7 @@ import { reply } from "../core/bus/request.ts";
 import type { TypeAndId } from "../core/event/topic.ts";
 import { type AnyEvents, type EventMap, eventNameToFilter } from "../core/event/typed_events.ts";
 import { toFilterList } from "../core/filter/filter.ts";
-import { closeAfterWorkers, type SendReply, startWorker } from "../core/work/job_worker.ts";
+import { JobWorkers } from "../core/work/job_worker.ts";
 import { checkGroupName, checkGroupSettings } from "../core/work/work.ts";
 import type { JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../core/work/work.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
@@ -91,7 +91,7 @@ type Names = string | TypeAndId | readonly (string | TypeAndId)[] | undefined;
  * ```
  */
 export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpoke<Events> {
-  readonly #workers = new Set<JobWorker>();
+  readonly #workers = new JobWorkers((job, value, error) => reply<unknown>(this, job, value, error));
   /** The jobs of each worker and each loop, until it has left its group. */
   readonly #joined = new Set<Jobs>();
   #isClosed = false;
@@ -118,7 +118,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
    * }
    * ```
    */
-  work<const Filter extends JobFilter<Events> = JobFilter<Events> & ">">(
+  work<const Filter extends JobFilter<Events> = ">">(
     group: string,
     filter: Filter | readonly Filter[] | undefined,
     handler: JobHandler<SelectedJob<Events, Filter>>,
@@ -129,17 +129,14 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
    *
    * @param filter `@default those that the group has, and ">" if it is new`
    */
-  work<const Filter extends JobFilter<Events> = JobFilter<Events> & ">">(
+  work<const Filter extends JobFilter<Events> = ">">(
     group: string,
     filter?: Filter | readonly Filter[],
     options?: WorkOptions,
   ): Jobs<SelectedJob<Events, Filter>>;
   work(group: string, names?: Names, handler: JobHandler<never> | WorkOptions = {}, options?: JobWorkerOptions) {
-    const join = (options: WorkOptions) => this.#joinGroup(group, names, options);
-    if (typeof handler !== "function") return join(handler);
-    const sendReply: SendReply = (job, value, error) => reply<unknown>(this, job, value, error);
     // The filters select the jobs that the handler takes.
-    return startWorker({ workers: this.#workers, join, sendReply }, group, handler as JobHandler, options);
+    return this.#workers.work((options) => this.#joinGroup(group, names, options), handler as JobHandler, options);
   }
 
   #joinGroup(group: string, names: Names, options: WorkOptions): Jobs {
@@ -165,7 +162,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
 
   /** Waits for the running jobs of its workers, then closes as {@linkcode BaseSpoke.close} does. */
   override close(): Promise<void> {
-    return closeAfterWorkers(this.#workers, () => {
+    return this.#workers.close(() => {
       this.#isClosed = true;
       return [...Array.from(this.#joined, (jobs) => jobs.return()), super.close()];
     });

@@ -18,17 +18,9 @@ export { SpokeRelay } from "./relay.ts";
 // This class replaces the smaller one of `essentials.ts`.
 export { Spoke } from "./full_spoke.ts";
 export type { BaseSpoke } from "./spoke.ts";
-export type { DeclaredJob, JobFilter, MatchesType, SelectedJob, SelectedType, SpokeJob } from "./job.ts";
+export type * from "./job.ts";
 export { BusEvent, type EventHeaders, type EventParts } from "../core/event/event.ts";
 export { Job, JobCancelledError } from "../core/work/job.ts";
 export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner } from "../core/work/job.ts";
-export type {
-  GroupSettings,
-  JobHandler,
-  Jobs,
-  JobWorker,
-  JobWorkerOptions,
-  Rate,
-  WorkOptions,
-  WorkOrder,
-} from "../core/work/work.ts";
+export type { GroupSettings, Jobs, Rate, WorkOptions, WorkOrder } from "../core/work/work.ts";
+export type { JobHandler, JobWorker, JobWorkerOptions } from "../core/work/work.ts";

@@ -7,10 +7,10 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { normalizeTime } from "../../platform/time/parse.ts";
 import type { BusEvent } from "../event/event.ts";
 import { toFilterList } from "../filter/filter.ts";
-import { closeAfterWorkers, type SendReply, startWorker } from "../work/job_worker.ts";
+import { createReplier, JobWorkers } from "../work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../work/rules.ts";
 import { checkGroupName, checkGroupSettings } from "../work/work.ts";
-import type { JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../work/work.ts";
+import type { GroupFilter, JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../work/work.ts";
 import type {
   Bus,
   Published,
@@ -22,7 +22,7 @@ import type {
 } from "./bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
 import { type BatchEvent, type BatchOptions, publishEach, type PublishResult } from "./publish/batch.ts";
-import { reply, request } from "./request.ts";
+import { request } from "./request.ts";
 import { DurableSubscription } from "./subscription/durable.ts";
 import { findPeriodConflict } from "./subscription/period.ts";
 
@@ -31,9 +31,6 @@ import { findPeriodConflict } from "./subscription/period.ts";
  * kilobyte. Clients of a server can create a thousand groups.
  */
 const MAX_GROUP_FILTERS = 100;
-
-/** One filter or several. */
-type Filters = string | readonly string[];
 
 /**
  * Base class of a bus. A subclass implements `publish`, `subscribeTo`, `identity` and `closeBackend`.
@@ -70,7 +67,7 @@ type Filters = string | readonly string[];
 export abstract class AbstractBus implements Bus {
   /** The subscriptions whose cursors are open. */
   readonly #durableSubscriptions = new Set<DurableSubscription>();
-  readonly #workers = new Set<JobWorker>();
+  readonly #workers = new JobWorkers(createReplier(this));
 
   /** None by default. A bus with optional features overrides it. */
   get capabilities(): Capabilities {
@@ -146,16 +143,13 @@ export abstract class AbstractBus implements Bus {
     return request(this, topic, payload, options);
   }
 
-  work(group: string, filter: Filters | undefined, handler: JobHandler, options?: JobWorkerOptions): JobWorker;
-  work(group: string, filter?: Filters, options?: WorkOptions): Jobs;
-  work(group: string, filter?: Filters, handler: JobHandler | WorkOptions = {}, options?: JobWorkerOptions) {
-    const join = (options: WorkOptions) => this.#joinGroup(group, filter, options);
-    if (typeof handler !== "function") return join(handler);
-    const sendReply: SendReply = (job, value, error) => reply(this, job, encodeResult(value), error);
-    return startWorker({ workers: this.#workers, join, sendReply }, group, handler, options);
+  work(group: string, filter: GroupFilter, handler: JobHandler, options?: JobWorkerOptions): JobWorker;
+  work(group: string, filter?: GroupFilter, options?: WorkOptions): Jobs;
+  work(group: string, filter?: GroupFilter, handler: JobHandler | WorkOptions = {}, options?: JobWorkerOptions) {
+    return this.#workers.work((options) => this.#joinGroup(group, filter, options), handler, options);
   }
 
-  #joinGroup(group: string, filter: Filters | undefined, options: WorkOptions): Jobs {
+  #joinGroup(group: string, filter: GroupFilter, options: WorkOptions): Jobs {
     checkGroupName(group);
     checkGroupSettings(group, options);
     if (typeof filter === "object" && filter.length > MAX_GROUP_FILTERS) {
@@ -179,7 +173,7 @@ export abstract class AbstractBus implements Bus {
   }
 
   close(): Promise<void> {
-    return closeAfterWorkers(this.#workers, () => [
+    return this.#workers.close(() => [
       ...Array.from(this.#durableSubscriptions, (subscription) => subscription.return()),
       this.closeBackend(),
     ]);
@@ -189,11 +183,6 @@ export abstract class AbstractBus implements Bus {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
-}
-
-/** Returns the payload for the result of a handler. */
-function encodeResult(value: unknown): Uint8Array | string {
-  return typeof value === "string" || value instanceof Uint8Array ? value : JSON.stringify(value) ?? "";
 }
 
 /** Converts the times in the options to the form of `formatTime`. */

@@ -5,7 +5,8 @@
  */
 import type { GapError, UnreadableEventError } from "../event/errors.ts";
 import type { BusEvent, EventHeaders, EventKey } from "../event/event.ts";
-import type { JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkGroups, WorkOptions } from "../work/work.ts";
+import type { GroupFilter, JobHandler, JobWorker, JobWorkerOptions } from "../work/work.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../work/work.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
@@ -113,12 +114,7 @@ export interface Bus extends Publisher {
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name or an option is invalid, there are too many filters, or the bus has no work groups.
    */
-  work(
-    group: string,
-    filter: string | readonly string[] | undefined,
-    handler: JobHandler,
-    options?: JobWorkerOptions,
-  ): JobWorker;
+  work(group: string, filter: GroupFilter, handler: JobHandler, options?: JobWorkerOptions): JobWorker;
   /**
    * Returns the jobs of a work group, for a loop that answers each of them itself.
    *
@@ -128,7 +124,7 @@ export interface Bus extends Publisher {
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name is not one of a group, there are too many filters, or the bus has no work groups.
    */
-  work(group: string, filter?: string | readonly string[], options?: WorkOptions): Jobs;
+  work(group: string, filter?: GroupFilter, options?: WorkOptions): Jobs;
 
   /**
    * Publishes a request and waits for its answer, which `reply` publishes.

@@ -100,6 +100,9 @@ export interface WorkOptions extends GroupSettings {
   readonly signal?: AbortSignal;
 }
 
+/** The events of a group: one filter or several. `undefined` stands for those that the group has. */
+export type GroupFilter = string | readonly string[] | undefined;
+
 /** Options of a worker that calls a function. */
 export interface JobWorkerOptions extends WorkOptions {
   /** Maximum number of jobs that the worker handles at once, from 1 on. `@default {1}` */
@@ -112,7 +115,7 @@ export interface JobWorkerOptions extends WorkOptions {
  *
  * A handler may also answer the job itself, as with `job.fail()`. That answer stands.
  */
-export type JobHandler<Taken = Job, Result = unknown> = (job: Taken) => Result | PromiseLike<Result>;
+export type JobHandler<Taken = Job> = (job: Taken) => unknown;
 
 /** A worker that calls a {@linkcode JobHandler} for each job. */
 export interface JobWorker extends AsyncDisposable {
@@ -404,14 +407,15 @@ export function checkGroupName(name: string): void {
 }
 
 /**
- * Checks the settings of a group.
+ * Checks the settings of a group, and the concurrency of its worker.
  *
  * @throws {BusError} If a number is out of its range.
  */
-export function checkGroupSettings(group: string, { rate, limit, history }: GroupSettings): void {
-  const numbers = [["rate.jobs", rate?.jobs, 1], ["limit", limit, 1], ["history", history, 0]] as const;
+export function checkGroupSettings(group: string, { rate, limit, history, concurrency }: JobWorkerOptions): void {
+  const numbers = { "rate.jobs": rate?.jobs, limit, history, concurrency };
   const createError = (reason: string) => new BusError("invalid", `cannot work on the group ${group}: ${reason}`);
-  for (const [name, value, min] of numbers) {
+  for (const [name, value] of Object.entries(numbers)) {
+    const min = name === "history" ? 0 : 1;
     if (value === undefined || value === null || (Number.isSafeInteger(value) && value >= min)) continue;
     throw createError(`${name} takes a whole number from ${min} on, not ${value}`);
   }

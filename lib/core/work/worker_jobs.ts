@@ -39,11 +39,9 @@ export class WorkerJobs implements Jobs {
    * that a group can claim them together. Unlike more calls of `next()`, this demand can fall again.
    */
   countSpareCapacity: (() => number) | undefined;
-  /** Whether the caller only passes its jobs on. Then leaving one unanswered does not fail its attempt. */
-  isProxy: boolean;
   readonly #source: JobSource;
-  /** The jobs that the caller has received. Each new one removes those that have ended. */
-  readonly #handedOut = new Set<Job>();
+  /** The jobs that the caller has received, unless it is a proxy. Each new one removes those that have ended. */
+  #handedOut: Job[] | undefined;
   readonly #prefetched: Job[] = [];
   readonly #pendingReads: PendingRead[] = [];
   readonly #cancelled = new AbortController();
@@ -55,8 +53,8 @@ export class WorkerJobs implements Jobs {
   #failure: { readonly error: unknown } | undefined;
   #leaving: Promise<void> | undefined;
 
-  constructor(source: JobSource, { signal, proxy = false }: WorkOptions) {
-    this.isProxy = proxy;
+  constructor(source: JobSource, { signal, proxy }: WorkOptions) {
+    if (!proxy) this.#handedOut = [];
     this.#source = source;
     this.ready = Promise.resolve().then(() => source.join());
     // A failure reaches next(), too.
@@ -92,8 +90,7 @@ export class WorkerJobs implements Jobs {
   }
 
   #handOut(job: Job): IteratorResult<Job, undefined> {
-    for (const other of this.#handedOut) if (other.answer !== undefined || isLost(other)) this.#handedOut.delete(other);
-    if (!this.isProxy) this.#handedOut.add(job);
+    this.#handedOut &&= [...this.#handedOut.filter((other) => other.answer === undefined && !isLost(other)), job];
     return { done: false, value: job };
   }
 
@@ -103,7 +100,7 @@ export class WorkerJobs implements Jobs {
     const pendingRead = this.#pendingReads.shift();
     if (pendingRead === undefined) this.#failure = { error };
     else pendingRead.reject(error);
-    this.#handedOut.clear();
+    this.#handedOut = undefined;
     this.#cancel();
   }
 
@@ -137,8 +134,7 @@ export class WorkerJobs implements Jobs {
     this.#prefetched.length = 0;
     this.#cancelled.abort();
     // The group records these answers before the worker leaves. If it cannot, it treats the jobs as all others.
-    for (const job of this.#handedOut) if (job.answer === undefined) job.perform(UNANSWERED).catch(() => {});
-    this.#handedOut.clear();
+    for (const job of this.#handedOut ?? []) if (job.answer === undefined) job.perform(UNANSWERED).catch(() => {});
     await this.#source.leave();
   }
 

@@ -1,6 +1,6 @@
 /**
- * One worker between a work group and an interface: WebSocket, HTTP, 9P, or the thread of `ollie work`. The session
- * checks the client's access, and holds each job under a name until the client has answered it.
+ * One worker between a work group and an interface: WebSocket, HTTP or 9P. The session checks the client's access,
+ * and holds each job under a name until the client has answered it.
  *
  * | the session ends, because | its jobs |
  * | --- | --- |
@@ -47,7 +47,7 @@ export interface TakenJob {
 /** The jobs of one client in one group. */
 export class JobSession {
   readonly request: WorkRequest;
-  readonly #client: JobClient | undefined;
+  readonly #client: JobClient;
   readonly #jobs: Jobs;
   /** The unanswered jobs by name, without their payloads. A client can keep thousands for as long as it likes. */
   readonly #activeJobs = new Map<string, Job>();
@@ -60,33 +60,23 @@ export class JobSession {
   /**
    * Joins the group.
    *
-   * @param client the client `@default this process runs the jobs`
    * @throws {BusError} If the client may not join.
    * @throws {BusError} If the bus refuses the worker.
    */
-  constructor(bus: Bus, request: WorkRequest, client?: JobClient) {
+  constructor(bus: Bus, request: WorkRequest, client: JobClient) {
     this.request = request;
     this.#client = client;
     this.checkAccess();
     const { group, filters, options } = request;
-    const worker = [client?.access?.()?.name, options.worker ?? client?.name].filter(Boolean).join(" ");
-    const proxyOptions = client && { worker, address: client.address, proxy: true };
-    this.#jobs = bus.work(group, filters, { ...options, ...proxyOptions });
-    if (!(this.#jobs instanceof WorkerJobs)) return;
-    // The session decides which attempts count, also for `ollie work`, whose death does count.
-    this.#jobs.isProxy = true;
-    const capacity = client?.capacity;
-    if (capacity) this.#jobs.countSpareCapacity = () => capacity() - this.size - 1;
+    const worker = [client.access?.()?.name, options.worker ?? client.name].filter(Boolean).join(" ");
+    this.#jobs = bus.work(group, filters, { ...options, worker, address: client.address, proxy: true });
+    const { capacity } = client;
+    if (capacity && this.#jobs instanceof WorkerJobs) this.#jobs.countSpareCapacity = () => capacity() - this.size - 1;
   }
 
   /** Resolves once the group exists. Rejects if the worker could not join. */
   get ready(): Promise<void> {
     return this.#jobs.ready;
-  }
-
-  /** Number of jobs so far. */
-  get takenCount(): number {
-    return this.#takenCount;
   }
 
   /** Number of unanswered jobs. */
@@ -106,7 +96,7 @@ export class JobSession {
 
   /** @throws {BusError} If the client's present permissions do not allow this session. */
   checkAccess(): void {
-    const access = this.#client?.access?.();
+    const access = this.#client.access?.();
     const refusal = access && findJoinRefusal(access, this.request);
     if (access && refusal) throw new BusError("forbidden", `${formatClientName(access)} ${refusal}`);
   }
@@ -123,7 +113,7 @@ export class JobSession {
       const job = await this.#nextJob(signal);
       if (job === undefined) break;
       if (isLost(job)) continue;
-      const mayRead = this.#client?.access?.()?.mayRead(job.topic, job.payload) ?? true;
+      const mayRead = this.#client.access?.()?.mayRead(job.topic, job.payload) ?? true;
       if (mayRead) return { name: this.#registerJob(job.withoutPayload()), job };
       await job.release({ delayMs });
     }

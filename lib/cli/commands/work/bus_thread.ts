@@ -7,13 +7,12 @@
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
-import { reply } from "../../../core/bus/request.ts";
 import type { EventParts } from "../../../core/event/event.ts";
-import { isAnswer, type Job, type JobAction, type JobAnswer } from "../../../core/work/job.ts";
+import { isAnswer, type Job, type JobAction } from "../../../core/work/job.ts";
+import { createReplier, type JobResult, JobWorkers } from "../../../core/work/job_worker.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../../platform/network/accept.ts";
-import { JobSession, type TakenJob } from "../../../servers/shared/job_session.ts";
 import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
 import { beginDrain, type CountDeadJobs } from "./drain.ts";
@@ -36,23 +35,14 @@ export interface ReceivedJob {
   readonly event: EventParts;
 }
 
-/** The answer to a request, or the reason why there is none. */
-type Reply = { readonly payload: Uint8Array | string; readonly error?: string };
-
-/** A handled job. */
-export interface HandlerResult {
-  readonly answer: JobAnswer;
-  readonly reply?: Reply;
-}
-
 /** A message from the main thread: a new worker, with a port of its own. */
 export interface StartWorkerMessage {
-  readonly settings: Pick<Handler, "group" | "filters" | "concurrency" | "options" | "drains">;
+  readonly settings: Pick<Handler, "group" | "filters" | "concurrency" | "options" | "drains" | "sendsReplies">;
   readonly port: MessagePort;
 }
 
 /** A message from the main thread to a worker: a request to take no more jobs, or an action on a job. */
-export type WorkerMessage = "stop" | { readonly name: string; readonly action: JobAction; readonly reply?: Reply };
+export type WorkerMessage = "stop" | { readonly name: string; readonly action: JobAction; readonly value?: unknown };
 
 /** The end of a worker: with an error, or with the number of jobs that have died if it has drained its group. */
 export type WorkerExit = { readonly type: "ended"; readonly error?: string; readonly died?: number };
@@ -75,22 +65,24 @@ const warn = throttleLog((message) => logLine("ollie work", message, { level: "w
  * @throws {BusError} If the worker cannot continue.
  */
 async function relayJobs(bus: Bus, { settings, port }: StartWorkerMessage): Promise<number | undefined> {
+  const { group, filters, options, concurrency, drains, sendsReplies } = settings;
   // Each job needs the identity. Fail early only for a directory, since the failure of a server may be transient.
   if (bus instanceof DirectoryBus) await bus.identity();
-  const countDeadJobs = settings.drains ? await beginDrain(bus, settings.group) : undefined;
-  const session = new JobSession(bus, settings);
+  const countDeadJobs = drains ? await beginDrain(bus, group) : undefined;
   const stopping = new AbortController();
-  /** Receives the result of each job that the main thread has, by name. */
-  const pending = new Map<string, (result: HandlerResult) => void>();
+  /** The jobs that the main thread has, by name. */
+  const pending = new Map<string, { readonly job: Job; resolve(result: JobResult): void }>();
+  let takenCount = 0;
   port.onmessage = ({ data }: MessageEvent<WorkerMessage>) => {
     if (data === "stop") stopping.abort();
-    else if (isAnswer(data.action)) pending.get(data.name)?.({ answer: data.action, reply: data.reply });
-    else session.settle(data.name, data.action);
+    else if (isAnswer(data.action)) pending.get(data.name)?.resolve({ answer: data.action, value: data.value });
+    else pending.get(data.name)?.job.perform(data.action);
   };
 
-  /** Lets the main thread handle a job, and returns the answer. */
-  async function relayJob({ name, job }: TakenJob): Promise<JobAnswer> {
-    const { group, id, time, topic, attempt, headers, signal } = job;
+  /** Lets the main thread handle a job. */
+  async function relayJob(job: Job): Promise<JobResult> {
+    const name = `${++takenCount}`;
+    const { id, time, topic, attempt, headers, signal } = job;
     let key;
     try {
       // A server may have restarted with another bus, so ask each time.
@@ -98,61 +90,41 @@ async function relayJobs(bus: Bus, { settings, port }: StartWorkerMessage): Prom
     } catch (error) {
       if (!(error instanceof BusError)) throw error;
       warn(group, `cannot run the jobs of the group ${group}: ${error.message}; trying again`);
-      return { type: "release", delayMs: IDENTITY_RETRY_DELAY_MS, reason: error.message };
+      return { answer: { type: "release", delayMs: IDENTITY_RETRY_DELAY_MS, reason: error.message } };
     }
-    if (signal.aborted) return { type: "release" };
+    if (signal.aborted) return { answer: { type: "release" } };
     signal.addEventListener("abort", () => postReport(port, { type: "aborted", name }));
     // Transfer a copy of the payload, since the bus may still use the original.
     const payload = job.payload.slice();
     postReport(port, { type: "job", name, key, attempt, event: { id, time, topic, payload, headers } }, payload.buffer);
-    const result = await new Promise<HandlerResult>((resolve) => pending.set(name, resolve));
+    const result = await new Promise<JobResult>((resolve) => pending.set(name, { job, resolve }));
     pending.delete(name);
-    return session.has(name) ? await sendReply(bus, job, result) : result.answer;
+    return result;
   }
 
-  const loops = Array.from({ length: settings.concurrency }, async () => {
-    for (let taken; (taken = await session.take(stopping.signal)) !== undefined;) {
-      await session.settle(taken.name, await relayJob(taken));
+  /** Asks the group only while the worker is idle, since counting its jobs takes a while. */
+  async function stopWhenDrained(countDeadJobs: CountDeadJobs): Promise<number | undefined> {
+    await worker.ready;
+    const [minDelayMs, maxDelayMs] = DRAIN_POLL_RANGE_MS;
+    for (let delayMs: number = minDelayMs; !stopping.signal.aborted;) {
+      const countBefore = takenCount;
+      await sleep(delayMs);
+      const isIdle = () => takenCount === countBefore && pending.size === 0;
+      const died = isIdle() ? await countDeadJobs() : undefined;
+      // A job that has arrived meanwhile is not a part of the result.
+      if (died !== undefined && isIdle()) return died;
+      delayMs = takenCount === countBefore ? Math.min(2 * delayMs, maxDelayMs) : minDelayMs;
     }
-  });
-  // A failure reaches take(), too.
-  session.ready.then(() => postReport(port, { type: "ready" }), () => {});
-  try {
-    const [died] = await Promise.all([countDeadJobs && stopWhenDrained(session, countDeadJobs, stopping), ...loops]);
-    return died;
-  } finally {
-    stopping.abort();
-    await session.close();
   }
-}
 
-/** Asks the group only while the worker is idle, since counting its jobs takes a while. */
-async function stopWhenDrained(session: JobSession, countDeadJobs: CountDeadJobs, stopping: AbortController) {
-  await session.ready;
-  const [minDelayMs, maxDelayMs] = DRAIN_POLL_RANGE_MS;
-  for (let delayMs: number = minDelayMs; !stopping.signal.aborted;) {
-    const { takenCount } = session;
-    await sleep(delayMs);
-    const isIdle = () => session.takenCount === takenCount && session.size === 0;
-    const died = isIdle() ? await countDeadJobs() : undefined;
-    // A job that has arrived meanwhile is not a part of the result.
-    if (died !== undefined && isIdle()) {
-      stopping.abort();
-      return died;
-    }
-    delayMs = session.takenCount === takenCount ? Math.min(2 * delayMs, maxDelayMs) : minDelayMs;
-  }
-}
-
-/** Answers a request. If the bus does not take the answer, the job has failed. */
-async function sendReply(bus: Bus, job: Job, { answer, reply: response }: HandlerResult): Promise<JobAnswer> {
-  try {
-    if (response !== undefined) await reply(bus, job, response.payload, response.error);
-  } catch (error) {
-    if (!(error instanceof BusError)) throw error;
-    return { type: "retry", reason: error.message };
-  }
-  return answer;
+  const workers = new JobWorkers(sendsReplies ? createReplier(bus) : () => {});
+  const jobs = bus.work(group, filters, options);
+  const worker = workers.start(jobs, relayJob, { ...options, concurrency, signal: stopping.signal });
+  // A failure reaches `closed`, too.
+  worker.ready.then(() => postReport(port, { type: "ready" }), () => {});
+  const drained = countDeadJobs && stopWhenDrained(countDeadJobs).finally(() => stopping.abort());
+  const [died] = await Promise.all([drained, worker.closed.finally(() => stopping.abort())]);
+  return died;
 }
 
 function postReport(port: MessagePort, message: WorkerReport, ...transferred: Transferable[]): void {

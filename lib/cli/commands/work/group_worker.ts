@@ -4,15 +4,9 @@
  * @module
  */
 import { Job, type JobAction } from "../../../core/work/job.ts";
+import type { JobResult } from "../../../core/work/job_worker.ts";
 import { CommandError } from "../../errors.ts";
-import type {
-  HandlerResult,
-  ReceivedJob,
-  StartWorkerMessage,
-  WorkerExit,
-  WorkerMessage,
-  WorkerReport,
-} from "./bus_thread.ts";
+import type { ReceivedJob, StartWorkerMessage, WorkerExit, WorkerMessage, WorkerReport } from "./bus_thread.ts";
 import type { Handler } from "./handler.ts";
 
 /** Options of {@linkcode runWorker}. */
@@ -26,7 +20,7 @@ export interface WorkerOptions {
   /** Is called once the group exists. */
   onReady(): void;
   /** Handles a job. `key` identifies it among those of all buses and groups. */
-  handle(job: Job, key: string): Promise<HandlerResult>;
+  handle(job: Job, key: string): Promise<JobResult>;
 }
 
 /**
@@ -36,7 +30,7 @@ export interface WorkerOptions {
  * @throws {CommandError} If the worker cannot continue.
  */
 export async function runWorker(
-  { group, filters, concurrency, options, drains }: Handler,
+  { group, filters, concurrency, options, drains, sendsReplies }: Handler,
   { thread, stopped, cancelled, onReady, handle }: WorkerOptions,
 ): Promise<number | undefined> {
   const { port1: port, port2 } = new MessageChannel();
@@ -45,14 +39,13 @@ export async function runWorker(
   let failure: unknown;
 
   async function answerJob({ name, key, attempt, event }: ReceivedJob, signal: AbortSignal): Promise<void> {
-    let result: HandlerResult = { answer: { type: "release" } };
-    const sendAction = (action: JobAction, reply?: HandlerResult["reply"]) =>
-      Promise.resolve(send({ name, action, reply }));
+    let result: JobResult = { answer: { type: "release" } };
+    const sendAction = (action: JobAction, value?: unknown) => Promise.resolve(send({ name, action, value }));
     const job = new Job(event, {
       group,
       attempt,
       signal,
-      answer: (answer) => sendAction(answer, result.reply),
+      answer: (answer) => sendAction(answer, result.value),
       extend: () => sendAction({ type: "extend" }),
       log: (output) => sendAction({ type: "log", ...output }),
     });
@@ -77,7 +70,7 @@ export async function runWorker(
       running.set(data.name, { stop, answered: answerJob(data, stop.signal) });
     };
   });
-  const settings = { group, filters, concurrency, options, drains };
+  const settings = { group, filters, concurrency, options, drains, sendsReplies };
   thread.postMessage({ settings, port: port2 } satisfies StartWorkerMessage, [port2]);
   const listenerScope = new AbortController();
   if (stopped.aborted) send("stop");

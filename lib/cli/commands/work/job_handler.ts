@@ -16,6 +16,7 @@
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import type { Job, JobOutcome } from "../../../core/work/job.ts";
+import type { JobResult } from "../../../core/work/job_worker.ts";
 import { computeJobBackoffMs } from "../../../core/work/work.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { toSingleLine } from "../../../platform/encoding/printable.ts";
@@ -25,7 +26,6 @@ import { errorReason } from "../../../platform/runtime/errors.ts";
 import { CommandError } from "../../errors.ts";
 import { logLine } from "../../output/failure.ts";
 import type { Attempts } from "./attempts.ts";
-import type { HandlerResult } from "./bus_thread.ts";
 import type { ChildProcesses, ExitStatus } from "./children.ts";
 import { buildJobEnvironment } from "./environment.ts";
 import type { Handler } from "./handler.ts";
@@ -79,8 +79,8 @@ export class JobHandler {
    * @returns the answer to the job
    * @throws {CommandError} If the command cannot be started.
    */
-  async handle(job: Job, key: string): Promise<HandlerResult> {
-    const { command: [program], sendsReplies, options } = this.#handlerConfig;
+  async handle(job: Job, key: string): Promise<JobResult> {
+    const { command: [program], options } = this.#handlerConfig;
     // The commands of other jobs may have taken all file descriptors. Each has three.
     const result = await retryWhileOutOfDescriptors(() => this.#run(job, key), () => {
       this.#warn(
@@ -103,13 +103,12 @@ export class JobHandler {
       return { answer: { type: "release", reason: answer.reason } };
     }
     if (answer.type !== "release") this.#temporaryFailures.delete(job.id);
-    if (answer.type === "done") return { answer, ...sendsReplies ? { reply: { payload: result.output } } : {} };
+    if (answer.type === "done") return { answer, value: result.output };
     if (answer.type === "release") return { answer };
     const isDead = answer.type === "fail" || computeJobBackoffMs(job.attempt, options) === undefined;
     const [summary] = (answer.reason ?? "").split("\n");
     this.#log(job, `failed: ${summary}${isDead ? "; the job is dead" : ""}`);
-    // An attempt that follows may still answer the request.
-    return { answer, ...sendsReplies && isDead ? { reply: { payload: "", error: answer.reason } } : {} };
+    return { answer };
   }
 
   /** Returns `undefined` if the command has not started, since the job is aborted or an earlier attempt still runs. */
