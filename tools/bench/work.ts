@@ -5,7 +5,7 @@
  */
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
-import type { Jobs } from "../../mod.ts";
+import type { JobWorker, JobWorkerOptions } from "../../mod.ts";
 import { installLibrary } from "../../tests/integration/packages/npm_project.ts";
 import { node } from "../../tests/integration/runtimes.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
@@ -55,14 +55,14 @@ async function compareWithQueues(scratch: string): Promise<Row[]> {
     const peer = async (...command: string[]) =>
       Number(await execute([...command, `${JOBS}`, `${concurrency}`], { env }));
     const onDirectory = concurrency > 8 ? [] : [
-      (round: number) => measureJobRate(bus.work(`${concurrency}-${round}`, TOPIC), concurrency),
+      (round: number) => measureJobRate(bus, `${concurrency}-${round}`, concurrency),
       (round: number) => peer("python3", `${PEERS_DIRECTORY}/huey_jobs.py`, `${scratch}/${concurrency}-${round}`),
     ];
     const [embedded, served, bullmq, value, huey] = await runInterleaved(
       ROUNDS,
       (round) =>
         peer(node, "--no-warnings", `${scratch}/embedded_jobs.mjs`, `sqlite:${scratch}/${concurrency}-${round}.db`),
-      (round) => measureJobRate(spoke.work(`${concurrency}-${round}`, TOPIC), concurrency),
+      (round) => measureJobRate(spoke, `${concurrency}-${round}`, concurrency),
       () => peer(node, `${PEERS_DIRECTORY}/bullmq.mjs`, packages, `${redis.port}`),
       ...onDirectory,
     );
@@ -76,14 +76,17 @@ async function compareWithQueues(scratch: string): Promise<Row[]> {
   return [...embeddedRows, ...hubRows, ...directoryRows];
 }
 
-async function measureJobRate(worker: Jobs, concurrency: number): Promise<number> {
-  await using jobs = worker;
-  await jobs.ready;
-  let started = 0;
-  const handleJobs = async () => {
-    while (started++ < JOBS) await (await jobs.next()).value?.ack();
-  };
-  return await measurePerSecond(JOBS, () => Promise.all(Array.from({ length: concurrency }, handleJobs)));
+/** A bus or a `Spoke`. */
+interface JobSource {
+  work(group: string, filter: string, handler: () => unknown, options: JobWorkerOptions): JobWorker;
+}
+
+async function measureJobRate(source: JobSource, group: string, concurrency: number): Promise<number> {
+  const { promise: handled, resolve } = Promise.withResolvers<void>();
+  let count = 0;
+  const worker = source.work(group, TOPIC, () => ++count === JOBS && resolve(), { concurrency });
+  await worker.ready;
+  return await measurePerSecond(JOBS, () => handled.then(worker.close));
 }
 
 async function compareWithXargs(path: string): Promise<Row> {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus, Job, Jobs } from "../../mod.ts";
+import type { Bus, Job } from "../../mod.ts";
 
 /** Name of the group. */
 const GROUP = "invoices";
@@ -23,20 +23,18 @@ const MAX_DEAD_JOBS = 20;
 export async function startInvoices(bus: Bus, stepMs: number): Promise<{ readonly working: Promise<unknown> }> {
   const backoffMs = [5 * stepMs, 20 * stepMs] as const;
   const options = { retries: 2, backoffMs, limit: CONCURRENCY };
+  let count = 0;
+  const handleJob = async (job: Job) => {
+    await sendInvoice(job, job.attempt === 1 ? ++count : 0, stepMs);
+    const dead = await bus.groups?.jobs(GROUP, ["dead"]) ?? [];
+    if (dead.length > MAX_DEAD_JOBS) await bus.groups?.drop(GROUP, [dead[0].id]);
+  };
   const workers = Array.from(
     { length: CONCURRENCY },
-    (_, index) => bus.work(GROUP, "payment.settled", { ...options, worker: `billing-${index + 1}` }),
+    (_, index) => bus.work(GROUP, "payment.settled", handleJob, { ...options, worker: `billing-${index + 1}` }),
   );
   await Promise.all(workers.map(({ ready }) => ready));
-  let count = 0;
-  const work = async (jobs: Jobs) => {
-    for (let job; (job = (await jobs.next()).value) !== undefined;) {
-      await sendInvoice(job, job.attempt === 1 ? ++count : 0, stepMs);
-      const dead = await bus.groups?.jobs(GROUP, ["dead"]) ?? [];
-      if (dead.length > MAX_DEAD_JOBS) await bus.groups?.drop(GROUP, [dead[0].id]);
-    }
-  };
-  return { working: Promise.all(workers.map(work)) };
+  return { working: Promise.all(workers.map(({ closed }) => closed)) };
 }
 
 /**
@@ -50,16 +48,15 @@ async function sendInvoice(job: Job, ordinal: number, stepMs: number): Promise<v
   for (const line of [`loading order ${order}`, `rendering invoice-${order}.pdf`, "connecting to mail.example.com"]) {
     job.log(`${line}\n`);
     await new Promise((resolve) => setTimeout(resolve, stepMs));
-    if (job.signal.aborted) return await job.release();
+    job.signal.throwIfAborted();
   }
   if (ordinal % 25 === 3) {
     job.log("550 mailbox does not exist\n");
     await job.fail("the address is wrong");
   } else if (ordinal % 6 === 2) {
     job.log("421 too many connections, try again later\n");
-    await job.retry({ reason: "the mail server is busy" });
+    throw new Error("the mail server is busy");
   } else {
     job.log("250 accepted for delivery\n");
-    await job.ack();
   }
 }

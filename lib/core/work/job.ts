@@ -152,7 +152,7 @@ export interface JobOwner {
  * worker that vanishes gives its jobs back.
  *
  * Each job takes one answer: {@linkcode Job.ack}, {@linkcode Job.retry}, {@linkcode Job.fail} or
- * {@linkcode Job.release}.
+ * {@linkcode Job.release}. A handler need not give one: returning acknowledges the job, and throwing retries it.
  *
  * @example
  * ```ts
@@ -160,12 +160,8 @@ export interface JobOwner {
  * import assert from "node:assert/strict";
  *
  * await using bus = new MemoryBus();
- * await using jobs = bus.work("resize", "image.>");
- * await bus.publish("image.new", "cat.png");
- * const { value: job } = await jobs.next();
- * assert.equal(job?.text(), "cat.png");
- * assert.equal(job?.attempt, 1);
- * await job?.ack();
+ * bus.work("resize", "image.>", (job) => `${job.text()} in attempt ${job.attempt}`);
+ * assert.equal((await bus.request("image.new", "cat.png")).text(), "cat.png in attempt 1");
  * ```
  */
 export class Job extends BusEvent {

@@ -69,7 +69,7 @@ Deno.test("a job that its worker has left behind waits until the worker has had 
   const left = Date.now();
   await jobs.return();
   const [{ state, failures, due = "" }] = await bus.groups.jobs("g");
-  assert.deepEqual([job?.signal.aborted, state, failures], [true, "retrying", 0]);
+  assert.deepEqual([job?.signal.aborted, state, failures], [true, "retrying", 1]);
   assert(Date.parse(due) >= left + 3_600_000);
 });
 

@@ -3,13 +3,12 @@ import { Spoke } from "../../../../../lib/spoke/mod.ts";
 
 const [url, group, filter] = process.argv.slice(2);
 const spoke = new Spoke(url);
-const jobs = spoke.work(group, filter);
-await jobs.ready;
-console.log("ready");
-for await (const job of jobs) {
+const worker = spoke.work(group, filter, (job) => {
   console.log(job.topic, job.attempt, job.text());
-  await job.ack();
-  if (job.text() === "last") break;
-}
+  if (job.text() === "last") worker.close();
+});
+await worker.ready;
+console.log("ready");
+await worker.closed;
 await spoke.close();
 console.log("closed");

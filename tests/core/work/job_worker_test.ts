@@ -1,0 +1,184 @@
+/** Workers that call a function, and loops that leave a job unanswered: on a bus, and through a hub. */
+import assert from "node:assert/strict";
+import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { type Bus, type Job, MemoryBus } from "../../../mod.ts";
+import { Switchboard } from "../../servers/hub/switchboard.ts";
+import { until, within } from "../../support/deadline.ts";
+import { takeJob } from "../../support/reading.ts";
+
+/** Returns a bus with the group `g`, which keeps the events of `n` from now on. */
+async function openStore(): Promise<MemoryBus> {
+  const store = new MemoryBus();
+  await using jobs = store.work("g", "n");
+  await jobs.ready;
+  return store;
+}
+
+/** Runs a test on a bus and on its hub's client. `store` is the bus that has the group. */
+function test(name: string, run: (bus: Bus, store: MemoryBus) => Promise<void>): void {
+  Deno.test(`on a bus, ${name}`, async () => {
+    await using store = await openStore();
+    await run(store, store);
+  });
+  Deno.test(`through a hub, ${name}`, async () => {
+    await using store = await openStore();
+    await using hub = await serveHub(store, { port: 0, dashboard: false });
+    await using bus = new HubBus(hub.url.replace("http", "ws"));
+    await run(bus, store);
+  });
+}
+
+/** Returns a handler that runs until `finish` is called. `full` resolves once it has that many jobs. */
+function holdJobs(count: number) {
+  const [full, finished] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const jobs: Job[] = [];
+  async function handler(job: Job): Promise<string> {
+    if (jobs.push(job) === count) full.resolve();
+    await finished.promise;
+    job.signal.throwIfAborted();
+    return "finished";
+  }
+  return { handler, jobs, full: within(full.promise, `${count} jobs at once`), finish: finished.resolve };
+}
+
+for (const cause of ["close", "signal"]) {
+  test(`a worker finishes its running jobs and takes no others after its ${cause}`, async (bus, store) => {
+    for (let count = 0; count < 5; count++) await bus.publish("n", "x");
+    const { handler, jobs, full, finish } = holdJobs(3);
+    const stopping = new AbortController();
+    const worker = bus.work("g", "n", handler, { concurrency: 3, signal: stopping.signal });
+    await full;
+    if (cause === "close") worker.close();
+    else stopping.abort();
+    assert.equal((await store.groups.list())[0].jobs.running, 3);
+    finish();
+    await worker.closed;
+    const [{ jobs: { waiting }, done, workers }] = await store.groups.list();
+    assert.deepEqual([jobs.length, done, waiting, workers], [3, 3, 2, 0]);
+  });
+}
+
+test("a bus that closes waits until a running job is answered and recorded", async (bus) => {
+  const { handler, jobs, full, finish } = holdJobs(1);
+  await bus.work("g", "n", handler).ready;
+  await bus.publish("n", "x", { headers: { "reply-to": "reply.1" } });
+  await full;
+  const closing = bus.close();
+  finish();
+  await closing;
+  assert.deepEqual(jobs[0].answer, { type: "done" });
+});
+
+test("a job that arrives while its worker closes goes back without an attempt", async (bus, store) => {
+  await bus.publish("n", "running");
+  const { handler, jobs, full, finish } = holdJobs(1);
+  const worker = bus.work("g", "n", handler, { concurrency: 2 });
+  await full;
+  worker.close();
+  const { id } = await bus.publish("n", "late");
+  await until("the release", async () => (await store.groups.job("g", id))?.attempts[0]?.status === "released");
+  finish();
+  await worker.closed;
+  assert.deepEqual([jobs.length, (await store.groups.job("g", id))?.failures], [1, 0]);
+});
+
+test("a handler's error is the reason of its attempt, and its stack is the output", async (bus, store) => {
+  const { id } = await bus.publish("n", "x");
+  const worker = bus.work("g", "n", function resize() {
+    worker.close();
+    throw new Error("no disk");
+  });
+  await worker.closed;
+  const { state, reason, attempts = [] } = await store.groups.job("g", id) ?? {};
+  assert.deepEqual([state, reason], ["retrying", "no disk"]);
+  assert.match(attempts[0].output, /^Error: no disk\n +at resize/);
+});
+
+test("the answer that a handler gives itself stands, and a requester learns of a dead job", async (bus) => {
+  await using worker = bus.work("g", "n", async (job) => {
+    await (job.attempt === 1 ? job.retry({ delayMs: 0 }) : job.fail("no such user"));
+    return "not an answer";
+  });
+  await worker.ready;
+  await assert.rejects(bus.request("n", "x"), /failed: no such user$/);
+});
+
+test("a result that cannot be sent fails its job and the request", async (bus) => {
+  await using worker = bus.work("g", "n", () => 1n, { retries: 0 });
+  await worker.ready;
+  await assert.rejects(bus.request("n", "x"), /failed: .*BigInt/);
+});
+
+test("a handler that throws because its job is cancelled has not failed", async (bus, store) => {
+  const { id } = await bus.publish("n", "x");
+  const { handler, jobs, full, finish } = holdJobs(1);
+  const worker = bus.work("g", "n", handler);
+  await full;
+  await store.groups.cancel("g", [id]);
+  await until("the abort", () => jobs[0].signal.aborted);
+  finish();
+  await worker.close();
+  const { state, failures } = await store.groups.job("g", id) ?? {};
+  assert.deepEqual([state, failures], ["cancelled", 0]);
+});
+
+test("a worker that cannot join rejects ready and closed, and one of them is enough to handle", async (bus) => {
+  await using first = bus.work("g", "n", () => {});
+  await first.ready;
+  await using second = bus.work("g", "b", () => {});
+  await assert.rejects(second.ready, /the group has n/);
+  await assert.rejects(bus.work("g", "b", () => {}).closed, /the group has n/);
+  for (const concurrency of [0, 1.5, NaN, Infinity]) {
+    assert.throws(() => bus.work("g", "n", () => {}, { concurrency }), /concurrency takes a whole number from 1 on/);
+  }
+});
+
+test("a loop that throws at each of eight starts advances the attempts until its job is dead", async (bus, store) => {
+  await bus.publish("n", "not JSON");
+  const attempts: number[] = [];
+  for (let starts = 0; starts < 8; starts++) {
+    await assert.rejects(async () => {
+      for await (const job of bus.work("g", "n", { retries: 7, backoffMs: [0, 0] })) {
+        attempts.push(job.attempt);
+        job.json();
+      }
+    }, SyntaxError);
+  }
+  const [{ state, failures }] = await store.groups.jobs("g");
+  assert.deepEqual([attempts, state, failures], [[1, 2, 3, 4, 5, 6, 7, 8], "dead", 8]);
+});
+
+test("a job that a loop has asked for and not received does not count", async (bus, store) => {
+  await bus.publish("n", "x");
+  for (let turns = 0; turns < 5; turns++) {
+    const jobs = bus.work("g", "n");
+    await jobs.ready;
+    const next = jobs.next();
+    await jobs.return();
+    assert((await next).done);
+  }
+  assert.equal((await store.groups.jobs("g"))[0].failures, 0);
+});
+
+test("a proxy that leaves returns its jobs without counting the attempt", async (bus, store) => {
+  await bus.publish("n", "x");
+  const jobs = bus.work("g", "n", { proxy: true });
+  await takeJob(jobs);
+  await jobs.return();
+  assert.equal((await store.groups.jobs("g"))[0].failures, 0);
+});
+
+Deno.test("a worker goes on after it has lost a job with its connection", async () => {
+  await using store = await openStore();
+  await using hub = await serveHub(store, { port: 0, dashboard: false });
+  await using network = new Switchboard(Number(new URL(hub.url).port));
+  await using bus = new HubBus(`ws://127.0.0.1:${network.port}`);
+  await using worker = bus.work("g", "n", async ({ attempt, signal }) => {
+    if (attempt > 1) return "second";
+    network.disconnect();
+    await new Promise((resolve) => signal.addEventListener("abort", resolve));
+    return "first";
+  }, { backoffMs: [1, 1] });
+  await worker.ready;
+  assert.equal((await store.request("n", "x")).text(), "second");
+});

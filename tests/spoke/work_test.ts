@@ -1,0 +1,99 @@
+/** The jobs of a `Spoke`, and their types. */
+import assert from "node:assert/strict";
+import { Spoke } from "../../lib/spoke/mod.ts";
+import { MemoryBus } from "../../mod.ts";
+import { startChatHub } from "./chat_hub.ts";
+
+interface Events {
+  "inv.created": [customer: string, payload: { total: number }];
+  "inv.paid": [customer: string, payload: { method: string }];
+  "inv.mail.sent": [payload: boolean];
+  reset: [];
+}
+
+/** Starts a hub whose user `ana` may do everything. */
+async function startHub() {
+  const hub = await startChatHub(new MemoryBus());
+  await hub.changeTokens("ana ana\n");
+  return hub;
+}
+
+Deno.test("a job has the typed value, the type and the id of its event", async () => {
+  await using hub = await startHub();
+  await using spoke = new Spoke<Events>(hub.url, { token: "ana" });
+  await spoke.work("g", "inv.*", (job) => {
+    if (job.type === "inv.created") return [job.name.id, job.detail.total + job.value().total];
+    return job.detail.method;
+  }).ready;
+  assert.deepEqual((await spoke.request("inv.created:Ann Lee", { total: 2 })).detail, ["Ann Lee", 4]);
+  assert.equal((await spoke.request("inv.paid:Ann Lee", { method: "card" })).detail, "card");
+});
+
+Deno.test("the filters of a worker take names, and select the types of its jobs", async () => {
+  await using hub = await startHub();
+  await using spoke = new Spoke<Events>(hub.url, { token: "ana" });
+  await using jobs = spoke.work("g", [{ type: "inv.created", id: "Ann Lee" }, "inv.created:Eve Lin"]);
+  await jobs.ready;
+  await spoke.publish("inv.created:Bob", { total: 1 });
+  await spoke.publish("inv.created:Ann Lee", { total: 2 });
+  assert.equal((await jobs.next()).value?.detail.total, 2);
+
+  const _checkTypes = () => {
+    spoke.work("g", ["inv.paid:*", "reset"], ({ type }) => type satisfies "inv.paid" | "reset");
+    spoke.work("g", "inv.>", (job) => job.type === "inv.mail.sent" && job.detail satisfies boolean);
+    spoke.work("g", "*.paid:*", ({ detail }) => detail.method);
+    spoke.work("g", "inv.*.sent", ({ detail }) => detail satisfies boolean);
+    spoke.work("g", undefined, (job) => job.type === "reset" && job.detail satisfies null);
+    spoke.work("g", "*", (job) => job.type === "inv.mail.sent");
+    spoke.work("g", "ollie.job.g.*", (job) => job.type === "ollie.job.g.done");
+    // @ts-expect-error -- the type is not declared
+    spoke.work("g", "inv.craeted:*", () => {});
+    // @ts-expect-error -- nor is it in a loop
+    spoke.work("g", "inv.craeted:*");
+    // @ts-expect-error -- nor among others
+    spoke.work("g", ["inv.paid:*", "inv.craeted:*"], () => {});
+    // @ts-expect-error -- nor for a subscriber
+    spoke.subscribe("inv.craeted:*");
+    // @ts-expect-error -- nor for a listener
+    spoke.addEventListener("inv.craeted:*", () => {});
+    // @ts-expect-error -- nor for the history
+    spoke.history("inv.craeted:*");
+    // @ts-expect-error -- only one of the two types has a total
+    spoke.work("g", "inv.*", ({ detail }) => detail.total);
+    // @ts-expect-error -- the value has the same type as the detail
+    spoke.work("g", "inv.paid:*", (job) => job.value().total);
+    // @ts-expect-error -- the wildcard is one segment
+    spoke.work("g", "inv.*", ({ type }) => type === "inv.mail.sent");
+  };
+});
+
+Deno.test("a Spoke that closes waits for its running job, and answers its request", async () => {
+  await using hub = await startHub();
+  const spoke = hub.connect("ana");
+  const worker = spoke.work("g", "n", async ({ detail }) => {
+    spoke.close();
+    await hub.bus.ping();
+    return [detail];
+  });
+  await worker.ready;
+  assert.equal((await hub.bus.request("n", "1")).text(), "[1]");
+  await worker.closed;
+  assert.equal((await hub.bus.groups?.list())?.[0].done, 1);
+});
+
+Deno.test("a job that a loop still has when its Spoke closes has failed an attempt", async () => {
+  await using hub = await startHub();
+  const spoke = hub.connect("ana");
+  const jobs = spoke.work("g", "n");
+  await jobs.ready;
+  await Promise.all([jobs.next(), spoke.publish("n")]);
+  await spoke.close();
+  assert.equal((await hub.bus.groups?.jobs("g"))?.[0].reason, "the worker's loop ended without an answer to the job");
+});
+
+Deno.test("a worker whose token is revoked rejects closed", async () => {
+  await using hub = await startHub();
+  const worker = hub.connect("ana").work("g", "n", () => {});
+  await worker.ready;
+  await Promise.all([assert.rejects(worker.closed, { code: "forbidden" }), hub.changeTokens("bob bob\n")]);
+});
