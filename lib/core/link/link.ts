@@ -8,7 +8,7 @@
  * @module
  */
 import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../platform/async/event_loop.ts";
-import { computeBackoffMs, waitAtMost } from "../../platform/async/timers.ts";
+import { computeBackoffMs, waitAtMost, waitForAbort } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
@@ -119,11 +119,6 @@ export async function link(from: Bus | LinkEnd, to: Bus | LinkEnd, options: Link
     await finished;
   };
   return { finished, close, [Symbol.asyncDispose]: close };
-}
-
-function waitForAbort(signal: AbortSignal): Promise<void> {
-  if (signal.aborted) return Promise.resolve();
-  return new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
 }
 
 function toLinkEnd(end: Bus | LinkEnd, name: string): LinkEnd {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { waitForAbort } from "../../platform/async/timers.ts";
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { errorMessage, errorStack, warn } from "../../platform/runtime/errors.ts";
 import type { Bus } from "../bus/bus.ts";
@@ -117,11 +118,6 @@ export class JobWorkers {
       return isDead ? answer : this.#answerRequest(job, { answer: { type, reason: errorMessage(error) } }, options);
     }
   }
-}
-
-/** Resolves when a signal is aborted from now on. */
-function waitForAbort(signal: AbortSignal): Promise<unknown> {
-  return new Promise((resolve) => signal.addEventListener("abort", resolve));
 }
 
 /** Calls the handler of a program. An answer that it gives to the job itself stands. */

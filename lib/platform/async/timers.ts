@@ -49,6 +49,12 @@ export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void>
   });
 }
 
+/** Resolves once a signal is aborted. */
+export function waitForAbort(signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
+  return new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
+}
+
 /** Lets one loop wait for a notification. A notification while the loop is busy ends its next wait at once. */
 export class Wakeup {
   #notified = Promise.withResolvers<void>();

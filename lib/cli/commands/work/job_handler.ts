@@ -103,8 +103,7 @@ export class JobHandler {
       return { answer: { type: "release", reason: answer.reason } };
     }
     if (answer.type !== "release") this.#temporaryFailures.delete(job.id);
-    if (answer.type === "done") return { answer, value: result.output };
-    if (answer.type === "release") return { answer };
+    if (answer.type === "done" || answer.type === "release") return { answer, value: result.output };
     const isDead = answer.type === "fail" || computeJobBackoffMs(job.attempt, options) === undefined;
     const [summary] = (answer.reason ?? "").split("\n");
     this.#log(job, `failed: ${summary}${isDead ? "; the job is dead" : ""}`);

@@ -11,7 +11,7 @@ Deno.test("prune keeps the events that a work group has not finished", async () 
   for (const payload of ["done", "running", "dead", "waiting"]) await bus.publish("a", payload);
   await bus.publish("b", "of no group");
   {
-    await using jobs = bus.work("g", "a");
+    await using jobs = bus.work("g", "a", { backoffMs: [0, 0] });
     for (const expected of ["done", "running", "dead"]) {
       const { value: job } = await jobs.next();
       assert.equal(job?.text(), expected);

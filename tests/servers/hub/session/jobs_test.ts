@@ -246,16 +246,16 @@ Deno.test("a worker of HubBus receives only as many jobs as it asks for", async 
   assert.equal((await take(jobs)).text(), "3");
 });
 
-Deno.test("cancelling a worker of HubBus returns its jobs before it resolves", async () => {
+Deno.test("cancelling a worker of HubBus fails its open attempts before it resolves", async () => {
   await using hub = await Served.start();
-  const jobs = hub.client().work("g");
+  const jobs = hub.client().work("g", undefined, { retries: 0 });
   await jobs.ready;
   await hub.publish("1", "2");
   const [done, open] = [await take(jobs), await take(jobs)];
   const acknowledged = done.ack();
   await jobs.return();
   await acknowledged;
-  assert.deepEqual(await hub.counts(), { waiting: 1, running: 0, retrying: 0, dead: 0, done: 1 });
+  assert.deepEqual(await hub.counts(), { waiting: 0, running: 0, retrying: 0, dead: 1, done: 1 });
   assert(open.signal.aborted);
   await assert.rejects(open.ack(), BusError);
   assert.deepEqual(await jobs.next(), { done: true, value: undefined });
