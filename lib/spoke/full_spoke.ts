@@ -118,9 +118,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
    * }
    * ```
    */
-  work<const Filter extends JobFilter<Events> = ">">(
+  work<const Filter extends JobFilter<Events> = undefined>(
     group: string,
-    filter: Filter | readonly Filter[] | undefined,
+    filter: Filter | readonly Filter[],
     handler: JobHandler<SelectedJob<Events, Filter>>,
     options?: JobWorkerOptions,
   ): JobWorker;
@@ -129,7 +129,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
    *
    * @param filter `@default those that the group has, and ">" if it is new`
    */
-  work<const Filter extends JobFilter<Events> = ">">(
+  work<const Filter extends JobFilter<Events> = undefined>(
     group: string,
     filter?: Filter | readonly Filter[],
     options?: WorkOptions,

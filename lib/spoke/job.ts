@@ -21,29 +21,24 @@ export class SpokeJob<Detail = unknown, Type extends string = string> extends Jo
   readonly type: Type = this.name.type as Type; // The filters of the group select the types.
 }
 
-/** A name or a filter that selects the jobs of a group. */
-export type JobFilter<Events> = DeclaredName<Events> | UndeclaredFilter<Events>;
+/** A name or a filter that selects the jobs of a group; `undefined` stands for those that it has. */
+export type JobFilter<Events> = DeclaredName<Events> | UndeclaredFilter<Events> | undefined;
 
-/** Whether a filter matches a type, segment by segment. */
-export type MatchesType<Filter, Type> = Filter extends ">" ? true
+/** `string` if a filter matches a type, segment by segment; otherwise `never`. */
+export type MatchingType<Filter, Type> = Filter extends ">" ? string
   : [Filter, Type] extends [`${infer Head}.${infer Rest}`, `${infer First}.${infer Others}`]
-    ? (Head extends First | "*" ? MatchesType<Rest, Others> : false)
-  : Type extends `${string}.${string}` ? false
-  : Filter extends "*" | Type | `${Type & string}:${string}` ? true
-  : false;
+    ? (Head extends First | "*" ? MatchingType<Rest, Others> : never)
+  : Type extends `${string}.${string}` ? never
+  : (Filter extends "*" | Type | `${Type & string}:${string}` ? string : never);
 
-/** The declared types that a filter selects. There are none for `AnyEvents`. */
-export type SelectedType<Events, Filter, Type extends keyof Events = keyof Events> = string extends Type ? never
-  : Type extends unknown
-    ? (Filter extends "*" | DeclaredName<Events, Type> ? Type : MatchesType<Filter, Type> extends true ? Type : never)
+/** The union of the jobs whose declared types a filter selects. There are none for `AnyEvents`. */
+export type DeclaredJob<Events, Filter, Type extends keyof Events = keyof Events> = string extends Type ? never
+  : Type extends
+    (Filter extends "*" | undefined | DeclaredName<Events, Type> ? string : never) | MatchingType<Filter, Type>
+    ? { value(): ExtractPayload<Events[Type]> } & SpokeJob<ExtractPayload<Events[Type]>, Type & string>
   : never;
 
-/** The job of each of these declared types. */
-export type DeclaredJob<Events, Type> = Type extends keyof Events & string
-  ? { value(): ExtractPayload<Events[Type]> } & SpokeJob<ExtractPayload<Events[Type]>, Type>
-  : never;
-
-/** The jobs that filters select: a union of the declared types. A filter that matches none has any payload. */
+/** The jobs that filters select. A filter that matches no declared type has any payload. */
 export type SelectedJob<Events, Filter> = Filter extends unknown
-  ? ([SelectedType<Events, Filter>] extends [never] ? SpokeJob : DeclaredJob<Events, SelectedType<Events, Filter>>)
+  ? ([DeclaredJob<Events, Filter>] extends [never] ? SpokeJob : DeclaredJob<Events, Filter>)
   : never;

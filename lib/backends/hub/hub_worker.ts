@@ -114,7 +114,7 @@ export class HubWorker implements ClientObserver {
     this.#joinRef = connection.request(join, (reply) => {
       if (reply.type === "__working") this.#handleJoin(reply.payload);
       else if (reply.type === "__error") this.#fail(toBusError(name, reply.payload));
-      else if (reply.type === "disconnect") this.#markJobsLost([...this.#activeJobs.values(), ...this.#settlingJobs]);
+      else if (reply.type === "disconnect") this.#markJobsLost();
     });
   }
 
@@ -134,8 +134,8 @@ export class HubWorker implements ClientObserver {
 
   async #leave(): Promise<void> {
     clearInterval(this.#pingTimer);
-    // The grace period of the jobs begins when the hub receives the request.
-    this.#markJobsLost([...this.#activeJobs.values()]);
+    // The grace period of the jobs begins when the hub receives the request, or the answers that abandon them.
+    this.#markJobsLost();
     const { connection } = this.#client;
     if (connection !== undefined) {
       // Requests are answered in order, so the answers to jobs are recorded first.
@@ -143,19 +143,19 @@ export class HubWorker implements ClientObserver {
       await waitAtMost(LEAVE_TIMEOUT_MS, left.catch(() => {}));
       connection.endRequest(this.#joinRef);
     }
-    this.#markJobsLost([...this.#activeJobs.values(), ...this.#settlingJobs]);
+    this.#markJobsLost();
     this.#client.observers.delete(this);
     this.#joined.resolve();
   }
 
   /** The hub gives back the jobs of a connection that has closed. */
-  #markJobsLost(jobs: readonly HubJob[]): void {
+  #markJobsLost(): void {
     const reason = new BusError(
       "conflict",
       `cannot answer a job of the group ${this.group}: its connection to ${this.#client.name} has closed, ` +
         "and the hub has given the job back",
     );
-    for (const job of jobs) this.#markJobLost(job, reason);
+    for (const job of [...this.#activeJobs.values(), ...this.#settlingJobs]) this.#markJobLost(job, reason);
   }
 
   #markJobLost(job: HubJob, reason: BusError): void {

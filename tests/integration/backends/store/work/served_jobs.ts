@@ -53,6 +53,23 @@ export function testServedJobs(kind: string, open: () => Promise<ServedBus>): vo
     assert.deepEqual(await findDeath(bus.groups), [2, "the worker vanished"]);
   });
 
+  test("a job dies when an uncaught error ends its program in each attempt", async ({ bus, args }) => {
+    await using hub = await HubProcess.start(...args);
+    // The first error leaves a loop. The second one is in a callback, so no code of the worker runs after it.
+    const takers = [
+      `for await (const job of spoke.work("g", "n", options)) job.json();`,
+      `spoke.work("g", "n", (job) => new Promise(() => setTimeout(() => job.json())), options);`,
+    ];
+    for (const taker of takers) {
+      const program = `import { Spoke } from "${import.meta.resolve("../../../../../lib/spoke/mod.ts")}";
+        const [spoke, options] = [new Spoke("${hub.url}"), { retries: 1, backoffMs: [1, 1] }];
+        ${taker}`;
+      await using worker = new Running([Deno.execPath(), "eval", program]);
+      assert.equal((await worker.status).code, 1);
+    }
+    assert.deepEqual(await findDeath(bus.groups), [2, "the worker vanished"]);
+  });
+
   test("a job dies when its 9P client is killed in each attempt", async ({ bus, args }) => {
     using directory = temporaryDirectory();
     const address = `unix:${directory.path}/s`;
