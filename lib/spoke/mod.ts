@@ -15,10 +15,9 @@
 export * from "./essentials.ts";
 export { formatPermissions, type TokenPermissions, type TopicPermissions } from "./permissions.ts";
 export { SpokeRelay } from "./relay.ts";
-// This class replaces the smaller one of `essentials.ts`.
-export { Spoke } from "./full_spoke.ts";
+// This `Spoke` replaces the smaller one of `essentials.ts`.
+export { type DeclaredJob, type JobFilter, type SelectedJob, Spoke, SpokeJob, type TypeMatch } from "./full_spoke.ts";
 export type { BaseSpoke } from "./spoke.ts";
-export type * from "./job.ts";
 export { BusEvent, type EventHeaders, type EventParts } from "../core/event/event.ts";
 export { Job, JobCancelledError } from "../core/work/job.ts";
 export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner } from "../core/work/job.ts";
