@@ -412,9 +412,8 @@ export function checkGroupName(name: string): void {
  * @throws {BusError} If a number is out of its range.
  */
 export function checkGroupSettings(group: string, { rate, limit, history, concurrency }: JobWorkerOptions): void {
-  const numbers = { "rate.jobs": rate?.jobs, limit, history, concurrency };
   const createError = (reason: string) => new BusError("invalid", `cannot work on the group ${group}: ${reason}`);
-  for (const [name, value] of Object.entries(numbers)) {
+  for (const [name, value] of Object.entries({ "rate.jobs": rate?.jobs, limit, history, concurrency })) {
     const min = name === "history" ? 0 : 1;
     if (value === undefined || value === null || (Number.isSafeInteger(value) && value >= min)) continue;
     throw createError(`${name} takes a whole number from ${min} on, not ${value}`);
