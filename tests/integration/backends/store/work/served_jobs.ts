@@ -57,8 +57,8 @@ export function testServedJobs(kind: string, open: () => Promise<ServedBus>): vo
     await using hub = await HubProcess.start(...args);
     // The first error leaves a loop. The second one is in a callback, so no code of the worker runs after it.
     const takers = [
-      `for await (const job of spoke.work("g", "n", options)) job.json();`,
-      `spoke.work("g", "n", (job) => new Promise(() => setTimeout(() => job.json())), options);`,
+      `for await (const job of spoke.work("g", ">", options)) job.json();`,
+      `spoke.work("g", ">", (job) => new Promise(() => setTimeout(() => job.json())), options);`,
     ];
     for (const taker of takers) {
       const program = `import { Spoke } from "${import.meta.resolve("../../../../../lib/spoke/mod.ts")}";
