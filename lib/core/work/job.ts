@@ -160,7 +160,7 @@ export interface JobOwner {
  * import assert from "node:assert/strict";
  *
  * await using bus = new MemoryBus();
- * bus.work("resize", "image.>", (job) => `${job.text()} in attempt ${job.attempt}`);
+ * await bus.work("resize", "image.>", (job) => `${job.text()} in attempt ${job.attempt}`).ready;
  * assert.equal((await bus.request("image.new", "cat.png")).text(), "cat.png in attempt 1");
  * ```
  */
