@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { type LeaseAction, shortenReason } from "../../../core/work/job.ts";
 import { JOB_STATES, type JobDetails, type JobStatus, type WorkGroups } from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
@@ -10,7 +11,7 @@ import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
-import { checkMayWork, mayReadAddresses } from "../../auth/client_access.ts";
+import { checkMayWork, mayManageSchedule, mayReadAddresses } from "../../auth/client_access.ts";
 import { createSizedResponse, createUncachedResponse } from "../../http/app.ts";
 import { type BodyLimits, readBody } from "../../http/event_message.ts";
 import type { Input } from "../api/operation.ts";
@@ -63,7 +64,8 @@ export class WorkRoutes {
     router.add(LIST_WORKERS, (context, input) => this.#listWorkers(authorizeGroup(context, input)));
     router.add(TAKE_JOB, (context, input) => this.#jobs.take(authorizeGroup(context, input), input));
     router.add(GET_JOB, async (context, input) => {
-      const job = await this.#findJob(authorizeGroup(context, input), input.query.id);
+      const job = await findOwnJob(context, input) ??
+        await this.#findJob(authorizeGroup(context, input), input.query.id);
       return createJsonResponse<typeof JOB_DETAILS>(job);
     });
     router.add(GET_JOB_PAYLOAD, (context, input) => this.#readPayload(authorizeGroup(context, input), input.query.id));
@@ -217,6 +219,18 @@ export class WorkRoutes {
 function authorizeGroup(context: RequestContext, { params: { group } }: { params: { group: string } }): GroupRequest {
   checkMayWork(context.access, group);
   return { ...context, group };
+}
+
+/**
+ * Looks a job up for its publisher, if that may not work in the group. It omits the workers' names and output, and the
+ * further lines of the reason, which quote the output. No error shows whether the group exists.
+ */
+async function findOwnJob({ access, bus }: RequestContext, { params: { group }, query }: Input<typeof GET_JOB>) {
+  if (access?.mayWork(group) !== false) return undefined;
+  const job = await bus.groups?.job(group, query.id).catch(() => undefined);
+  if (job === undefined || !mayManageSchedule(access, bus, job.headers?.[PUBLISHED_BY])) return undefined;
+  const attempts = job.attempts.map((attempt) => ({ ...attempt, worker: "", output: "", skipped: 0 }));
+  return { ...job, worker: undefined, reason: job.reason?.split("\n")[0], attempts };
 }
 
 /** Combines the parameters of an action with its body, which is the output or the reason of an answer. */
