@@ -10,6 +10,7 @@
 import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { computeBackoffMs, waitAtMost, waitForAbort } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
 import { limitDeduplication } from "../bus/publish/options.ts";
@@ -49,7 +50,7 @@ export interface LinkOptions {
   readonly cursor?: SubscribeOptions["cursor"];
   /** Closes the link when aborted, also one that has not begun. */
   readonly signal?: AbortSignal;
-  /** Receives messages for the operator, such as that a bus is unreachable. */
+  /** Receives messages for the operator, such as that a bus is unreachable. `@default {console.error}` */
   readonly log?: (message: string) => void;
 }
 
@@ -147,7 +148,7 @@ interface CopyOptions extends LinkOptions {
 
 /** Copies events until the signal is aborted. */
 async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): Promise<void> {
-  const { log = () => {} } = options;
+  const { log } = guardCallbacks(options);
   const failure = new AbortController();
   const signal = AbortSignal.any([options.signal, failure.signal]);
   const transfers = new Transfers({
@@ -170,7 +171,7 @@ async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): 
 
 /** Transfers the events of the source. Subscribes again when the source fails. */
 async function followSource(source: LinkEnd, transfers: Transfers, options: CopyOptions): Promise<void> {
-  const { filter = ">", cursor, signal, onReady, log = () => {} } = options;
+  const { filter = ">", cursor, signal, onReady, log } = guardCallbacks(options);
   const aborted = waitForAbort(signal);
   let state: "new" | "there" | "away" = "new";
   for (let failures = 0; !signal.aborted;) {

@@ -5,6 +5,7 @@
  */
 import type { Bus } from "../../core/bus/bus.ts";
 import type { DropLog } from "../../platform/network/drop_log.ts";
+import type { Log } from "../../platform/runtime/callbacks.ts";
 import type { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
 import type { ClientLimiter } from "../auth/limiter.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";
@@ -23,8 +24,8 @@ export interface HubContext {
   readonly bus: Bus;
   /** Pings the bus, and publishes to it with a timeout. */
   readonly monitor: BusMonitor;
-  /** The options of the hub. */
-  readonly options: HubOptions;
+  /** The options of the hub. Their callbacks never throw. */
+  readonly options: HubOptions & { readonly log: Log };
   /** Logs why the hub has closed a connection. */
   readonly logDrop: DropLog;
   /** Limits of each client. */

@@ -9,6 +9,7 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import type { ByteStream } from "../../platform/network/byte_stream.ts";
+import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 import { createDenoPeer } from "../http/transports/deno.ts";
@@ -82,7 +83,7 @@ export interface HubHandler extends HubControls {
  */
 export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}): Promise<HubHandler> {
   const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
-  const { maxMessageBytes = 1024 * 1024, log = () => {} } = options;
+  const { maxMessageBytes = 1024 * 1024, log, onRefused } = guardCallbacks(options);
   const loopback = tokens === undefined && !anonymous;
   const remedy = "its program can pass tokens, or anonymous: true";
   const proxyRemedy = loopback ? remedy : undefined;
@@ -92,7 +93,7 @@ export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}
     // A server listens at every address unless the program names one.
     if (!loopback || isLoopback(peer.address ?? "localhost")) return await server.handle(request, peer);
     const reason = `this hub serves only its own machine; ${remedy}`;
-    options.onRefused?.(reason);
+    onRefused?.(reason);
     return new Response(`${reason}\n`, { status: 403 });
   };
   let upgraded: WsConnections | undefined;

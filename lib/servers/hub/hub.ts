@@ -31,6 +31,7 @@ import { validatePayload } from "../../core/event/payload.ts";
 import { computeBackoffMs, waitAtMost } from "../../platform/async/timers.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { createDropLog } from "../../platform/network/drop_log.ts";
+import { guardCallbacks, runGuarded } from "../../platform/runtime/callbacks.ts";
 import { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { Access } from "../auth/access.ts";
@@ -47,7 +48,7 @@ import { BacklogBudget } from "./delivery/send_queue.ts";
 import type { AddConnectionOptions, HubConnection, HubOptions } from "./options.ts";
 import { Presence } from "./presence.ts";
 import { ClientRequests } from "./session/requests.ts";
-import { ClientSession, invokeCallback } from "./session/session.ts";
+import { ClientSession } from "./session/session.ts";
 import { HubCounters, type HubStats } from "./stats.ts";
 import { type HubSocket, SocketAdapter } from "./transports/socket.ts";
 
@@ -85,7 +86,6 @@ const MIN_BACKLOG_QUEUES = 4;
 export class Hub {
   /** Resolves once the hub cannot miss an event published from then on. Rejects if it cannot subscribe to the bus. */
   readonly ready: Promise<void>;
-  readonly #options: HubOptions;
   readonly #context: HubContext;
   readonly #fanOut: FanOut;
   readonly #retentionReader: Disposable | undefined;
@@ -109,8 +109,8 @@ export class Hub {
    *
    * @param bus the bus to serve; the caller closes it
    */
-  constructor(bus: Bus, options: HubOptions = {}) {
-    this.#options = options;
+  constructor(bus: Bus, hubOptions: HubOptions = {}) {
+    const options = guardCallbacks(hubOptions);
     const { maxQueueBytes = 1024 * 1024, maxMessageBytes = 1024 * 1024, maxSubscriptions = 10_000 } = options;
     const backlogBudget = new BacklogBudget(Math.max(MAX_BACKLOG_BYTES, MIN_BACKLOG_QUEUES * maxQueueBytes));
     this.#context = {
@@ -186,7 +186,7 @@ export class Hub {
       () => this.removeConnection(socket),
       () => client.backpressure,
     );
-    invokeCallback(this.#options, () => this.#options.onConnect?.(session));
+    this.#context.options.onConnect?.(session);
     if (this.#isClosed) session.close(1001, "the hub is ending");
     if (this.#context.monitor.isUnsubscribed) session.close(1013, "the hub cannot reach its bus: connect again later");
     return session;
@@ -206,7 +206,7 @@ export class Hub {
         removeConnection();
       });
     }
-    invokeCallback(this.#options, () => this.#options.onDisconnect?.(session));
+    this.#context.options.onDisconnect?.(session);
   }
 
   /**
@@ -396,7 +396,7 @@ export class Hub {
 
   /** Reports removed events to the clients that would have received them, or to all if their topics are unknown. */
   #reportGap(gap: GapError): void {
-    this.#options.log?.(gap.message);
+    this.#context.options.log(gap.message);
     const receivers = this.#fanOut.skip(gap.topics ?? []);
     const { position } = this.#fanOut;
     for (const { session } of this.#clients.values()) {
@@ -409,13 +409,15 @@ export class Hub {
    * unknown.
    */
   #reportUnreadable(error: UnreadableEventError): void {
-    this.#options.log?.(error.message);
+    this.#context.options.log(error.message);
     const receivers = this.#fanOut.skip(error.event === undefined ? [] : [error.event.topic]);
     const { position } = this.#fanOut;
     const sessions = error.event === undefined
       ? Array.from(this.#clients.values(), ({ session }) => session)
       : receivers.keys();
-    for (const session of sessions) invokeCallback(this.#options, () => session.deliverUnreadable(error, position));
+    for (const session of sessions) {
+      runGuarded(this.#context.options.log, () => session.deliverUnreadable(error, position));
+    }
   }
 }
 

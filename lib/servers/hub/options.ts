@@ -92,7 +92,7 @@ export interface HubOptions {
   readonly onSubscribe?: (connection: HubConnection, filter: string) => void;
   /** Called when the hub has closed a connection that reads too slowly, with the bytes that were queued for it. */
   readonly onBackpressure?: (connection: HubConnection, queuedBytes: number) => void;
-  /** Receives messages for the operator, as sentences. Without it they are dropped. */
+  /** Receives messages for the operator, and the errors of the callbacks. `@default {console.error}` */
   readonly log?: (message: string) => void;
 }
 

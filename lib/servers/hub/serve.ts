@@ -8,6 +8,7 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
 import type { Certificate } from "../../platform/network/listener.ts";
+import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { serveOnDeno } from "../http/transports/deno.ts";
 import type { HttpServer } from "../http/transports/transport.ts";
 import type { WsConnections } from "../http/transports/ws.ts";
@@ -128,7 +129,8 @@ const HANDOVER_MS = 3000;
  * ```
  */
 export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise<ServedHub> {
-  const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [], log = () => {} } = options;
+  const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [] } = options;
+  const { log } = guardCallbacks(options);
   const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;
   if (transport === "deno") requireDeno("serve a hub on the transport deno", "leave out the option transport");
   const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;

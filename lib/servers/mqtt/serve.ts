@@ -10,6 +10,7 @@ import { closeStream, type DuplexStream } from "../../platform/network/byte_stre
 import { createDropLog, type DropLog, formatDrop } from "../../platform/network/drop_log.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { ServerListener } from "../../platform/network/listener.ts";
+import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
 import { ClientAccess } from "../auth/client_access.ts";
@@ -87,7 +88,8 @@ const TIMEOUT_CHECK_INTERVAL_MS = 1000;
  * ```
  */
 export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
-  const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false, log = () => {} } = options;
+  const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false } = options;
+  const { log, onReport } = guardCallbacks(options);
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;
   const originPolicy = createOriginPolicy("MQTT", { ...options, hostname, port });
   const capabilities = await probeCapabilities(bus);
@@ -117,12 +119,12 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     filters: new FilterQuota(Math.max(MAX_FILTERS, MIN_CLIENTS_IN_FILTER_QUOTA * maxSubscriptions), () => clients),
     logIn: (password: string | undefined) => logIn(access, password),
     warn: throttleLog(log),
-    report: options.onReport ?? (() => {}),
+    report: onReport ?? (() => {}),
   };
   const http = new WsConnections({ isSecure: tls !== undefined, maxMessageBytes, log });
   const app = createWebSocketApp(originPolicy, host.report, log);
   // `onReport` asks for every refusal, and the log has only one of a kind in a minute.
-  const dropLog: DropLog = options.onReport ? (...drop) => host.report(formatDrop(...drop)) : createDropLog(log);
+  const dropLog: DropLog = onReport ? (...drop) => host.report(formatDrop(...drop)) : createDropLog(log);
   let closed: Promise<void> | undefined;
   const serve = async (connection: DuplexStream) => {
     if (closed !== undefined) return closeStream(connection);

@@ -7,6 +7,7 @@ import type { Bus } from "../../core/bus/bus.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { runAcceptLoop } from "../../platform/network/accept.ts";
 import { isLoopback } from "../../platform/network/address.ts";
+import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { formatNinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { requireDeno } from "../shared/runtime.ts";
 import { listenAt, type NinepListener } from "./server/listen.ts";
@@ -47,7 +48,7 @@ export interface ServeNinepOptions {
   readonly maxFids?: number;
   /** The result of `startRetention` for the bus. `stats` reports whether it is behind. */
   readonly retention?: { readonly isBehind: boolean };
-  /** Receives messages for the operator, such as that the server refuses connections. */
+  /** Receives messages for the operator, such as that the server refuses connections. `@default {console.error}` */
   readonly log?: (message: string) => void;
 }
 
@@ -118,7 +119,7 @@ export function serveOnListeners(
   listening: readonly NinepListener[],
   options: Omit<ServeNinepOptions, "listen" | "mode" | "anonymous"> & Pick<NinepServerOptions, "trace">,
 ): ServedNinep {
-  const { maxConnections = 1000, maxFids, trace, retention, log = () => {} } = options;
+  const { maxConnections = 1000, maxFids, trace, retention, log } = guardCallbacks(options);
   const tree = new EventTree(bus, {
     stats: () => ({
       connections: server.connections,

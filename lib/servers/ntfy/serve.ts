@@ -5,6 +5,7 @@
  */
 import type { Bus } from "../../core/bus/bus.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
+import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
 import { serveOnWs } from "../http/transports/ws.ts";
 import {
@@ -48,8 +49,8 @@ export type ServedNtfy = Served;
  * ```
  */
 export function serveNtfy(bus: Bus, options: ServeNtfyOptions = {}): ServedNtfy {
-  const { hostname = "127.0.0.1", port = 2586, tls, tokens, anonymous = false, log = () => {} } = options;
-  const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, onReport = () => {} } = options;
+  const { hostname = "127.0.0.1", port = 2586, tls, tokens, anonymous = false } = options;
+  const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, log, onReport = () => {} } = guardCallbacks(options);
   const originPolicy = createOriginPolicy("ntfy", { ...options, hostname, port });
   const { limiter = new ClientLimiter({ maxConnections, log }) } = options;
   const server = new NtfyServer({ bus, tokens, anonymous, limiter, originPolicy, maxMessageBytes, onReport, log });

@@ -62,7 +62,7 @@ export interface ServeOptions {
    * @default one with the default limits
    */
   readonly limiter?: ClientLimiter;
-  /** Receives messages for the operator, such as that the server refuses connections. */
+  /** Receives messages for the operator, such as that the server refuses connections. `@default {console.error}` */
   readonly log?: (message: string) => void;
   /** Receives a sentence when the server refuses something that a client sends. */
   readonly onReport?: (message: string) => void;

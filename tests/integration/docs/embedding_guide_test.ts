@@ -33,9 +33,9 @@ Deno.test("the programs of the guide to embedding run", async (t) => {
       using sleeper = await RawWebSocket.connect(port, { headers: { origin: `http://127.0.0.1:${port}` } });
       await sleeper.subscribe("flood");
       let warning: string | undefined;
-      server.stderr.next().then((line) => warning = line ?? "");
+      server.stderr.take(2).then((lines) => warning = lines.sort().join("\n"));
       while (warning === undefined) await spoke.publish("flood", "x".repeat(100_000));
-      assert.match(warning, /^closed client 2: \d+ bytes behind$/);
+      assert.match(warning, /^closed client 2: \d+ bytes behind\nollie: closed connection 2\b/);
     });
   }
 

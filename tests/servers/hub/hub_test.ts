@@ -5,6 +5,7 @@ import { QueuedEvent } from "../../../lib/core/bus/subscription/queued.ts";
 import { Hub } from "../../../lib/servers/hub/hub.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { BusError, type BusEvent, MemoryBus, type Subscription } from "../../../mod.ts";
+import { captureConsole } from "../../support/console.ts";
 import { until, within } from "../../support/deadline.ts";
 import { measuredBy } from "../../support/garbage.ts";
 import { HeldSocket, memoryHub } from "./held_socket.ts";
@@ -72,6 +73,34 @@ Deno.test("the hub calls back when a client connects, subscribes, disconnects or
   assert.equal(quick.ended, undefined);
   const { connections, subscriptions, queuedBytes, slowConsumers } = hub.stats;
   assert.deepEqual([connections, subscriptions, queuedBytes, slowConsumers], [0, 0, 0, 1]);
+});
+
+Deno.test("a hub without a log reports the errors of its callbacks on the console, and continues", async () => {
+  using errors = captureConsole("error");
+  await using scene = await memoryHub({
+    maxQueueBytes: 10_000,
+    onConnect: () => Promise.reject(new Error("rejected")),
+    onBackpressure: () => assert.fail("thrown"),
+  });
+  const socket = new HeldSocket();
+  scene.hub.addConnection(socket);
+  socket.subscribe("n");
+  while (socket.ended === undefined) await scene.hub.publish("n", "x".repeat(5000));
+  assert.match(
+    errors.messages.join("\n"),
+    /^ollie: onConnect failed: .*rejected[^]*^ollie: onBackpressure failed: .*thrown/m,
+  );
+});
+
+Deno.test("a server whose log and onRefused throw still refuses the request, and reports both", async () => {
+  using errors = captureConsole("error");
+  await using bus = new MemoryBus();
+  const options = { log: () => assert.fail("no disk"), onRefused: () => assert.fail("thrown") };
+  await using hub = await serveHub(bus, { port: 0, ...options });
+  const response = await fetch(`${hub.url}/pub/color`, { method: "POST", headers: { origin: "https://example.com" } });
+  await response.body?.cancel();
+  assert.equal(response.status, 403);
+  assert.match(errors.messages.join("\n"), /onRefused failed: .*thrown[^]*no disk/);
 });
 
 Deno.test("a socket holds at most 64 KiB or one frame, and sends every event in the end", async () => {

@@ -8,6 +8,7 @@
 import type { BusEvent } from "../../../core/event/event.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { measureStoredEvent } from "../../store/event_table.ts";
 import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
@@ -35,7 +36,7 @@ const PER_TOPIC_UNSUPPORTED =
  */
 export async function limitStream(stream: Stream, options: RetentionOptions, copies?: SideStream): Promise<void> {
   const { name, manager } = stream;
-  const { log, ...policy } = options;
+  const { log, ...policy } = guardCallbacks(options);
   const createError = (reason: string) =>
     new BusError("unsupported", `cannot limit the stream ${JSON.stringify(name)}: ${reason}`);
   // No rule can follow one for all topics.
@@ -63,7 +64,7 @@ export async function limitStream(stream: Stream, options: RetentionOptions, cop
   const newConfig = { ...config, discard: DiscardPolicy.Old };
   for (const [field, value] of limits) {
     if (value !== undefined) newConfig[field] = value;
-    else if (config[field] > 0) log?.(`the stream ${name} also has the limit ${field}; "nats stream edit" removes it`);
+    else if (config[field] > 0) log(`the stream ${name} also has the limit ${field}; "nats stream edit" removes it`);
   }
   // The server refuses to remember an id for longer than its message.
   if (newConfig.max_age > 0) newConfig.duplicate_window = Math.min(newConfig.duplicate_window, newConfig.max_age);

@@ -8,6 +8,7 @@
  */
 import type { Position } from "../../../core/bus/position/position.ts";
 import { sleep } from "../../../platform/async/timers.ts";
+import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import type { PruneRun, RunOptions } from "./pruning.ts";
 import { listRules, type PrunePolicy, type Rule } from "./rules.ts";
@@ -63,7 +64,7 @@ const BEHIND_WARNING =
 
 /** Limits and options of `startRetention`. */
 export interface RetentionOptions extends PrunePolicy {
-  /** Receives messages for the operator, such as that events cannot be removed. The next attempt follows. */
+  /** Receives messages for the operator, such as that events cannot be removed. `@default {console.error}` */
   readonly log?: (message: string) => void;
 }
 
@@ -115,7 +116,8 @@ export class RetentionLoop implements Retention {
   /** The last message in the log, which is not repeated. */
   #warning: string | undefined;
 
-  constructor(target: RetentionTarget, { log = () => {}, ...policy }: RetentionOptions) {
+  constructor(target: RetentionTarget, options: RetentionOptions) {
+    const { log, ...policy } = guardCallbacks(options);
     this.#target = target;
     this.#rules = listRules(policy);
     this.#log = log;

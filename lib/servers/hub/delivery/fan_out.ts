@@ -14,9 +14,10 @@ import type { BusEvent } from "../../../core/event/event.ts";
 import { SubscriptionIndex } from "../../../core/filter/subscription_index.ts";
 import { isTimeSliceOver, queueMacrotask } from "../../../platform/async/event_loop.ts";
 import { FairQueue, getClient, LARGE_MESSAGE_BYTES } from "../../../platform/async/fair_share.ts";
+import { runGuarded } from "../../../platform/runtime/callbacks.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import type { HubContext } from "../context.ts";
-import { type ClientSession, invokeCallback } from "../session/session.ts";
+import type { ClientSession } from "../session/session.ts";
 import { DeliveryGroup } from "./frames.ts";
 
 /**
@@ -189,7 +190,7 @@ export class FanOut {
   #bufferEvent(event: BusEvent): number {
     const receivers = this.#index.match(event.topic);
     if (receivers.length === 0) return 0;
-    const encoded = invokeCallback(this.#context.options, () => this.#context.frameCache.event(event));
+    const encoded = runGuarded(this.#context.options.log, () => this.#context.frameCache.event(event));
     if (encoded === undefined) return 0;
     if (this.#pendingGroup === undefined || this.#receivers !== receivers) {
       this.distribute();
@@ -210,7 +211,7 @@ export class FanOut {
     // Sessions that close must not stay in memory until the next event.
     this.#receivers = [];
     for (const session of receivers) {
-      invokeCallback(this.#context.options, () => session.deliver(group));
+      runGuarded(this.#context.options.log, () => session.deliver(group));
     }
   }
 

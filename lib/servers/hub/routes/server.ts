@@ -15,6 +15,7 @@ import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { AddressRange } from "../../../platform/network/address.ts";
 import { createOverloadError, HttpError } from "../../../platform/network/http_error.ts";
+import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
@@ -118,8 +119,9 @@ export class HubServer {
   #onAllClosed: (() => void) | undefined;
 
   /** @throws {BusError} If one of `trustedProxies` is not an address. */
-  constructor(bus: Bus, originPolicy: OriginPolicy, options: HubHandlerOptions) {
-    const { tokens, anonymous = false, trustedProxies = [], maxMessageBytes = 1024 * 1024, log = () => {} } = options;
+  constructor(bus: Bus, originPolicy: OriginPolicy, handlerOptions: HubHandlerOptions) {
+    const options = guardCallbacks(handlerOptions);
+    const { tokens, anonymous = false, trustedProxies = [], maxMessageBytes = 1024 * 1024, log } = options;
     const app = createApp<TextSocket>({ ...options, originPolicy, log });
     this.#proxies = trustedProxies.map(parseProxy);
     this.#bus = bus;

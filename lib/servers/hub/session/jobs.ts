@@ -226,7 +226,7 @@ export class SessionJobs {
   }
 
   #logFailure(group: string, error: unknown): void {
-    this.#context.options.log?.(`cannot give back the jobs of the group ${group}: ${errorMessage(error)}`);
+    this.#context.options.log(`cannot give back the jobs of the group ${group}: ${errorMessage(error)}`);
   }
 
   /** Confirms a `__work`. The client needs the limit to split the output of its jobs. */

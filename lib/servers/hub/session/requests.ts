@@ -360,7 +360,7 @@ export class ClientRequests implements FilterOwner {
     }
     if (!isRefusal(error)) {
       // This is a bug in the hub. The other clients stay connected.
-      this.#context.options.log?.(`internal error: ${errorStack(error)}`);
+      this.#context.options.log(`internal error: ${errorStack(error)}`);
       return this.session.close(1011, "the hub has failed to handle a message");
     }
     const requestTopic = envelope && getRequestTopic(envelope);

@@ -11,7 +11,6 @@ import type { Job } from "../../../core/work/job.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import type { ErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
-import { errorStack } from "../../../platform/runtime/errors.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import {
@@ -35,7 +34,7 @@ import {
   type MetadataLevel,
 } from "../delivery/frames.ts";
 import { SendQueue } from "../delivery/send_queue.ts";
-import type { HubConnection, HubOptions } from "../options.ts";
+import type { HubConnection } from "../options.ts";
 import type { HubSocket, SocketAdapter } from "../transports/socket.ts";
 import type { SentEvents } from "./sent_events.ts";
 
@@ -194,7 +193,7 @@ export class ClientSession implements HubConnection {
   /** Reports a subscription to the caller of the hub. */
   reportSubscribed(filter: string): void {
     const { options } = this.#context;
-    invokeCallback(options, () => options.onSubscribe?.(this, filter));
+    options.onSubscribe?.(this, filter);
   }
 
   /**
@@ -267,7 +266,7 @@ export class ClientSession implements HubConnection {
     this.#context.counters.slowConsumers++;
     const { queuedBytes } = this;
     this.close(1013, reason);
-    invokeCallback(this.#context.options, () => this.#context.options.onBackpressure?.(this, queuedBytes));
+    this.#context.options.onBackpressure?.(this, queuedBytes);
   }
 
   #push(frame: Frame): void {
@@ -379,19 +378,5 @@ export class ClientSession implements HubConnection {
    */
   sendSubscribed({ topic, ref, until }: SubscribeRequest, position?: Position): void {
     this.sendControl("__subscribed", { topic, ref, position, until: typeof until === "object" ? until.before : until });
-  }
-}
-
-/**
- * Runs an action that may call the caller's code. Logs its errors; other connections are unaffected.
- *
- * @returns `undefined` if the action threw
- */
-export function invokeCallback<Result>(options: HubOptions, callback: () => Result): Result | undefined {
-  try {
-    return callback();
-  } catch (error) {
-    options.log?.(`internal error: ${errorStack(error)}`);
-    return undefined;
   }
 }
