@@ -119,8 +119,8 @@ cronerLoader.load = async () => {
  * programs. Most also drop other permissions that they do not need.
  *
  * @param args the words after `ollie`
- * @returns the exit status: 0, 1 if something failed, 2 if the command line was wrong, 124 after `--timeout`, 130 after
- * an interrupt
+ * @returns the exit status: 0, 1 if something failed, 2 if the command line was wrong, 124 after `--timeout`, and 128
+ * plus the number of a signal that has stopped the subcommand
  *
  * @example
  * ```ts
@@ -210,11 +210,10 @@ async function printAndSucceed(text: string): Promise<number> {
 if (import.meta.main) {
   // `ollie pub -d` waits for no input, and loading the C library would make it take a millisecond longer.
   const isShortLived = Deno.args[0] === "pub" && Deno.args.includes("-d");
-  if (!isShortLived || Deno.pid === 1) {
-    const { exitOnSignals, keepIgnoringSighup } = await import("./lib/cli/signals.ts");
-    keepIgnoringSighup();
-    // A signal ends process 1 only if the process listens for it.
-    if (Deno.pid === 1) exitOnSignals();
-  }
-  Deno.exit(await main(Deno.args));
+  if (isShortLived && Deno.pid !== 1) Deno.exit(await main(Deno.args));
+  const { exitOnSignals, exitProcess, keepIgnoringSighup } = await import("./lib/cli/signals.ts");
+  keepIgnoringSighup();
+  // A signal ends process 1 only if the process listens for it.
+  if (Deno.pid === 1) exitOnSignals();
+  exitProcess(await main(Deno.args));
 }

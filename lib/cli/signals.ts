@@ -5,11 +5,11 @@
  */
 import { LIBC_PATH } from "../platform/runtime/libc.ts";
 
-/** Exit status after an interrupt, as in shells. */
-export const EXIT_INTERRUPTED = 130;
+/** Signals that end a program without listeners for them, and the exit status that a shell then reports. */
+const EXIT_STATUSES = [["SIGHUP", 129], ["SIGINT", 130], ["SIGQUIT", 131], ["SIGTERM", 143]] as const;
 
-/** Signals that end a program without listeners for them, with their numbers. */
-const TERMINATING_SIGNALS = [["SIGHUP", 1], ["SIGINT", 2], ["SIGQUIT", 3], ["SIGTERM", 15]] as const;
+/** Maximum time until a signal that this process has sent to itself ends it, in milliseconds. */
+const DELIVERY_TIMEOUT_MS = 5000;
 
 /**
  * Time in which the same signal counts once, in milliseconds. At Ctrl-C, the terminal sends SIGINT to all of its
@@ -17,52 +17,60 @@ const TERMINATING_SIGNALS = [["SIGHUP", 1], ["SIGINT", 2], ["SIGQUIT", 3], ["SIG
  */
 const DEBOUNCE_MS = 250;
 
-/** Number of listeners of a subcommand, by signal. */
-const listenerCounts = new Map<Deno.Signal, number>();
+/** The listeners of a subcommand, with their signals. */
+const activeListeners = new Map<Disposable, Deno.Signal>();
+
+/** Returns the exit status of a subcommand whose work a signal has cut short. */
+export function toSignalStatus(signal: Deno.Signal): number {
+  return EXIT_STATUSES.find(([other]) => other === signal)?.[1] ?? 1;
+}
 
 /**
- * Waits for a signal. The next signal has its usual effect, unless it is a forwarded copy of the first one.
- *
- * @param signals the signals to wait for
+ * Returns the exit status of a stopped subcommand that has no end of its own, such as a server. SIGTERM is its regular
+ * end, and Docker takes any status but 0 for a failure.
  */
-export function waitForSignal(signals: readonly Deno.Signal[] = ["SIGINT", "SIGTERM"]): Promise<Deno.Signal> {
+export function toServiceStatus(signal: Deno.Signal): number {
+  return signal === "SIGTERM" ? 0 : toSignalStatus(signal);
+}
+
+/**
+ * Ends this process. If the status stands for a signal, that signal ends it: after Ctrl-C, a shell continues its script
+ * if the command has exited by itself, even with 130.
+ */
+export function exitProcess(status: number): never {
+  const [signal] = EXIT_STATUSES.find(([, other]) => other === status) ?? [];
+  // Process 1 and a process of Windows cannot end by a signal.
+  if (signal !== undefined && Deno.pid !== 1 && Deno.build.os !== "windows") {
+    // Backends release their files and connections in earlier listeners.
+    addEventListener("unload", () => {
+      for (const listener of activeListeners.keys()) listener[Symbol.dispose]();
+      Deno.kill(Deno.pid, signal);
+      // Deno performs the default action in another thread.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, DELIVERY_TIMEOUT_MS);
+    });
+  }
+  Deno.exit(status);
+}
+
+/**
+ * Waits for SIGINT or SIGTERM, after which a subcommand finishes its current work.
+ *
+ * @param onRepeat called for each further one, unless that is a forwarded copy of the first. By default, the process ends
+ */
+export function waitForSignal(
+  onRepeat = (signal: Deno.Signal): void => exitProcess(toSignalStatus(signal)),
+): Promise<Deno.Signal> {
   const { promise, resolve } = Promise.withResolvers<Deno.Signal>();
-  const listeners = signals.map((signal) => {
-    return { signal, listener: onSignal(signal, () => resolve(signal)) };
-  });
-  promise.then((first) => {
-    for (const { signal, listener } of listeners) {
-      if (signal === first) Deno.unrefTimer(setTimeout(() => listener[Symbol.dispose](), DEBOUNCE_MS));
-      else listener[Symbol.dispose]();
-    }
-  });
+  let first: { readonly signal: Deno.Signal; readonly time: number } | undefined;
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    onSignal(signal, () => {
+      const time = performance.now();
+      first ??= { signal, time };
+      if (signal === first.signal && time - first.time <= DEBOUNCE_MS) resolve(signal);
+      else onRepeat(signal);
+    });
+  }
   return promise;
-}
-
-/** Signals that end a subcommand in two steps, until this object is disposed of. */
-export interface StopSignals extends Disposable {
-  /** Aborted by the first SIGINT or SIGTERM, with its name as the reason. The subcommand finishes its current work. */
-  readonly stopped: AbortSignal;
-  /** Aborted by the second one: the subcommand cancels its current work. */
-  readonly cancelled: AbortSignal;
-}
-
-/** Listens for the signals that end a subcommand in two steps. */
-export function listenForStopSignals(): StopSignals {
-  const stop = new AbortController();
-  const cancel = new AbortController();
-  let stoppedAt = 0;
-  const receive = (signal: Deno.Signal) => {
-    if (!stop.signal.aborted) {
-      stoppedAt = performance.now();
-      stop.abort(signal);
-    } else if (signal !== stop.signal.reason || performance.now() - stoppedAt > DEBOUNCE_MS) {
-      cancel.abort(signal);
-    }
-  };
-  const listeners = new DisposableStack();
-  for (const signal of ["SIGINT", "SIGTERM"] as const) listeners.use(onSignal(signal, () => receive(signal)));
-  return { stopped: stop.signal, cancelled: cancel.signal, [Symbol.dispose]: () => listeners.dispose() };
 }
 
 /**
@@ -72,16 +80,13 @@ export function listenForStopSignals(): StopSignals {
  */
 export function onSignal(signal: Deno.Signal, listener: () => void): Disposable {
   Deno.addSignalListener(signal, listener);
-  listenerCounts.set(signal, (listenerCounts.get(signal) ?? 0) + 1);
-  let isListening = true;
-  return {
+  const registration = {
     [Symbol.dispose]() {
-      if (!isListening) return;
-      isListening = false;
-      Deno.removeSignalListener(signal, listener);
-      listenerCounts.set(signal, (listenerCounts.get(signal) ?? 0) - 1);
+      if (activeListeners.delete(registration)) Deno.removeSignalListener(signal, listener);
     },
   };
+  activeListeners.set(registration, signal);
+  return registration;
 }
 
 /** The number of SIGHUP, and the two actions of a signal that are not a handler. */
@@ -121,9 +126,9 @@ function getSighupHandler(): bigint | undefined {
  * container, if the process does not listen for it. The exit status is 128 and the number of the signal, as in shells.
  */
 export function exitOnSignals(): void {
-  for (const [signal, number] of TERMINATING_SIGNALS) {
+  for (const [signal, status] of EXIT_STATUSES) {
     Deno.addSignalListener(signal, () => {
-      if (!listenerCounts.get(signal)) Deno.exit(128 + number);
+      if (![...activeListeners.values()].includes(signal)) Deno.exit(status);
     });
   }
 }

@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 async function run(script: string): Promise<{ readonly code: number; readonly stdout: string }> {
   const signals = new URL("../../lib/cli/signals.ts", import.meta.url).href;
   const module = `
-    import { exitOnSignals, waitForSignal, listenForStopSignals } from ${JSON.stringify(signals)};
+    import { exitOnSignals, waitForSignal } from ${JSON.stringify(signals)};
     let now = 0;
     performance.now = () => now;
     async function receive(signal) {
@@ -30,11 +30,12 @@ for (
   const effect = isCancelled ? "cancels" : "has no effect";
   Deno.test(`${second} ${effect} if it comes ${time} ms after SIGINT`, async () => {
     const { stdout } = await run(`
-      const { stopped, cancelled } = listenForStopSignals();
+      let isCancelled = false;
+      const first = waitForSignal(() => isCancelled = true);
       await receive("SIGINT");
       now = ${time};
       await receive("${second}");
-      console.log(stopped.reason, cancelled.aborted);
+      console.log(await first, isCancelled);
       Deno.exit();`);
     assert.equal(stdout, `SIGINT ${isCancelled}\n`);
   });

@@ -7,7 +7,7 @@
  * @module
  */
 import { printError } from "../../lib/cli/output/failure.ts";
-import { waitForSignal } from "../../lib/cli/signals.ts";
+import { exitProcess, onSignal, waitForSignal } from "../../lib/cli/signals.ts";
 import { openBus } from "../../mod.ts";
 import { ENTRY, PERMISSIONS, ROOT } from "../release/program.ts";
 import { startInvoices } from "./invoices.ts";
@@ -29,11 +29,12 @@ const FROM_SOURCE = [
   Deno.realPathSync(new URL(ENTRY, ROOT)),
 ];
 
-Deno.exit(await main());
+exitProcess(await main());
 
 async function main(): Promise<number> {
   // A terminal that is closed sends SIGHUP.
-  const stopSignal = waitForSignal(["SIGINT", "SIGTERM", "SIGHUP"]);
+  const hangup = new Promise<Deno.Signal>((resolve) => onSignal("SIGHUP", () => resolve("SIGHUP")));
+  const stopSignal = Promise.race([waitForSignal(), hangup]);
   const executable = Deno.env.get("OLLIE");
   try {
     await using servers = new DemoServers(executable === undefined ? FROM_SOURCE : [Deno.realPathSync(executable)]);

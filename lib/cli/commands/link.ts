@@ -21,7 +21,7 @@ import { NO_SYNC_OPTION, parseSync } from "../options/sync.ts";
 import { logLine } from "../output/failure.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permissions.ts";
 import { confineIfExposed, hasExposedFile, listWrittenFiles } from "../sandbox/written_files.ts";
-import { EXIT_INTERRUPTED, waitForSignal } from "../signals.ts";
+import { toServiceStatus, waitForSignal } from "../signals.ts";
 
 const options = {
   event: { ...FILTER_OPTION, help: "copy only matching events; repeat it to match several" },
@@ -92,7 +92,7 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   const stop = new AbortController();
   const signalled = waitForSignal().then((signal) => stop.abort(signal));
-  const getExitStatus = () => stop.signal.reason === "SIGINT" ? EXIT_INTERRUPTED : 0;
+  const getExitStatus = () => stop.signal.aborted ? toServiceStatus(stop.signal.reason) : 0;
   // To open a bus on NATS waits for its server.
   const opening = Promise.all([openAnyBus(from, fromOptions), openAnyBus(to, { ...toOptions, sync })]);
   const buses = await Promise.race([opening, signalled]);

@@ -24,7 +24,6 @@ import { logLine } from "../output/failure.ts";
 import { print } from "../output/stdout.ts";
 import { waitForStdoutClose } from "../output/stdout_close.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
-import { EXIT_INTERRUPTED, onSignal } from "../signals.ts";
 
 const options = {
   address: {
@@ -97,7 +96,7 @@ const ACTIONS: Readonly<Record<ActionName, Action>> = {
     for (;;) {
       // A job may be longer than a read. Its last byte is a newline.
       for (let offset = 0n, end = false; !end;) {
-        const data = await runInterruptibly((signal) => file.read({ offset, signal }));
+        const data = await file.read({ offset });
         await print(escapeChunk(data));
         offset += BigInt(data.length);
         end = data.length < file.iounit || data.at(-1) === NEWLINE;
@@ -155,7 +154,6 @@ export async function run(args: readonly string[]): Promise<number> {
     await (action === "write" ? done : Promise.race([done, stdoutClosed]));
     return status;
   } catch (error) {
-    if (error instanceof DOMException && error.name === "AbortError") return EXIT_INTERRUPTED;
     // The reader has closed the pipe, as `head` does.
     if (error instanceof Deno.errors.BrokenPipe) return 0;
     if (!(error instanceof NinepError)) throw error;
@@ -180,20 +178,6 @@ function readAddressVariable(): string | undefined {
   }
 }
 
-/**
- * Runs an operation that may block indefinitely. SIGINT aborts its `AbortSignal`, so that the client cancels its
- * request at the server.
- */
-async function runInterruptibly<Result>(operation: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
-  const interrupted = new AbortController();
-  using listener = onSignal("SIGINT", () => {
-    interrupted.abort();
-    // The next signal has its usual effect, since the server may not answer.
-    listener[Symbol.dispose]();
-  });
-  return await operation(interrupted.signal);
-}
-
 /** Warns of the wildcards of other programs in a request for events. The server gets the request as it is. */
 function warnOfForeignWildcards(request: Uint8Array): void {
   for (const hint of new TextDecoder().decode(request).split(/\s+/).map(explainForeignWildcard)) {
@@ -214,21 +198,19 @@ async function writeRequest(file: RemoteFile, request: Uint8Array): Promise<void
 /** Prints a file to its end. */
 async function printAll(file: RemoteFile, onMissed: OnMissed): Promise<void> {
   const escapeChunk = createOutputEscaper();
-  await runInterruptibly(async (signal) => {
-    let lastMissed: string | undefined;
-    for (let offset = 0n;;) {
-      const data = await file.read({ offset, signal }).catch((error) => {
-        // A file that repeats an error does not continue.
-        if (!isMissedEventError(error) || error.message === lastMissed) throw error;
-        lastMissed = error.message;
-        onMissed(error);
-      });
-      if (data === undefined) continue;
-      if (data.length === 0) return;
-      await print(escapeChunk(data));
-      offset += BigInt(data.length);
-    }
-  });
+  let lastMissed: string | undefined;
+  for (let offset = 0n;;) {
+    const data = await file.read({ offset }).catch((error) => {
+      // A file that repeats an error does not continue.
+      if (!isMissedEventError(error) || error.message === lastMissed) throw error;
+      lastMissed = error.message;
+      onMissed(error);
+    });
+    if (data === undefined) continue;
+    if (data.length === 0) return;
+    await print(escapeChunk(data));
+    offset += BigInt(data.length);
+  }
 }
 
 function isMissedEventError(error: unknown): error is NinepError {

@@ -18,7 +18,7 @@ import { checkRules, parseLimits, PRUNABLE_BACKENDS } from "../options/limits.ts
 import { print } from "../output/stdout.ts";
 import { ProgressBar } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
-import { EXIT_INTERRUPTED, waitForSignal } from "../signals.ts";
+import { toSignalStatus, waitForSignal } from "../signals.ts";
 
 const options = {
   event: { ...FILTER_OPTION, help: "count and remove only the events that match FILTER; can be repeated" },
@@ -99,8 +99,7 @@ export async function run(args: readonly string[]): Promise<number> {
     });
   }
   await print(`${formatSummary(pruned, dryRun)}\n`);
-  if (!stop.signal.aborted) return 0;
-  return stop.signal.reason === "SIGINT" ? EXIT_INTERRUPTED : 1;
+  return stop.signal.aborted ? toSignalStatus(stop.signal.reason) : 0;
 }
 
 async function pruneBus(address: string, backendFlags: BackendFlags, options: PruneOptions): Promise<Pruned> {

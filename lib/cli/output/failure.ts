@@ -48,10 +48,11 @@ export interface LogDetails {
 
 type LogWriter = (commandName: string, message: string, details: LogDetails) => void;
 
-let writeLog: LogWriter = writeLine;
+const writeLine: LogWriter = (...entry) => printError(formatLogLine(...entry));
+let writeLog = writeLine;
 
-/** Sets the function that writes all further messages of this thread. */
-export function setLogWriter(writer: LogWriter): void {
+/** Sets the function that writes all further messages of this thread; without one, restores the default. */
+export function setLogWriter(writer: LogWriter = writeLine): void {
   writeLog = writer;
 }
 
@@ -67,12 +68,13 @@ export function logLine(commandName: string, message: string, details: LogDetail
   writeLog(commandName, message, details);
 }
 
-function writeLine(commandName: string, message: string, { level = "info" }: LogDetails): void {
+/** Formats a message for people, without a newline at its end. */
+export function formatLogLine(commandName: string, message: string, { level = "info" }: LogDetails): string {
   // Red would make a line such as "listening on …" look like a failure, so those are bold.
   const style = level === "info" ? 1 : 31;
   const prefix = Deno.stderr.isTerminal() && !Deno.noColor ? `\x1b[${style}m${commandName}:\x1b[0m` : `${commandName}:`;
   // A message may quote a client or a publisher. Its further lines must not pass for messages of their own.
-  printError(`${prefix} ${toPrintable(redactSecrets(message)).replace(/\n(?! )/g, "\n  ")}`);
+  return `${prefix} ${toPrintable(redactSecrets(message)).replace(/\n(?! )/g, "\n  ")}`;
 }
 
 /**

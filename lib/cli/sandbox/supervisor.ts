@@ -19,7 +19,7 @@ import { parseRetention } from "../options/limits.ts";
 import { parseSync } from "../options/sync.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import type { LogFormat } from "../output/log.ts";
-import { EXIT_INTERRUPTED } from "../signals.ts";
+import { toServiceStatus } from "../signals.ts";
 import { launchWorker, type WorkerLaunch } from "./launch.ts";
 import type { SandboxReport, ServedBus } from "./worker.ts";
 import { hasExposedFile, listWrittenFiles } from "./written_files.ts";
@@ -119,8 +119,7 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
       );
       ended.resolve(reportFailure(commandName, error));
     }, SHUTDOWN_TIMEOUT_MS);
-    const status = await ended.promise;
-    return status === 0 && signalOrStatus === "SIGINT" ? EXIT_INTERRUPTED : status;
+    return await ended.promise || toServiceStatus(signalOrStatus);
   } finally {
     clearTimeout(killTimer);
     worker.terminate();

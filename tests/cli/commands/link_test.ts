@@ -26,7 +26,7 @@ Deno.test("a link with a cursor copies all stored events first, and later those 
   const { code, stderr } = await ollie(["link", "--cursor", `${directory.path}/cursor`, a, b]);
   assert.deepEqual([code, stderr.includes("another process is using it")], [1, true]);
   link.signal("SIGINT");
-  assert.equal((await link.status).code, 130);
+  assert.equal((await link.status).signal, "SIGINT");
 });
 
 Deno.test("a link refuses a wrong command line and suggests a right one", async () => {

@@ -24,7 +24,7 @@ Deno.test("a client writes a filter and reads the events that match", async () =
   assert.equal(code, 0);
   assert.deepEqual(await reader.stdout.take(2), ["color red", "session.a up"]);
   reader.signal("SIGINT");
-  assert.equal((await reader.status).code, 130);
+  assert.equal((await reader.status).signal, "SIGINT");
   await until("its end", async () => await stat(address, "subscriptions") === 0);
 });
 

@@ -7,7 +7,7 @@ import { jobThatIs, startWork } from "./working.ts";
 
 async function interrupt(running: Running): Promise<void> {
   running.signal("SIGINT");
-  assert.equal((await running.status).code, 130);
+  assert.equal((await running.status).signal, "SIGINT");
 }
 
 Deno.test("the command gets the payload as its input and the other fields as environment variables", async () => {

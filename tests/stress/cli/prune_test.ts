@@ -48,13 +48,13 @@ Deno.test("an interrupted prune reports what it has removed, and has recorded it
   const child = new Deno.Command(OLLIE[0], { args: [...OLLIE.slice(1), "prune", "--keep", "1", path], stdout: "piped" })
     .spawn();
   await until("the first removal", () => listNames(path).length < many.length);
-  child.kill("SIGINT");
-  const { code, stdout } = await within(child.output(), "the end");
+  child.kill("SIGTERM");
+  const { signal, stdout } = await within(child.output(), "the end");
   const [, said, bytes] = /^removed (\d+) events \((\d+) bytes\)\n$/.exec(new TextDecoder().decode(stdout)) ?? [];
   assert.equal(Number(bytes), 258 * Number(said));
   const left = listNames(path);
   assert.equal(left.length, many.length - Number(said));
-  if (left.length > 1) assert.equal(code, 130);
+  if (left.length > 1) assert.equal(signal, "SIGTERM");
   await using bus = new DirectoryBus(path);
   await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: many[0] } });
   await assert.rejects(

@@ -201,7 +201,8 @@ const EXIT_STATUS: Choices = {
   "1": "something failed; standard error says what",
   "2": "the command line is wrong; standard error says how",
   "124": "--timeout has passed",
-  "130": "it was interrupted",
+  "130": "SIGINT has ended it, as at Ctrl-C",
+  "143": "SIGTERM has ended it; but servers, link, and work without --drain then exit with 0",
 };
 
 /** Environment variables. Backends have others. */

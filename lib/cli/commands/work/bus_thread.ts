@@ -10,12 +10,12 @@ import { deriveIdentity } from "../../../core/bus/identity.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { isAnswer, type Job, type JobAction } from "../../../core/work/job.ts";
 import { createReplier, type JobResult, JobWorkers } from "../../../core/work/job_worker.ts";
+import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../../platform/network/accept.ts";
 import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
-import { beginDrain, type CountDeadJobs } from "./drain.ts";
 import type { Handler } from "./handler.ts";
 
 /** First and longest time between two checks whether a group is drained, in milliseconds. */
@@ -125,6 +125,34 @@ async function relayJobs(bus: Bus, { settings, port }: StartWorkerMessage): Prom
   const drained = countDeadJobs && stopWhenDrained(countDeadJobs).finally(() => stopping.abort());
   const [died] = await Promise.all([drained, worker.closed.finally(() => stopping.abort())]);
   return died;
+}
+
+/**
+ * Returns the number of jobs that have died in this run, with any worker. Returns `undefined` while a job is waiting,
+ * running or retrying, or the bus is unreachable.
+ */
+type CountDeadJobs = () => Promise<number | undefined>;
+
+/**
+ * Begins `--drain`. Call it before the worker joins, since a job may die at that moment. The group need not exist.
+ *
+ * @throws {BusError} If the bus does not list its groups.
+ */
+async function beginDrain({ groups }: Bus, group: string): Promise<CountDeadJobs> {
+  if (groups === undefined) throw new BusError("unsupported", `cannot use --drain: ${NO_WORK_GROUPS}`);
+  const countJobs = async () => (await groups.list()).find(({ name }) => name === group)?.jobs;
+  // The key includes the time, since an operator may retry a job, which then dies again.
+  const listDeadJobs = async () => (await groups.jobs(group, ["dead"])).map(({ id, since }) => `${id} ${since}`);
+  const alreadyDead = new Set((await countJobs())?.dead ? await listDeadJobs() : []);
+  return async () => {
+    try {
+      const counts = await countJobs();
+      if (counts === undefined || counts.waiting + counts.running + counts.retrying > 0) return undefined;
+      return counts.dead && (await listDeadJobs()).filter((key) => !alreadyDead.has(key)).length;
+    } catch (error) {
+      if (!(error instanceof BusError)) throw error;
+    }
+  };
 }
 
 function postReport(port: MessagePort, message: WorkerReport, ...transferred: Transferable[]): void {

@@ -25,6 +25,7 @@ import { throttleLog } from "../../../platform/network/accept.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { CommandError } from "../../errors.ts";
 import { logLine } from "../../output/failure.ts";
+import { toSignalStatus } from "../../signals.ts";
 import type { Attempts } from "./attempts.ts";
 import type { ChildProcesses, ExitStatus } from "./children.ts";
 import { buildJobEnvironment } from "./environment.ts";
@@ -34,9 +35,6 @@ import { type EnvironmentEntry, SystemError } from "./system.ts";
 
 /** Exit status of a command that may succeed later, from `sysexits.h`. */
 const EX_TEMPFAIL = 75;
-
-/** Exit status of a shell whose command SIGTERM has ended. */
-const EXIT_SIGTERM = 143;
 
 /** Maximum time between the signals that a service manager sends to a command and to its worker, in milliseconds. */
 const SIGNAL_SKEW_MS = 500;
@@ -127,7 +125,7 @@ export class JobHandler {
   /** Whether this worker is stopping. If SIGTERM has ended a command, the worker's own SIGTERM may still be pending. */
   async #isStopping({ code, signal }: ExitStatus): Promise<boolean> {
     const { stopped } = this.#context;
-    const isTerminated = signal === "SIGTERM" || code === EXIT_SIGTERM;
+    const isTerminated = signal === "SIGTERM" || code === toSignalStatus("SIGTERM");
     if (isTerminated && !stopped.aborted) await sleep(SIGNAL_SKEW_MS, stopped);
     return stopped.aborted;
   }
@@ -138,10 +136,13 @@ export class JobHandler {
     return { type: "release", delayMs: this.#nextDelay(job.id), reason };
   }
 
-  #toOutcome({ id }: Job, { status, endedBy, stderrTail, output }: CommandResult): JobOutcome {
+  #toOutcome({ id }: Job, { status, endedBy, blockedStream, stderrTail, output }: CommandResult): JobOutcome {
     const { timeoutMs = 0, deadOn, sendsReplies } = this.#handlerConfig;
     const withStderr = (summary: string) => ({ reason: stderrTail === "" ? summary : `${summary}\n${stderrTail}` });
-    if (endedBy === "timeout") return { type: "retry", ...withStderr(`it took more than ${timeoutMs / 1000} s`) };
+    if (endedBy === "timeout") {
+      const cause = blockedStream === undefined ? "" : `, and no program reads the worker's ${blockedStream}`;
+      return { type: "retry", ...withStderr(`it took more than ${timeoutMs / 1000} s${cause}`) };
+    }
     if (status.signal !== undefined) return { type: "retry", ...withStderr(`it was ended by ${status.signal}`) };
     const exited = withStderr(`exit status ${status.code}`);
     if (status.code === EX_TEMPFAIL) return { type: "release", delayMs: this.#nextDelay(id), ...exited };

@@ -19,7 +19,7 @@ import { parseSync } from "../../options/sync.ts";
 import { logLine, reportFailure } from "../../output/failure.ts";
 import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
 import { readServedBus, runSandboxed } from "../../sandbox/supervisor.ts";
-import { listenForStopSignals } from "../../signals.ts";
+import { toSignalStatus, waitForSignal } from "../../signals.ts";
 import { Attempts, TERMINATION_TIMEOUT_MS } from "./attempts.ts";
 import { ChildProcesses } from "./children.ts";
 import { buildWorkerEnvironment } from "./environment.ts";
@@ -27,6 +27,7 @@ import { runWorker } from "./group_worker.ts";
 import { type Handler, HANDLER_OPTIONS, parseHandler } from "./handler.ts";
 import { resolveHandlerDirectory, type RunHandler, runHandlerFiles } from "./handler_files.ts";
 import { JobHandler } from "./job_handler.ts";
+import { logWithoutBlocking } from "./standard_streams.ts";
 import { checkSystem } from "./system.ts";
 
 const COMMAND_NAME = "ollie work";
@@ -91,8 +92,10 @@ export async function run(args: readonly string[]): Promise<number> {
   const environment = buildWorkerEnvironment(address, backendFlags);
   const served = await readServedBus(address, backendFlags);
 
-  using signals = listenForStopSignals();
-  const { stopped, cancelled } = signals;
+  await using _ = logWithoutBlocking();
+  const [stop, cancel] = [new AbortController(), new AbortController()];
+  const [stopped, cancelled] = [stop.signal, cancel.signal];
+  waitForSignal(() => cancel.abort()).then((signal) => stop.abort(signal));
   using children = new ChildProcesses();
   await using attempts = new Attempts(children, environment);
   // The workers of a directory or a database share a machine, where the lock of a job keeps its attempts apart.
@@ -142,7 +145,8 @@ export async function run(args: readonly string[]): Promise<number> {
     onReady: () => void runHandlers(),
   });
   thread.close();
-  return failureStatus || status;
+  const isCutShort = values.drain ? stopped.aborted : cancelled.aborted;
+  return isCutShort ? toSignalStatus(stopped.reason) : failureStatus || status;
 }
 
 /** Reads the handler of the command line, or finds the directory of those in files. */

@@ -8,9 +8,9 @@ import { sleep, waitAtMost } from "../../../platform/async/timers.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { logLine } from "../../output/failure.ts";
-import { writeAll } from "../../output/stdout.ts";
 import type { Attempt } from "./attempts.ts";
 import type { ChildProcesses, ExitStatus } from "./children.ts";
+import { BLOCKED_AFTER_MS, writeStderr, writeStdout, type WriteStream } from "./standard_streams.ts";
 import { type Descriptor, type EnvironmentEntry, openPipe } from "./system.ts";
 
 /** Maximum characters of standard error that are kept. */
@@ -49,8 +49,10 @@ export interface RunCommandOptions {
 /** The result of a command. */
 export interface CommandResult {
   readonly status: ExitStatus;
-  /** Why it was ended, if it did not exit before. */
+  /** Why it was ended, if it had not exited, or its output had not been passed on. */
   readonly endedBy: "timeout" | "abort" | undefined;
+  /** The name of the standard stream that did not take all of its output. */
+  readonly blockedStream: string | undefined;
   /** The end of its standard error, which has been logged, and copied to that of this process. */
   readonly stderrTail: string;
   /**
@@ -74,7 +76,7 @@ export async function runCommand(
   attempt: Attempt,
   children: ChildProcesses,
 ): Promise<CommandResult> {
-  const { command, input, environment, capturesStdout, log, timeoutMs, signal } = options;
+  const { command, input, environment, capturesStdout, log, timeoutMs = Infinity, signal } = options;
   let stderrTail = "";
   const output: Uint8Array[] = [];
   let outputBytes = 0;
@@ -86,29 +88,28 @@ export async function runCommand(
     stderrTail = (stderrTail + text).slice(-STDERR_TAIL_CHARACTERS);
     log(text);
   };
-  using stdout = new OutputPipe(children, capturesStdout ? captureOutput : createTee(Deno.stdout, log));
-  using stderr = new OutputPipe(children, createTee(Deno.stderr, logError));
+  using stdout = new OutputPipe(children, capturesStdout ? captureOutput : createTee(writeStdout, log));
+  using stderr = new OutputPipe(children, createTee(writeStderr, logError));
   const child = attempt.start(command, environment, input, [stdout.writer, stderr.writer]);
   for (const pipe of [stdout, stderr]) pipe[Symbol.dispose]();
 
-  const aborted = new Promise<"abort">((resolve) => signal.addEventListener("abort", () => resolve("abort")));
-  const cancelTimeout = new AbortController();
-  const timeout = timeoutMs === undefined
-    ? []
-    : [sleepExcludingSuspension(timeoutMs, cancelTimeout.signal).then(() => "timeout" as const)];
-  const endedBy = await Promise.race([child.status.then(() => undefined), aborted, ...timeout]);
-  cancelTimeout.abort();
+  const finished = new AbortController();
+  const interrupted = sleepExcludingSuspension(timeoutMs, AbortSignal.any([signal, finished.signal]))
+    .then(() => signal.aborted ? "abort" : "timeout");
+  const hasExited = await Promise.race([child.status.then(() => true), interrupted.then(() => false)]);
 
-  if (endedBy !== undefined) await attempt.terminate();
+  if (!hasExited) await attempt.terminate();
   const status = await child.status;
-  await Promise.all([stdout.drain(aborted), stderr.drain(aborted)]);
-  const hasSucceeded = endedBy === undefined && status.code === 0 && status.signal === undefined;
-  if (hasSucceeded) {
+  const [hasStdout, hasStderr] = await Promise.all([stdout.drain(interrupted), stderr.drain(interrupted)]);
+  const blockedStream = !hasStdout ? "standard output" : !hasStderr ? "standard error" : undefined;
+  const endedBy = hasExited && blockedStream === undefined ? undefined : await interrupted;
+  finished.abort();
+  if (endedBy === undefined && status.code === 0 && status.signal === undefined) {
     for (const pipe of [stdout, stderr]) pipe.keepOpen(environment);
-  } else if (endedBy === undefined) {
+  } else if (hasExited) {
     await attempt.terminate();
   }
-  return { status, endedBy, stderrTail: stderrTail.trim(), output: concatBytes(output) };
+  return { status, endedBy, blockedStream, stderrTail: stderrTail.trim(), output: concatBytes(output) };
 }
 
 /**
@@ -123,12 +124,12 @@ async function sleepExcludingSuspension(milliseconds: number, signal: AbortSigna
   }
 }
 
-/** Returns a function that logs bytes, and writes them to a stream. Without a reader of the stream, the job goes on. */
-function createTee(stream: Pick<typeof Deno.stdout, "write">, log: (text: string) => void) {
+/** Returns a function that logs bytes, and writes them to a stream. */
+function createTee(write: WriteStream, log: (text: string) => void): WriteStream {
   let utf8: TextDecoder | undefined;
-  return (bytes: Uint8Array): Promise<void> => {
+  return (bytes, signal) => {
     log((utf8 ??= new TextDecoder()).decode(bytes, { stream: true }));
-    return writeAll(stream, bytes).catch(() => {});
+    return write(bytes, signal);
   };
 }
 
@@ -139,26 +140,34 @@ class OutputPipe implements Disposable {
   readonly #children: ChildProcesses;
   readonly #reader: Descriptor;
   readonly #reading: Promise<void>;
+  readonly #stopCopying = new AbortController();
   #pendingWrite: void | Promise<void> = undefined;
 
-  constructor(children: ChildProcesses, onChunk: (bytes: Uint8Array) => void | Promise<void>) {
+  constructor(children: ChildProcesses, onChunk: (bytes: Uint8Array, signal: AbortSignal) => void | Promise<void>) {
     const [reader, writer] = openPipe();
     this.writer = writer;
     this.#children = children;
     this.#reader = reader;
-    this.#reading = children.read(reader, (bytes) => this.#pendingWrite = onChunk(bytes));
+    this.#reading = children.read(reader, (bytes) => this.#pendingWrite = onChunk(bytes, this.#stopCopying.signal));
   }
 
   /**
    * Waits for the output of a command that has exited.
    *
-   * @param aborted ends the wait for a slow reader of this process's output
+   * @param interrupted limits the wait for the reader of this process's output
+   * @returns whether all output has been passed on
    */
-  async drain(aborted: Promise<unknown>): Promise<void> {
+  async drain(interrupted: Promise<unknown>): Promise<boolean> {
+    const waitForWrite = async () => {
+      const write = Promise.resolve(this.#pendingWrite).then(() => true);
+      const limit = interrupted.then(() => waitAtMost(BLOCKED_AFTER_MS, write));
+      if (!await Promise.race([write, limit])) this.#stopCopying.abort();
+    };
     // Exclude the wait for a slow reader from the drain timeout. One more read empties the pipe.
-    await Promise.race([this.#pendingWrite, aborted]);
+    await waitForWrite();
     await waitAtMost(DRAIN_TIMEOUT_MS, this.#reading);
-    await Promise.race([this.#pendingWrite, aborted]);
+    await waitForWrite();
+    return !this.#stopCopying.signal.aborted;
   }
 
   /** Starts a reader that takes over when this process exits. Otherwise SIGPIPE would kill a daemon of the command. */

@@ -8,7 +8,7 @@ import { until } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell, startServer } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
-for (const [signal, status] of [["SIGTERM", 0], ["SIGINT", 130]] as const) {
+for (const [signal, status] of [["SIGTERM", 0], ["SIGINT", "SIGINT"]] as const) {
   Deno.test(`${signal} makes the hub send all queued events, close every connection with 1001, and exit`, async () => {
     using directory = temporaryDirectory();
     await using hub = await HubProcess.start(directory.path);
@@ -25,7 +25,8 @@ for (const [signal, status] of [["SIGTERM", 0], ["SIGINT", 130]] as const) {
     assert.equal((await other.ending())?.code, 1001);
     assert.equal(JSON.parse((await stream.event()).data).payload, "red");
     assert.equal(await stream.next(), undefined);
-    assert.equal((await hub.running.status).code, status);
+    const { signal: endedBy, code } = await hub.running.status;
+    assert.equal(endedBy ?? code, status);
     assert.deepEqual(await hub.running.stderr.rest(), []);
     await assert.rejects(RawWebSocket.connect(hub.port));
   });

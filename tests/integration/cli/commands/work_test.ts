@@ -1,7 +1,7 @@
 /** `ollie work`: its options, and how the commands end when ollie exits. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { until } from "../../../support/deadline.ts";
+import { until, within } from "../../../support/deadline.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { isRunning, jobThatIs, startWork } from "../../../cli/commands/working.ts";
@@ -17,7 +17,7 @@ async function readPids(running: Running): Promise<[command: number, background:
 
 async function interrupt(running: Running): Promise<void> {
   running.signal("SIGINT");
-  assert.equal((await running.status).code, 130);
+  assert.equal((await running.status).signal, "SIGINT");
 }
 
 Deno.test("a command gets the bus and the headers of its event, and not those of an outer worker", async () => {
@@ -177,6 +177,30 @@ Deno.test("--timeout ends the command and the processes that it started, and the
   assert.deepEqual(pids.filter(isRunning), []);
 });
 
+for (
+  const [stream, redirection, script] of [
+    ["standard output", ">", "yes"],
+    // This output fits in the pipes, so the command exits.
+    ["standard output", ">", "head -c 70000 /dev/zero"],
+    ["standard error", "2>", "yes >&2"],
+  ]
+) {
+  Deno.test(`--timeout ends each attempt of ${script} if no program reads the worker's ${stream}`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    await using bus = new DirectoryBus(`${path}/bus`);
+    await bus.publish("color", "red");
+    const work = `work -g g --drain --timeout 1s --retries 1 --backoff 1ms ${path}/bus -- sh -c '${script}'`;
+    const command = `mkfifo ${path}/fifo; exec 3<>${path}/fifo; exec ${OLLIE_IN_SHELL} ${work} ${redirection}&3`;
+    await using running = new Running(["sh", "-c", command]);
+    assert.equal((await within(running.status, "the end of the worker")).code, 1);
+    const reason = `it took more than 1 s, and no program reads the worker's ${stream}`;
+    const job = await jobThatIs("dead", bus);
+    assert.deepEqual([job.failures, job.reason?.split("\n")[0]], [2, reason]);
+    if (redirection === ">") assert((await running.stderr.rest())[1].endsWith(`failed: ${reason}`));
+  });
+}
+
 Deno.test("a command that ignores SIGTERM is killed", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
@@ -219,6 +243,22 @@ Deno.test("after a signal, ollie work finishes the running commands and takes no
   assert.deepEqual([done, jobs], [2, { waiting: 1, running: 0, retrying: 0, dead: 0 }]);
 });
 
+Deno.test("--drain ends by the signal that stops it, after the running job", async () => {
+  using directory = temporaryDirectory();
+  const go = `${directory.path}/go`;
+  await using bus = new DirectoryBus(`${directory.path}/bus`);
+  for (const color of ["red", "green"]) await bus.publish("color", color);
+  const script = `echo begun; until [ -e ${go} ]; do sleep 0.01; done`;
+  await using running = await startWork(`${directory.path}/bus`, ["--drain"], script);
+  await running.stdout.next();
+  running.signal("SIGTERM");
+  assert.match(await running.stderr.next() ?? "", /finishing the commands/);
+  Deno.writeTextFileSync(go, "");
+  assert.equal((await running.status).signal, "SIGTERM");
+  const [{ done, jobs }] = await bus.groups.list();
+  assert.deepEqual([done, jobs.waiting], [1, 1]);
+});
+
 Deno.test("after a second signal, ollie work ends the commands and returns their jobs", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
@@ -228,7 +268,7 @@ Deno.test("after a second signal, ollie work ends the commands and returns their
   running.signal("SIGTERM");
   assert.match(await running.stderr.next() ?? "", /another signal ends them/);
   running.signal("SIGINT");
-  assert.equal((await running.status).code, 0);
+  assert.equal((await running.status).signal, "SIGTERM");
   assert.deepEqual(pids.filter(isRunning), []);
   const jobs = await bus.groups.jobs("g");
   assert.deepEqual(jobs.map(({ state, failures }) => [state, failures]), [["waiting", 0], ["waiting", 0]]);
