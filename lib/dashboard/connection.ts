@@ -6,9 +6,8 @@
  */
 import { type HubAddress, parseHubAddress } from "../backends/hub/address.ts";
 import { sendHubRequest } from "../backends/hub/http_request.ts";
+import { HubDelayedEvents, HubGroups } from "../backends/hub/hub_api.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
-import { HubDelayedEvents } from "../backends/hub/hub_delayed_events.ts";
-import { HubGroups } from "../backends/hub/hub_groups.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import { createUrlTransport } from "../backends/hub/transport.ts";
 import type { Published, SubscribeOptions } from "../core/bus/bus.ts";
@@ -83,7 +82,6 @@ export class Connection {
   constructor(listener: ConnectionListener) {
     this.#listener = listener;
     this.#client = this.#connect();
-    addEventListener("online", () => this.connectNow());
   }
 
   /** Connects without waiting for the next attempt. */

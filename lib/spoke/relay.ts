@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { PROBE } from "../backends/hub/connection.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { ReceivedEvent } from "../backends/hub/incoming.ts";
 import { ClientPresence, type PresenceWatcher } from "../backends/hub/presence.ts";
@@ -176,6 +177,8 @@ class Tab {
   async #handleControl({ type, payload }: ClientMessage, ref: unknown): Promise<void> {
     switch (type) {
       case "__ping":
+        // A SharedWorker gets none of the events that wake a page.
+        if (payload === PROBE) this.#client.probe(false);
         return this.#send("__pong", payload);
       case "__subscribe":
         return this.#subscribe(payload, ref);

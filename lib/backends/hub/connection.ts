@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { waitAtMost } from "../../platform/async/timers.ts";
+import { sleep, waitAtMost } from "../../platform/async/timers.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { Timer } from "../../platform/time/clock.ts";
@@ -55,6 +55,11 @@ export interface ConnectionHandlers {
 /** A message about a request, or the end of its connection. */
 export type Reply = Incoming | { readonly type: "disconnect" };
 
+/** The payload of the `__ping` of a probe. */
+export const PROBE = "probe";
+
+/** Maximum time from a probe until any frame arrives, in addition to the handshake's time, in milliseconds. */
+const PROBE_TIMEOUT_MS = 1500;
 /** Maximum time for the hub to close its end, too, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 2000;
 /** Polling interval of the socket's `bufferedAmount`, in milliseconds. */
@@ -94,6 +99,7 @@ export class ClientConnection {
   #lastSentAt = 0;
   #lastReceivedAt = 0;
   #unansweredPings = 0;
+  #handshakeMs = 0;
 
   /**
    * Starts to connect.
@@ -199,6 +205,18 @@ export class ClientConnection {
     }, DRAIN_POLL_INTERVAL_MS);
   }
 
+  /** Ends the connection or the handshake unless the hub answers soon. A port passes the probe on to its relay. */
+  async probe(): Promise<void> {
+    // The ping would wait behind an upload, for which the heartbeat allows more time.
+    if (this.lacksExtensions || this.#socket?.bufferedAmount) return;
+    const sentAt = performance.now();
+    this.send("__ping", PROBE);
+    if (this.#socket instanceof PortSocket) return;
+    // After a pause of the page, a timer runs before the answer is read. So one timer is not enough.
+    for (let i = 0; i < 2; i++) await sleep((PROBE_TIMEOUT_MS + this.#handshakeMs) / 2, this.signal);
+    if (this.#lastReceivedAt < sentAt && !this.lacksExtensions) this.#end("it did not answer after the page woke up");
+  }
+
   /** Closes it. Resolves when the hub has closed its end, too, after two seconds at most. */
   async close(): Promise<void> {
     const wasOpen = this.isOpen;
@@ -267,6 +285,7 @@ export class ClientConnection {
     this.#state = "extended";
     clearTimeout(this.#timer);
     this.#lastReceivedAt = performance.now();
+    this.#handshakeMs = this.#lastReceivedAt - this.#startedAt;
     this.#scheduleHeartbeat(this.#timeouts.idleMs);
     if (!(this.#socket instanceof PortSocket)) this.send("__accept", { fragments: true, receipts: true });
     this.#handlers.onOpen();

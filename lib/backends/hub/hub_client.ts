@@ -32,6 +32,9 @@ import { createRequestRefusal } from "./without_extensions.ts";
 /** Minimum time between two renewals, in milliseconds. A provider may return one token until that has expired. */
 const MIN_RENEWAL_INTERVAL_MS = 250;
 
+/** Events of a page after which its socket may be dead without having closed. */
+const WAKE_EVENTS = ["online", "visibilitychange", "resume", "pageshow"];
+
 /** Timeouts of a client, in milliseconds. */
 export interface ClientTiming extends ConnectionTimeouts {
   /** Wait before the first attempt to reconnect. It doubles with each further attempt. */
@@ -114,6 +117,12 @@ export class HubClient {
     // A program that subscribes and then publishes receives its own event.
     this.events = new PublishQueue(transport.name, () => this.subscriptions.flush(), options.maxQueueBytes);
     this.#runReconnectLoop(options.failsFast ?? false);
+    // Some of the events go to the document and do not bubble, so capture them.
+    const listenerOptions = { capture: true, signal: this.#stopController.signal };
+    for (const type of "ononline" in globalThis ? WAKE_EVENTS : []) {
+      // A slow handshake is normal while a page loads, but one that began without a network may never end.
+      addEventListener(type, () => this.probe(type === "online"), listenerOptions);
+    }
   }
 
   /** Name of the hub in errors. */
@@ -200,6 +209,17 @@ export class HubClient {
   /** Connects without waiting for the next attempt. */
   reconnectNow(): void {
     if (this.#connection?.signal.aborted) this.#reconnectWakeup.notify();
+  }
+
+  /**
+   * Connects at once if the client waits for its next attempt, and replaces a connection that no longer answers.
+   *
+   * @param includesHandshake whether to replace an attempt to connect, too
+   */
+  probe(includesHandshake: boolean): void {
+    this.#failedAttempts = 0;
+    this.reconnectNow();
+    if (includesHandshake || this.#connection?.isOpen) this.#connection?.probe();
   }
 
   /**
