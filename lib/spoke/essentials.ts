@@ -22,6 +22,8 @@ export type {
 export { FilterError } from "../core/filter/filter.ts";
 export {
   BaseSpoke as Spoke,
+  type PayloadArguments,
+  type RequestArguments,
   type SpokeOptions,
   type SpokePublishOptions,
   type SpokeStatusType,

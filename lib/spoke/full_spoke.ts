@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { HubDelayedEvents, HubGroups } from "../backends/hub/hub_api.ts";
 import { connectWorker, HubWorker } from "../backends/hub/hub_worker.ts";
 import { reply } from "../core/bus/request.ts";
 import { topicToTypeAndId, type TypeAndId } from "../core/event/topic.ts";
@@ -12,7 +13,7 @@ import { toFilterList } from "../core/filter/filter.ts";
 import { Job } from "../core/work/job.ts";
 import { JobWorkers } from "../core/work/job_worker.ts";
 import { checkGroupName, checkGroupSettings } from "../core/work/work.ts";
-import type { JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../core/work/work.ts";
+import type { JobDetails, JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../core/work/work.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { BaseSpoke, getClient } from "./spoke.ts";
 
@@ -64,6 +65,7 @@ type Names = string | TypeAndId | readonly (string | TypeAndId)[] | undefined;
  * - {@linkcode Spoke.history} returns older events, and {@linkcode Spoke.presence} the users in a topic.
  * - {@linkcode Spoke.request} waits for the answer of `reply(spoke, …)`, or of a worker.
  * - {@linkcode Spoke.work} calls a function for the jobs of a work group.
+ * - {@linkcode Spoke.findJob} looks a job up, and {@linkcode Spoke.cancelDelayed} cancels a reminder.
  * - {@linkcode Spoke.publish} and `dispatchEvent(new CustomEvent(name, { detail }))` publish. The event is not
  *   dispatched locally: the hub sends it to every subscriber, this `Spoke` included if it has subscribed.
  *
@@ -195,6 +197,30 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
     this.#joined.add(jobs);
     if (this.#isClosed) jobs.return();
     return jobs;
+  }
+
+  /**
+   * Looks a job up, over the hub's HTTP. A token without `work=GROUP` finds only the jobs of its own name's events, and
+   * not the output of their attempts.
+   *
+   * @param id the id that `publish` has returned
+   * @returns `undefined` if the group has no such job, or does not remember it any more
+   * @throws {BusError} If the hub is unreachable, the group is missing, or the `Spoke` has no URL. A token without
+   * `work=GROUP` gets `forbidden` for each job that it does not find.
+   */
+  findJob(group: string, id: string): Promise<JobDetails | undefined> {
+    return new HubGroups(getClient(this).transport).job(group, id);
+  }
+
+  /**
+   * Cancels a delayed or recurring event, over the hub's HTTP. A restricted token cancels only those of its own name.
+   *
+   * @param id the id that `publish` has returned
+   * @returns `false` if there is none to cancel: it may have been published, or belong to another name
+   * @throws {BusError} If the hub is unreachable, or the `Spoke` has no URL.
+   */
+  cancelDelayed(id: string): Promise<boolean> {
+    return new HubDelayedEvents(getClient(this).transport).cancel(id);
   }
 
   /** Waits for the running jobs of its workers, then closes as {@linkcode BaseSpoke.close} does. */

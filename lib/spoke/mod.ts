@@ -23,3 +23,4 @@ export { Job, JobCancelledError } from "../core/work/job.ts";
 export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner } from "../core/work/job.ts";
 export type { GroupSettings, Jobs, Rate, WorkOptions, WorkOrder } from "../core/work/work.ts";
 export type { JobHandler, JobWorker, JobWorkerOptions } from "../core/work/work.ts";
+export type { Attempt, JobDetails, JobState, JobStatus } from "../core/work/work.ts";

@@ -21,6 +21,7 @@ import {
   type DeclaredName,
   type EventMap,
   eventNameToFilter,
+  type ExtractPayload,
   parsePublishArguments,
   type PayloadByName,
   type UndeclaredFilter,
@@ -70,6 +71,18 @@ export type SpokePublishOptions = Pick<
   PublishOptions,
   "headers" | "priority" | "deduplicationId" | "due" | "cron" | "timeZone" | "ttlMs"
 >;
+
+/**
+ * The arguments of {@linkcode Spoke.request} for declared events. They are a union, since TypeScript would infer no
+ * name once the caller gives the type of the answer.
+ */
+export type RequestArguments<Events, Type extends keyof Events = keyof Events> = Type extends unknown
+  ? [name: DeclaredName<Events, Type>, ...rest: PayloadArguments<ExtractPayload<Events[Type]>, RequestOptions>]
+  : never;
+
+/** The arguments after a name. A payload that may be `null` is optional. */
+export type PayloadArguments<Payload, Options> = null extends Payload ? [payload?: Payload, options?: Options]
+  : [payload: Payload, options?: Options];
 
 /**
  * Types of a {@linkcode Spoke}'s status events. No topic can have these names, and listening to them subscribes to
@@ -292,9 +305,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    */
   publish<Name extends DeclaredName<Events>>(
     name: Name,
-    ...args: null extends PayloadByName<Events, Name>
-      ? [payload?: PayloadByName<Events, Name>, options?: SpokePublishOptions]
-      : [payload: PayloadByName<Events, Name>, options?: SpokePublishOptions]
+    ...args: PayloadArguments<PayloadByName<Events, Name>, SpokePublishOptions>
   ): Promise<Published>;
   /**
    * Publishes an event that is not declared.
@@ -302,11 +313,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    * @param name `type`, `type:id`, or the `name` of a received event
    * @param payload a JSON value
    */
-  publish(
-    name: UndeclaredName<Events>,
-    payload?: unknown,
-    options?: SpokePublishOptions,
-  ): Promise<Published>;
+  publish(name: UndeclaredName<Events>, payload?: unknown, options?: SpokePublishOptions): Promise<Published>;
   async publish(name: string | TypeAndId, payload?: unknown, options: SpokePublishOptions = {}): Promise<Published> {
     const known = ["headers", "priority", "deduplicationId", "due", "cron", "timeZone", "ttlMs"] as const;
     checkOptions("publish", name, options, known);
@@ -316,7 +323,8 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
   /**
    * Publishes a request and waits for its first answer, which `reply` publishes.
    *
-   * @param name `type` or `type:id`
+   * @typeParam Answer type of the answer's payload, which is not checked when it arrives
+   * @param args the name, which is `type` or `type:id`; the payload; and options
    * @throws {RequestError} If no answer comes in time, or the answer is an error.
    * @throws {BusError} If the hub refuses the request, or the subscription to its answer.
    *
@@ -329,21 +337,19 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    * await using client = new Spoke(port1);
    * await using service = new Spoke(port2);
    * service.addEventListener<number>("double", (event) => reply(service, event, 2 * event.detail));
-   * assert.equal((await client.request("double", 21)).detail, 42);
+   * assert.equal((await client.request<number>("double", 21)).detail, 42);
    * ```
    */
-  request<Name extends DeclaredName<Events>>(
-    name: Name,
-    payload: PayloadByName<Events, Name>,
-    options?: RequestOptions,
-  ): Promise<SpokeEvent>;
+  request<Answer = unknown>(...args: RequestArguments<Events>): Promise<SpokeEvent<Answer>>;
   /** Publishes a request that is not declared. The payload of its answer is not checked. */
   request<Answer = unknown>(
     name: UndeclaredName<Events>,
     payload?: unknown,
     options?: RequestOptions,
   ): Promise<SpokeEvent<Answer>>;
-  async request(name: string | TypeAndId, payload?: unknown, options: RequestOptions = {}): Promise<SpokeEvent> {
+  async request(...args: unknown[]): Promise<SpokeEvent> {
+    // TypeScript cannot relate the generic union of the first overload to a tuple.
+    const [name, payload, options = {}] = args as [string | TypeAndId, unknown?, RequestOptions?];
     checkOptions("request", name, options, ["headers", "timeoutMs", "signal"]);
     const requester = {
       publish: this.#publish.bind(this),

@@ -192,8 +192,7 @@ export class ClientSession implements HubConnection {
 
   /** Reports a subscription to the caller of the hub. */
   reportSubscribed(filter: string): void {
-    const { options } = this.#context;
-    options.onSubscribe?.(this, filter);
+    this.#context.options.onSubscribe?.(this, filter);
   }
 
   /**
