@@ -55,7 +55,7 @@ export function exitProcess(status: number): never {
 /**
  * Waits for SIGINT or SIGTERM, after which a subcommand finishes its current work.
  *
- * @param onRepeat called for each further one, unless that is a forwarded copy of the first. By default, the process ends
+ * @param onRepeat called for each further one, but not for a forwarded copy of the first. By default, it exits
  */
 export function waitForSignal(
   onRepeat = (signal: Deno.Signal): void => exitProcess(toSignalStatus(signal)),

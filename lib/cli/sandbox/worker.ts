@@ -7,15 +7,16 @@ import { ensureBusDirectory } from "../../backends/directory/presence.ts";
 import { startRetention } from "../../backends/directory/prune/retention.ts";
 import { openBus } from "../../backends/open.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
+import { TableCatalog } from "../../backends/store/catalog.ts";
 import type { Retention } from "../../backends/store/retention/retention.ts";
 import type { PruneRule } from "../../backends/store/retention/rules.ts";
 import type { Bus } from "../../core/bus/bus.ts";
+import { sleep } from "../../platform/async/timers.ts";
 import { type Caller, caller } from "../../platform/files/trust.ts";
 import { cacheProxyVariables, type ProxyVariables } from "../../platform/network/proxy.ts";
 import { delegateSocketCalls } from "../../platform/network/socket_calls.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import { type LogFormat, setLogFormat } from "../output/log.ts";
-import { startExpirySweep } from "./expiry_sweep.ts";
 
 /** The reports of the worker: that it is ready, and in the end its exit status. */
 export type SandboxReport<Ready> = { readonly ready: Ready } | { readonly ended: number };
@@ -148,4 +149,35 @@ async function openServedBus(
   const bus = resources.use(new DirectoryBus(path, { sync }));
   bus.serve();
   return addRetention(bus, () => startRetention(path, { rules: retention, log }));
+}
+
+/** Minimum time between two checks for expired events, in milliseconds. */
+const EXPIRY_CHECK_INTERVAL_MS = 10_000;
+
+/** Time between two checks for expired events, as a multiple of the time of one. A check may list a directory. */
+const EXPIRY_CHECK_FACTOR = 200;
+
+/** Starts a retention once an event has expired. Until then, the server removes nothing and opens nothing for it. */
+function startExpirySweep({ catalog }: Bus, startRetention: () => Retention): AsyncDisposable {
+  const stop = new AbortController();
+  let retention: Retention | undefined;
+  const waitAndStart = async (catalog: TableCatalog) => {
+    let elapsedMs = 0;
+    while (retention === undefined) {
+      await sleep(Math.max(EXPIRY_CHECK_INTERVAL_MS, elapsedMs * EXPIRY_CHECK_FACTOR), stop.signal);
+      if (stop.signal.aborted) return;
+      const startedAt = performance.now();
+      // The server's health check reports a bus that cannot be read.
+      const hasExpired = await catalog.hasExpiredEvents().catch(() => false);
+      elapsedMs = performance.now() - startedAt;
+      if (hasExpired && !stop.signal.aborted) retention = startRetention();
+    }
+  };
+  if (catalog instanceof TableCatalog) waitAndStart(catalog);
+  return {
+    async [Symbol.asyncDispose]() {
+      stop.abort();
+      await retention?.close();
+    },
+  };
 }
