@@ -9,7 +9,7 @@
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import { sleep } from "../async/timers.ts";
 import { errorMessage, hasCode, isDiskFull, tryOrUndefined } from "../runtime/errors.ts";
-import { isSystemError } from "../runtime/system.ts";
+import { isDeno, isSystemError } from "../runtime/system.ts";
 
 /** Default time to wait for a lock, in milliseconds. */
 const LOCK_TIMEOUT_MS = 10_000;
@@ -96,6 +96,15 @@ export function isCorrupt(error: unknown): boolean {
 /** `node:sqlite`. A bundler would move an import to the top of a page's script, which a browser then refuses. */
 let sqlite: { readonly DatabaseSync: typeof DatabaseSync } | undefined;
 
+function loadSqlite(): NonNullable<typeof sqlite> {
+  const module = globalThis.process?.getBuiltinModule?.("node:sqlite");
+  // Before 22.20 and 24.7, Node cannot bind a parameter such as `?1`.
+  const isTooOld = !isDeno && /^(22\.1?\d|23\.\d+|24\.[0-6])\./.test(globalThis.process?.versions?.node) &&
+    !("Bun" in globalThis);
+  if (module !== undefined && !isTooOld) return module;
+  throw new Error("this runtime has no usable node:sqlite; use Deno, Bun, Node 22 from 22.20, or Node 24.7 or later");
+}
+
 /** Takes `node:sqlite` from a program that can import it. The other way, by the global `process`, takes 20 ms more. */
 export function provideSqlite(module: typeof sqlite): void {
   sqlite = module;
@@ -129,8 +138,7 @@ export class Sqlite {
    * @throws {Error} If this runtime has no SQLite.
    */
   constructor(location: string, { readOnly = false } = {}) {
-    sqlite ??= globalThis.process?.getBuiltinModule?.("node:sqlite");
-    if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.20 or 24.7");
+    sqlite ??= loadSqlite();
     this.#connection = new sqlite.DatabaseSync(location, { readOnly });
   }
 
