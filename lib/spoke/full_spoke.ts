@@ -21,6 +21,15 @@ import { BaseSpoke, getClient } from "./spoke.ts";
  * A job of a `Spoke`. It has the `detail` and the `name` of a `SpokeEvent`.
  *
  * @typeParam Detail type of the payload, which is not checked
+ *
+ * @example
+ * ```ts
+ * import type { SpokeJob } from "@ollie/ollie/spoke";
+ *
+ * function logOrder({ name, detail, attempt }: SpokeJob<{ item: string }>): void {
+ *   console.log(`order ${name.id}, attempt ${attempt}: ${detail.item}`);
+ * }
+ * ```
  */
 export class SpokeJob<Detail = unknown, Type extends string = string> extends Job {
   /** The payload, as a JSON value. */

@@ -107,7 +107,18 @@ interface Registration {
 /** Returns the client of a `Spoke`, for its subclass. A protected member would be a part of the public types. */
 export let getClient: <Events extends EventMap<Events>>(spoke: BaseSpoke<Events>) => HubClient;
 
-/** The members of a `Spoke` that need no code of jobs. A hub's `/spoke.js` has only these, to keep pages small. */
+/**
+ * The members of a `Spoke` that need no code of jobs. A hub's `/spoke.js` has only these, to keep pages small.
+ *
+ * @example
+ * ```ts
+ * import type { BaseSpoke } from "@ollie/ollie/spoke";
+ *
+ * async function greet(spoke: BaseSpoke): Promise<void> {
+ *   await spoke.publish("said:lobby", { text: "hello" });
+ * }
+ * ```
+ */
 export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends EventTarget {
   readonly #client: HubClient;
   readonly #presence: ClientPresence;

@@ -64,8 +64,12 @@ Deno.test("names take turns to open their groups, however many connections each 
   const hub = new Hub(bus, { limiter: new ClientLimiter({ cpu: Infinity }) });
   await hub.ready;
   const order: string[] = [];
-  const { work } = bus;
-  bus.work = (group, ...rest) => (order.push(group.slice(0, 3)), work.call(bus, group, ...rest));
+  bus.work = new Proxy(bus.work, {
+    apply(work, self, args) {
+      order.push(args[0].slice(0, 3));
+      return Reflect.apply(work, self, args);
+    },
+  });
   using _clock = steppedClock(0.5);
   for (const [name, connections] of [["eve", 20], ["ann", 1]] as const) {
     for (let connection = 0; connection < connections; connection++) {
