@@ -32,7 +32,13 @@ export {
 export type { ClientSocket, Transport } from "../backends/hub/transport.ts";
 export type { TokenProvider, TokenSource } from "../backends/hub/token_source.ts";
 export type { HubResponse } from "../backends/hub/http_request.ts";
-export { SpokeEvent, type SpokeEventInit, type SpokeListener, type SpokeStatus } from "./event.ts";
+export {
+  type ListenerOptions,
+  SpokeEvent,
+  type SpokeEventInit,
+  type SpokeListener,
+  type SpokeStatus,
+} from "./event.ts";
 export type { SpokeState } from "./state.ts";
 export type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts";
 export type { SpokeHistoryOptions, SpokeHistoryPage } from "./history.ts";

@@ -11,6 +11,9 @@ import { decodeBase64 } from "../platform/encoding/base64.ts";
 import type { BusError } from "../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../platform/runtime/errors.ts";
 
+/** Options of `addEventListener`. The types of Node have no name for them. */
+export type ListenerOptions = Parameters<EventTarget["addEventListener"]>[2];
+
 /** Members of a {@linkcode SpokeEvent}. The types of Node have no name for those of a `CustomEvent`. */
 export interface SpokeEventInit<Detail> extends NonNullable<ConstructorParameters<typeof CustomEvent<Detail>>[1]> {
   /** Topic of the event. */

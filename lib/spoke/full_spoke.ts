@@ -212,7 +212,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
    * Looks a job up, over the hub's HTTP. A token without `work=GROUP` finds only the jobs of its own name's events, and
    * not the output of their attempts.
    *
-   * @param id the id that `publish` has returned
+   * @param id the id that `publish` has returned. A delayed event gets another one when it is due
    * @returns `undefined` if the group has no such job, or does not remember it any more
    * @throws {BusError} If the hub is unreachable, the group is missing, or the `Spoke` has no URL. A token without
    * `work=GROUP` gets `forbidden` for each job that it does not find.

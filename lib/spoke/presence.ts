@@ -6,7 +6,7 @@
 import type { ClientPresence, PresenceWatcher } from "../backends/hub/presence.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { type PresenceMember, subtractMembers } from "../protocols/hub/presence.ts";
-import type { SpokeListener } from "./event.ts";
+import type { ListenerOptions, SpokeListener } from "./event.ts";
 
 /** Options of {@linkcode Spoke.presence}. */
 export interface SpokePresenceOptions {
@@ -39,7 +39,7 @@ export interface SpokePresence extends Disposable {
   addEventListener<Type extends keyof SpokePresenceEvents>(
     type: Type,
     listener: SpokeListener<CustomEvent<SpokePresenceEvents[Type]>>,
-    options?: AddEventListenerOptions | boolean,
+    options?: ListenerOptions,
   ): void;
   /** Removes a listener, as on any `EventTarget`. */
   removeEventListener<Type extends keyof SpokePresenceEvents>(

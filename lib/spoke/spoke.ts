@@ -30,7 +30,7 @@ import {
 import type { BusError } from "../platform/errors/bus_error.ts";
 import type { Port } from "../platform/network/port.ts";
 import { formatJsonEnvelope } from "../protocols/hub/envelope.ts";
-import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
+import { type ListenerOptions, type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 import { fetchHistoryPage, type SpokeHistoryOptions, type SpokeHistoryPage } from "./history.ts";
 import { type SpokePresence, type SpokePresenceOptions, TopicPresence } from "./presence.ts";
 import { SpokeState } from "./state.ts";
@@ -209,7 +209,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
   override addEventListener(
     type: SpokeStatusType,
     listener: SpokeListener<CustomEvent<SpokeStatus>> | null,
-    options?: AddEventListenerOptions | boolean,
+    options?: ListenerOptions,
   ): void;
   /**
    * Adds a listener for declared events, and subscribes to them if it is the first.
@@ -219,7 +219,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
   override addEventListener<Name extends DeclaredName<Events> & string>(
     type: Name,
     listener: SpokeListener<SpokeEvent<PayloadByName<Events, Name>>> | null,
-    options?: AddEventListenerOptions | boolean,
+    options?: ListenerOptions,
   ): void;
   /**
    * Adds a listener for a name or a filter, and subscribes to it if it is the first.
@@ -230,7 +230,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
   override addEventListener<Detail = unknown>(
     type: UndeclaredFilter<Events> & string,
     listener: SpokeListener<SpokeEvent<Detail>> | null,
-    options?: AddEventListenerOptions | boolean,
+    options?: ListenerOptions,
   ): void;
   override addEventListener(
     type: string,

@@ -10,7 +10,7 @@ import { isNewer } from "../core/event/event.ts";
 import { isExpired } from "../core/event/headers.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { MAX_TIMER_MS, type Timer } from "../platform/time/clock.ts";
-import { SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
+import { type ListenerOptions, SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 
 /**
  * The last event of each topic that matches a filter, by topics, kept up to date. `Spoke.state` makes one.
@@ -110,18 +110,18 @@ export class SpokeState<Detail = unknown> extends EventTarget
   override addEventListener(
     type: "change" | "delete",
     listener: SpokeListener<SpokeEvent<Detail>> | null,
-    options?: AddEventListenerOptions | boolean,
+    options?: ListenerOptions,
   ): void;
   /** Adds a listener for errors. */
   override addEventListener(
     type: "error",
     listener: SpokeListener<CustomEvent<SpokeStatus>> | null,
-    options?: AddEventListenerOptions | boolean,
+    options?: ListenerOptions,
   ): void;
   override addEventListener(
     type: string,
     listener: SpokeListener<SpokeEvent<Detail>> | SpokeListener<CustomEvent<SpokeStatus>> | null,
-    options?: AddEventListenerOptions | boolean,
+    options?: ListenerOptions,
   ): void {
     // An `EventTarget` is typed for listeners that take any `Event`.
     super.addEventListener(type, listener as EventListenerOrEventListenerObject | null, options);

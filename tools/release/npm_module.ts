@@ -96,7 +96,7 @@ export async function buildModules(
   for (const subpath of denoExports) {
     const path = `deno/${posix.basename(subpath)}.js`;
     const specifier = posix.join(name, subpath);
-    const message = `cannot load ${specifier}: it needs Deno; import jsr:${specifier} there, or run npx ollie`;
+    const message = `cannot load ${specifier}: it needs Deno; import jsr:${specifier} there, or run npx ${name}`;
     exports[subpath] = `./${path}`;
     files.push(toArchivedFile(path, `throw new Error(${JSON.stringify(message)});\n`));
   }

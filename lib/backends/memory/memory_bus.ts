@@ -225,7 +225,7 @@ export class MemoryBus extends AbstractBus {
     if (from !== "now" && from !== "retained") {
       throw new BusError(
         "unsupported",
-        "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use a directory",
+        "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use sqlite: or a directory",
       );
     }
     const subscription = new QueuedSubscription(this.#backlog, options, () => {
@@ -249,7 +249,8 @@ export class MemoryBus extends AbstractBus {
     if (options.from === "start") {
       throw new BusError(
         "unsupported",
-        `cannot begin the group ${group} with stored events: a mem: bus keeps none; begin from now, or use a directory`,
+        `cannot begin the group ${group} with stored events: a mem: bus keeps none; ` +
+          "begin from now, or use sqlite: or a directory",
       );
     }
     this.#host.ensureGroup({ name: group, filters: filters ?? [">"] });

@@ -29,7 +29,7 @@ Deno.test("the service of the guide to Node runs", async (t) => {
       }
 
       await using first = await startService(HOUR_MS);
-      await using bus = new SqliteBus(`${home}/shop.db`);
+      await using bus = new SqliteBus(`${home}/bus.db`);
       await using tab = await browser.newPage();
       await tab.goto(`http://127.0.0.1:${port}/`);
       await tab.getByRole("button", { name: "Order" }).click();

@@ -30,7 +30,7 @@ async function testOutbox(t: Deno.TestContext, command: readonly string[]): Prom
   using directory = temporaryDirectory();
   const home = directory.path;
   if (command !== COMMANDS.Deno) await installLibrary(home);
-  Deno.writeTextFileSync(`${home}/shop.ts`, SHOP);
+  Deno.writeTextFileSync(`${home}/orders.ts`, SHOP);
   using db = new DatabaseSync(`${home}/shop.db`);
   db.exec("PRAGMA busy_timeout = 60000");
   const countPending = () => db.prepare("SELECT * FROM outbox").all().length;

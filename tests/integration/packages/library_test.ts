@@ -35,7 +35,7 @@ Deno.test("the types of the package and the guide's service check without those 
   writeNamedExamples("docs/guides/node.md", project);
   Deno.writeTextFileSync(`${project}/typed.ts`, TYPED_PROGRAM);
   const tsc = "npx tsc typed.ts server.ts --noEmit --allowImportingTsExtensions --strict --target es2023 --types node";
-  await succeed(project, `${tsc} --module nodenext --lib es2023`);
+  await succeed(project, `${tsc} --module nodenext --lib es2023 --lib es2023`);
   await succeed(project, `${tsc} --module preserve --moduleResolution bundler --lib es2023,dom`);
 });
 
