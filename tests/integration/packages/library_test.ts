@@ -1,6 +1,7 @@
 /** The modules of the npm package `@ollie/ollie` in a new project: their types, and a hub in Node and Bun. */
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
+import { once } from "node:events";
 import { connect } from "node:net";
 import { posix } from "node:path";
 import { Spoke } from "../../../lib/spoke/mod.ts";
@@ -63,7 +64,7 @@ async function fetchText(url: string, init?: RequestInit): Promise<string> {
 async function sendAndReset(port: number, text: string): Promise<void> {
   const socket = connect(port, "127.0.0.1").on("error", () => {});
   await new Promise((resolve) => socket.write(text, resolve));
-  socket.resetAndDestroy();
+  await new Promise((resolve) => socket.closed ? resolve(undefined) : socket.resetAndDestroy().on("close", resolve));
 }
 
 async function checkRoutes(t: Deno.TestContext, url: string): Promise<void> {
@@ -181,6 +182,39 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
       });
     });
   }
+
+  Deno.test(`a mounted hub in ${runtime} takes no client for a local one whose reset hides its address`, async () => {
+    await using hub = await startService(executable, "express", {});
+    const publish = () => fetchText(`${hub.url}/pub/a`, { method: "POST", body: "red" });
+    assert.match(await publish(), /"id":"1"/);
+    // The service must find the connection reset when it accepts it.
+    Deno.kill(hub.service.pid, "SIGSTOP");
+    await until("the stop", () => /^State:\tT/m.test(Deno.readTextFileSync(`/proc/${hub.service.pid}/status`)));
+    const request = "POST /bus/pub/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: 3\r\n\r\nred";
+    await sendAndReset(Number(new URL(hub.url).port), request).finally(() => Deno.kill(hub.service.pid, "SIGCONT"));
+    assert.match(await fetchText(`${hub.url}/healthz`), /^200 /);
+    assert.match(await publish(), /"id":"2"/);
+  });
+
+  Deno.test(`a mounted hub in ${runtime} takes no Request without an address for a local one`, async () => {
+    const program = `import { openBus } from "@ollie/ollie"; import { createHubHandler } from "@ollie/ollie/hub";
+      const hub = await createHubHandler(await openBus("mem:"));
+      for (const info of [undefined, { remoteAddr: { transport: "tcp", hostname: "127.0.0.1" } }]) {
+        process.stdout.write((await hub(new Request("http://localhost/healthz"), info)).status + " ");
+      }
+      await hub.close();`;
+    Deno.writeTextFileSync(`${project}/request.js`, program);
+    assert.equal(await succeed(project, `${executable} request.js 2>/dev/null`), "403 200 ");
+  });
+
+  Deno.test(`a mounted hub in ${runtime} refuses a body that comes with an offer of h2c`, async () => {
+    await using hub = await startService(executable, "express", {});
+    const socket = connect(Number(new URL(hub.url).port), "127.0.0.1");
+    const offer = "connection: upgrade\r\nupgrade: h2c";
+    socket.write(`POST /bus/pub/a HTTP/1.1\r\nhost: localhost\r\n${offer}\r\ncontent-length: 3\r\n\r\nred`);
+    const [response] = await within(once(socket, "data"), "the response").finally(() => socket.destroy());
+    assert.match(String(response), /^HTTP\/1.1 400 /);
+  });
 
   Deno.test(`a hub in ${runtime} speaks TLS, and replaces its certificate`, async () => {
     const create = async (name: string) => {

@@ -31,7 +31,8 @@ const RETRY_DELAY_MS = 100;
  */
 export function createDenoPeer(request: Request, info?: Pick<ByteStream, "remoteAddr">): Peer<WebSocket> {
   return {
-    address: info?.remoteAddr?.hostname,
+    // The servers of Bun and Node pass no such `info`, and listen at every address by default.
+    address: info?.remoteAddr?.hostname ?? ("Deno" in globalThis ? undefined : "unknown"),
     upgrade(protocol, onSocket) {
       if (!("Deno" in globalThis)) {
         throw new HttpError(501, "cannot open a WebSocket for a Request: that needs Deno; use the hub's handleUpgrade");

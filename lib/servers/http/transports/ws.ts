@@ -12,7 +12,7 @@ import { EVICTION_REASON, runAcceptLoop } from "../../../platform/network/accept
 import { closeStream, type DuplexStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
 import { type Listener, ServerListener } from "../../../platform/network/listener.ts";
-import { adaptNodeSocket, NodeStream } from "../../../platform/network/node_stream.ts";
+import { adaptNodeSocket, getPeerAddress, NodeStream } from "../../../platform/network/node_stream.ts";
 import { errorStack, hasCode } from "../../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../../platform/runtime/memory_budget.ts";
 import { createSizedResponse } from "../app.ts";
@@ -295,7 +295,11 @@ export class WsConnections {
       },
     };
     try {
-      const request = toRequest(incoming, this.#options.isSecure, disconnected.signal);
+      // `node:http` reads no body after it has emitted `upgrade`, so the handler would get an empty one.
+      const request =
+        outgoing === undefined && incoming.method !== "GET" && !isWebSocketUpgrade(incoming.headers.upgrade)
+          ? createBadRequestResponse("it offers another protocol, such as h2c; make the client use HTTP/1.1")
+          : toRequest(incoming, this.#options.isSecure, disconnected.signal);
       const response = request instanceof Request ? await connection.handle(request, peer) : request;
       if (!isUpgraded) await sendResponse(response, outgoing ?? createUpgradeRefusal(incoming), disconnected.signal);
     } catch (error) {
@@ -325,7 +329,7 @@ export async function respondOnNode(
   outgoing.on("close", () => disconnected.abort());
   if (incoming.socket.destroyed) return;
   const request = toRequest(incoming, false, disconnected.signal);
-  const peer = { address: incoming.socket.remoteAddress, upgrade: refuseUpgrade };
+  const peer = { address: getPeerAddress(incoming.socket), upgrade: refuseUpgrade };
   const response = request instanceof Request ? await runFor(new Client(), () => handle(request, peer)) : request;
   await sendResponse(response, outgoing, disconnected.signal);
   incoming.resume();
