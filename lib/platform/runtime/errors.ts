@@ -11,7 +11,7 @@ import { getDenoRuntime } from "./deno.ts";
  * @param thrown an error, or anything else
  */
 export function errorMessage(thrown: unknown): string {
-  return thrown instanceof Error ? thrown.message : String(thrown);
+  return tryOrUndefined(() => String(thrown instanceof Error ? thrown.message : thrown)) ?? "an object without a text";
 }
 
 /** Returns a thrown value as an `Error`. */
@@ -65,7 +65,7 @@ export function formatRootCause(thrown: unknown): string {
  * @param thrown an error, or anything else
  */
 export function errorStack(thrown: unknown): string {
-  return thrown instanceof Error ? thrown.stack ?? thrown.message : String(thrown);
+  return thrown instanceof Error && typeof thrown.stack === "string" ? thrown.stack : errorMessage(thrown);
 }
 
 /** Why a relative path cannot be used. */

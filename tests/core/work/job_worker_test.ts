@@ -58,6 +58,14 @@ for (const cause of ["close", "signal"]) {
   });
 }
 
+test("a worker outlasts a handler that throws a value without a text", async (bus) => {
+  const thrown = [Object.create(null), Object.assign(new Error(), { message: 404 })];
+  await using worker = bus.work("g", "n", () => Promise.reject(thrown.shift()), { retries: 0 });
+  await worker.ready;
+  await assert.rejects(bus.request("n", "x"), /failed: an object without a text$/);
+  await assert.rejects(bus.request("n", "x"), /failed: 404$/);
+});
+
 test("a bus that closes waits until a running job is answered and recorded", async (bus) => {
   const { handler, jobs, full, finish } = holdJobs(1);
   await bus.work("g", "n", handler).ready;
