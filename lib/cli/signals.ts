@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { LIBC_PATH } from "../platform/runtime/libc.ts";
+import { tryOpenLibc } from "../platform/runtime/libc.ts";
 
 /** Signals that end a program without listeners for them, and the exit status that a shell then reports. */
 const EXIT_STATUSES = [["SIGHUP", 129], ["SIGINT", 130], ["SIGQUIT", 131], ["SIGTERM", 143]] as const;
@@ -107,18 +107,12 @@ export function keepIgnoringSighup(): void {
 
 /** Returns the address of the handler of SIGHUP; `undefined` if this process may not load the C library. */
 function getSighupHandler(): bigint | undefined {
-  if (Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return undefined;
-  try {
-    const library = Deno.dlopen(LIBC_PATH, { sigaction: { parameters: ["i32", "pointer", "buffer"], result: "i32" } });
-    // A `struct sigaction`, which begins with the handler.
-    const action = new BigUint64Array(32);
-    library.symbols.sigaction(SIGHUP, null, action);
-    library.close();
-    return action[0];
-  } catch {
-    // The system has another C library.
-    return undefined;
-  }
+  const library = tryOpenLibc({ sigaction: { parameters: ["i32", "pointer", "buffer"], result: "i32" } });
+  // A `struct sigaction`, which begins with the handler.
+  const action = new BigUint64Array(32);
+  library?.symbols.sigaction(SIGHUP, null, action);
+  library?.close();
+  return library && action[0];
 }
 
 /**

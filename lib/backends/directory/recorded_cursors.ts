@@ -10,8 +10,9 @@
 import { computeHashPair } from "../../platform/encoding/hash.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { readRegularTextFile } from "../../platform/files/regular_file.ts";
-import { createFile, hasDenoPermission, inheritPermissions } from "../../platform/files/writer.ts";
+import { createFile, inheritPermissions } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { hasPermission } from "../../platform/runtime/system.ts";
 import { formatEpochMs } from "../../platform/time/clock.ts";
 import { checkSubdirectory, ensureSubdirectory } from "./layout.ts";
 
@@ -44,7 +45,7 @@ export interface RecordedCursor {
  * @param cursor the path of the cursor, which exists
  */
 export function recordCursor(busPath: string, cursor: string): void {
-  if (!hasDenoPermission("write", busPath)) return;
+  if (!hasPermission("write", busPath)) return;
   try {
     // A subscriber does not create the bus.
     checkSubdirectory(busPath, "events");

@@ -11,6 +11,7 @@ import type { DuplexStream } from "../../platform/network/byte_stream.ts";
 import { NodeStream } from "../../platform/network/node_stream.ts";
 import { awaitResponse, readResponseBody } from "../../platform/network/response_timeout.ts";
 import { ws } from "../../platform/network/ws.ts";
+import { onExit } from "../../platform/runtime/system.ts";
 import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import { explainUpgradeStatus } from "../hub/connect_error.ts";
 import type { HubResponse } from "../hub/http_request.ts";
@@ -145,10 +146,9 @@ async function openStream(address: IrohAddress, signal?: AbortSignal): Promise<D
     signal?.addEventListener("abort", release);
     const connection = await (await shared.endpoint).connect(target, [...ALPN_PROTOCOL]);
     const stream = new IrohStream(connection, await connection.openBi());
-    const close = () => closeBeforeExit(stream);
-    globalThis.addEventListener("unload", close);
+    const exitListener = onExit(() => closeBeforeExit(stream));
     const cleanUp = () => {
-      globalThis.removeEventListener("unload", close);
+      exitListener[Symbol.dispose]();
       release();
     };
     connection.closed().then(cleanUp, cleanUp);

@@ -9,6 +9,7 @@
 import process from "node:process";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { errorReason, formatMissingPermission } from "../../platform/runtime/errors.ts";
+import { hasPermission } from "../../platform/runtime/system.ts";
 
 /** The builds of the library. The keys are target triples. */
 const BUILDS_BY_TARGET: Readonly<Record<string, string>> = {
@@ -44,8 +45,7 @@ async function importLibrary(): Promise<IrohLibrary> {
     return await importPackage();
   } catch (error) {
     // The package reports each failure as a missing file.
-    const isAllowed = Deno.permissions.querySync({ name: "ffi" }).state === "granted";
-    const reason = isAllowed ? errorReason(error) : formatMissingPermission("ffi", undefined);
+    const reason = hasPermission("ffi") ? errorReason(error) : formatMissingPermission("ffi", undefined);
     if (!standalone) throw new BusError("unsupported", `cannot load the library of Iroh: ${reason}`, { cause: error });
   }
   const path = `${Deno.execPath().replace(/[^/\\]*$/, "")}iroh.${build}.node`;

@@ -33,7 +33,6 @@ import {
   createLockFile,
   generateTemporaryPath,
   GROUP_WRITE,
-  hasDenoPermission,
   inheritPermissions,
   isMountPoint,
   OTHERS_WRITE,
@@ -44,7 +43,13 @@ import {
   tryLinkFile,
 } from "../../platform/files/writer.ts";
 import { errorMessage, errorReason } from "../../platform/runtime/errors.ts";
-import { createSystemError, type FileInfo, isSystemError, system } from "../../platform/runtime/system.ts";
+import {
+  createSystemError,
+  type FileInfo,
+  hasPermission,
+  isSystemError,
+  system,
+} from "../../platform/runtime/system.ts";
 import { CorruptDatabaseError, isCorrupt, isLocked, isOutOfSpaceError, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
 
@@ -91,8 +96,8 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
 /** A bus has no rollback journal. SQLite would roll back one that another user has forged, but ignores an empty one. */
 function checkJournal(path: string, database: FileInfo): void {
   const [directory, journal] = [getParentDirectory(path), `${path}-journal`];
-  if (!hasDenoPermission("read", journal)) return;
-  const isSticky = hasDenoPermission("read", directory) && ((system.statSync(directory).mode ?? 0) & STICKY_BIT) !== 0;
+  if (!hasPermission("read", journal)) return;
+  const isSticky = hasPermission("read", directory) && ((system.statSync(directory).mode ?? 0) & STICKY_BIT) !== 0;
   if (isSticky) createLockFile(journal, copyPermissions(database));
   const size = lstatIfExists(journal)?.size;
   if (size) throw new Error(`another program has left a journal; check and remove ${journal}`);
@@ -168,7 +173,7 @@ function checkSingleName({ nlink, ctime }: FileInfo): void {
 /** Refuses a file that is mounted without its directory. Its WAL would be private to a container, and end with it. */
 function checkMount(path: string): void {
   const directory = getParentDirectory(path);
-  if (!hasDenoPermission("read", directory) || !hasDenoPermission("write", directory) || !isMountPoint(path)) return;
+  if (!hasPermission("read", directory) || !hasPermission("write", directory) || !isMountPoint(path)) return;
   throw new Error(
     "the file is mounted by itself, so its log would stay outside the mount and lose events; mount its directory",
   );

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { hasPermission } from "../../platform/runtime/system.ts";
 import { UsageError } from "../errors.ts";
 
 /**
@@ -13,9 +14,8 @@ import { UsageError } from "../errors.ts";
  * @throws {UsageError} If it is not UTF-8.
  */
 export function readOptionalEnv(name: string): string | undefined {
-  const mayRead = Deno.permissions.querySync({ name: "env", variable: name }).state === "granted";
   try {
-    return mayRead ? Deno.env.get(name) || undefined : undefined;
+    return hasPermission("env", name) ? Deno.env.get(name) || undefined : undefined;
   } catch (error) {
     if (!(error instanceof Deno.errors.InvalidData)) throw error;
     throw new UsageError(`cannot read $${name}: it is not UTF-8; convert it with iconv, or unset it`);

@@ -10,6 +10,7 @@
  * @module
  */
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { hasPermission } from "../../platform/runtime/system.ts";
 import { UNKNOWN_ZONE } from "../../platform/time/parse.ts";
 
 const LOCALTIME_PATH = "/etc/localtime";
@@ -23,7 +24,7 @@ const TZIF_FOOTER = /\n(?:<.+?>|[A-Z]+)([-+\d:]+)(<.+?>|[A-Z]+)?([-+\d:]+)?.*\n$
  * on. Call it before the process drops its permissions, and not in one that starts programs.
  */
 export function initTimeZone(): void {
-  if (Deno.permissions.querySync({ name: "env", variable: "TZ" }).state !== "granted") return;
+  if (!hasPermission("env", "TZ")) return;
   const zone = Deno.env.get("TZ")?.replace(/^:/, "");
   if (zone !== undefined && zone !== LOCALTIME_PATH) return Deno.env.set("TZ", resolveZoneName(zone) ?? UNKNOWN_ZONE);
   // Without the variable, the runtime finds a name itself.
@@ -40,7 +41,7 @@ export function initTimeZone(): void {
 
 /** Returns the bytes of a zone file, one character for each; `undefined` if it cannot be read. */
 function readZoneFile(path: string): string | undefined {
-  if (Deno.permissions.querySync({ name: "read", path }).state !== "granted") return undefined;
+  if (!hasPermission("read", path)) return undefined;
   return tryOrUndefined(() => String.fromCharCode(...Deno.readFileSync(path)));
 }
 

@@ -3,9 +3,11 @@
  *
  * @module
  */
-import { LIBC_PATH } from "../../platform/runtime/libc.ts";
+import { tryOpenLibc } from "../../platform/runtime/libc.ts";
 
 const STDOUT = 1;
+
+const SYMBOLS = { poll: { parameters: ["buffer", "u64", "i32"], result: "i32", nonblocking: true } } as const;
 
 /**
  * Waits until the reader of standard output has closed it. Without a write, only poll(2) reports that, and Deno has no
@@ -16,14 +18,9 @@ const STDOUT = 1;
  * when the next write fails
  */
 export async function waitForStdoutClose(): Promise<void> {
-  const isGranted = Deno.permissions.querySync({ name: "ffi" }).state === "granted";
-  if (isGranted && Deno.build.os === "linux" && !Deno.stdout.isTerminal()) {
-    const { symbols } = Deno.dlopen(LIBC_PATH, {
-      poll: { parameters: ["buffer", "u64", "i32"], result: "i32", nonblocking: true },
-    });
-    // One struct pollfd: the descriptor, and no events, since poll(2) always reports POLLERR and POLLHUP.
-    const descriptors = Int32Array.of(STDOUT, 0);
-    if (await symbols.poll(descriptors, 1n, -1) === 1) return;
-  }
+  const library = Deno.build.os === "linux" && !Deno.stdout.isTerminal() ? tryOpenLibc(SYMBOLS) : undefined;
+  // One struct pollfd: the descriptor, and no events, since poll(2) always reports POLLERR and POLLHUP.
+  const descriptors = Int32Array.of(STDOUT, 0);
+  if (await library?.symbols.poll(descriptors, 1n, -1) === 1) return;
   await new Promise<never>(() => {});
 }

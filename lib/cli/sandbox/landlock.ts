@@ -6,8 +6,7 @@
  * @see https://docs.kernel.org/userspace-api/landlock.html
  * @module
  */
-import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import { LIBC_PATH, O_CLOEXEC, toCString } from "../../platform/runtime/libc.ts";
+import { O_CLOEXEC, toCString, tryOpenLibc } from "../../platform/runtime/libc.ts";
 
 const SYMBOLS = {
   createRuleset: { name: "syscall", parameters: ["i64", "buffer", "u64", "u64"], result: "i32" },
@@ -42,8 +41,7 @@ const CHANGE_DIRECTORY = 0b11_1101_1111_0000n;
  * @returns `false` if the system has no Landlock, or this program may not call it
  */
 export function restrictAccess(paths: readonly string[], readable?: readonly string[]): boolean {
-  if (Deno.build.os !== "linux" || Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return false;
-  const library = tryOrUndefined(() => Deno.dlopen(LIBC_PATH, SYMBOLS));
+  const library = Deno.build.os === "linux" ? tryOpenLibc(SYMBOLS) : undefined;
   if (library === undefined) return false;
   using resources = new DisposableStack();
   const calls = resources.adopt(library, () => library.close()).symbols;

@@ -10,6 +10,7 @@ import { resolvePath } from "../../platform/files/paths.ts";
 import { caller, createCheckedDirectories } from "../../platform/files/trust.ts";
 import { formatUrlHostPort } from "../../platform/network/address.ts";
 import { errorReason, formatMissingPermission } from "../../platform/runtime/errors.ts";
+import { hasPermission } from "../../platform/runtime/system.ts";
 import { CommandError } from "../errors.ts";
 import type { StartMessage } from "./worker.ts";
 import { checkFiles, listWrittenFiles } from "./written_files.ts";
@@ -42,7 +43,7 @@ async function prepareBus(address: string): Promise<string> {
   try {
     // The worker may not read the parents. So it can neither check them, nor inherit from them, nor sync them.
     // Without this permission, the start of the worker fails, and names the flag.
-    if (Deno.permissions.querySync({ name: "read", path }).state === "granted") createCheckedDirectories(path);
+    if (hasPermission("read", path)) createCheckedDirectories(path);
   } catch (cause) {
     throw new CommandError(`cannot make the bus ${path}: ${errorReason(cause, path)}`, { cause });
   }
@@ -107,8 +108,7 @@ function describeMissingPermission({ files, sockets, hosts }: WorkerAccess): str
 
 function startWorker(module: URL, { files, sockets, hosts, discoversHosts }: WorkerAccess): Worker {
   const paths = [...files, ...sockets];
-  const mayStatfs = Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state === "granted";
-  const sys = mayStatfs && files.length > 0 ? ["statfs"] : false;
+  const sys = hasPermission("sys", "statfs") && files.length > 0 ? ["statfs"] : false;
   const otherPermissions = { import: listImportHosts(module), env: false, ffi: false, run: false, sys };
   // Deno cannot widen the permissions of a running worker, and a failover may lead to any host name and port.
   const net = discoversHosts ? "inherit" : [...hosts, ...sockets.map(toUnixNetScope)];

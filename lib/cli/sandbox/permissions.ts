@@ -5,6 +5,7 @@
  */
 import type { BusAccess } from "../../core/bus/backend.ts";
 import { identifyCaller } from "../../platform/files/trust.ts";
+import { hasPermission } from "../../platform/runtime/system.ts";
 
 /** A kind of permission. The types of Deno do not list the last one yet. */
 export type PermissionKind = Deno.PermissionName | "import";
@@ -34,7 +35,7 @@ export function dropPermissionsExcept(...kept: PermissionKind[]): void {
   // Later checks of paths may no longer ask for the user or read the environment.
   identifyCaller();
   // The index of a directory needs `--allow-sys=statfs`. Deno cannot narrow a wider permission to that.
-  if (kept.includes("read") && Deno.permissions.querySync({ name: "sys" }).state !== "granted") kept.push("sys");
+  if (kept.includes("read") && !hasPermission("sys")) kept.push("sys");
   for (const name of PERMISSION_KINDS) {
     if (!kept.includes(name)) Deno.permissions.revokeSync({ name });
   }

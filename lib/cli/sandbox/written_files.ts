@@ -6,6 +6,7 @@
 import { isPath, parseDatabasePath } from "../../core/bus/address.ts";
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
 import { checkPath, inspectPath, UntrustedPathError } from "../../platform/files/trust.ts";
+import { hasPermission } from "../../platform/runtime/system.ts";
 import { CommandError } from "../errors.ts";
 import { importModule } from "../modules.ts";
 import type { WrittenFile } from "./confine.ts";
@@ -73,7 +74,7 @@ function inspectFile({ kind, path }: WrittenFile, inspect: typeof inspectPath): 
 export async function confineIfExposed(files: readonly WrittenFile[]): Promise<void> {
   if (!hasExposedFile(files)) return;
   // Without this permission there is no Landlock, and the program may not be allowed to read further modules.
-  if (Deno.permissions.querySync({ name: "ffi" }).state === "granted") {
+  if (hasPermission("ffi")) {
     const { confine }: typeof import("./confine.ts") = await importModule(new URL("./confine.ts", import.meta.url));
     await confine(files);
   }

@@ -56,7 +56,7 @@ export async function openLocked(path: string, timeoutMs = LOCK_TIMEOUT_MS): Pro
 export async function lockForAllRuntimes(path: string): Promise<Disposable | undefined> {
   const lockPath = `${path}.lock`;
   if (!isDeno) createLockFile(lockPath);
-  if (!hasPermission({ name: "write", path: lockPath }) || lstatIfExists(lockPath) === undefined) return undefined;
+  if (!hasPermission("write", lockPath) || lstatIfExists(lockPath) === undefined) return undefined;
   const { FileLock } = await import("../sqlite/file_lock.ts");
   using resources = new DisposableStack();
   const lock = resources.use(new FileLock(lockPath));

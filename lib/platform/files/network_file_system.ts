@@ -33,7 +33,7 @@ const NETWORK_FILE_SYSTEM_TYPES = [
 export function isOnNetworkFileSystem(path: string, { dev }: FileInfo, markerDirectory = path): boolean {
   // Skip statfs for a local disk, which has a major device number: loading node:fs takes 28 ms.
   if (system.build.os !== "linux" || (dev & 0xfff00) !== 0) return false;
-  if (!hasPermission({ name: "sys", kind: "statfs" })) return false;
+  if (!hasPermission("sys", "statfs")) return false;
   const { type } = loadNodeFs().statfsSync(path);
   if (!NETWORK_FILE_SYSTEM_TYPES.includes(type >>> 0)) return false;
   return tryOrUndefined(() => system.lstatSync(`${markerDirectory}/${LOCAL_MARKER}`)) === undefined;

@@ -9,15 +9,7 @@ import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
 import { createSystemError, type FileInfo, hasPermission, type OpenFile, system } from "../runtime/system.ts";
 import { getParentDirectory, lstatIfExists, normalizePath, resolvePath, toAbsolutePath } from "./paths.ts";
 import { isSameInode } from "./regular_file.ts";
-import {
-  createDirectories,
-  GROUP_WRITE,
-  hasDenoPermission,
-  OTHERS_WRITE,
-  probeUserId,
-  SETGID_BIT,
-  STICKY_BIT,
-} from "./writer.ts";
+import { createDirectories, GROUP_WRITE, OTHERS_WRITE, probeUserId, SETGID_BIT, STICKY_BIT } from "./writer.ts";
 
 /** Linux refuses a path with more links than this. See path_resolution(7). */
 const MAX_LINKS = 40;
@@ -79,9 +71,8 @@ export interface InspectedPath {
 export function identifyCaller(): void {
   if (caller.trustedPaths !== undefined) return;
   caller.trustedPaths = [];
-  const readVariable = (variable: string) =>
-    hasPermission({ name: "env", variable }) ? system.env.get(variable) : undefined;
-  if (hasPermission({ name: "sys", kind: "uid" })) caller.uid = system.uid() ?? undefined;
+  const readVariable = (variable: string) => hasPermission("env", variable) ? system.env.get(variable) : undefined;
+  if (hasPermission("sys", "uid")) caller.uid = system.uid() ?? undefined;
   caller.sudoUid = Number(readVariable("SUDO_UID") ?? 0);
   // An entry that cannot be resolved must not stop the subcommands that do not use it.
   const paths = tryOrUndefined(() => readVariable("OLLIE_TRUSTED_PATHS"))?.split(":") ?? [];
@@ -124,21 +115,21 @@ function isWithin(path: string, directory: string | undefined): boolean {
 
 /** Returns the caller's user id, or else that of a new file at a path; `undefined` if it may not write there. */
 function findUserId(path: string): number | undefined {
-  for (let directory = path; caller.uid === undefined && hasDenoPermission("write", directory);) {
+  for (let directory = path; caller.uid === undefined && hasPermission("write", directory);) {
     try {
       caller.uid = probeUserId(directory);
     } catch (error) {
       if (hasCode(error, "EACCES", "EROFS")) return undefined;
       directory = getParentDirectory(directory.replace(/(?<=.)\/$/, ""));
       // Another user may have caused the failure, so assume the worst.
-      if (!hasCode(error, "ENOENT", "ENOTDIR") || !hasDenoPermission("write", directory)) return 0;
+      if (!hasCode(error, "ENOENT", "ENOTDIR") || !hasPermission("write", directory)) return 0;
     }
   }
   return caller.uid;
 }
 
 function tryStat(path: string, mayReadAll = false): FileInfo | undefined {
-  return mayReadAll || hasDenoPermission("read", path) ? tryOrUndefined(() => lstatIfExists(path)) : undefined;
+  return mayReadAll || hasPermission("read", path) ? tryOrUndefined(() => lstatIfExists(path)) : undefined;
 }
 
 /**
@@ -230,7 +221,7 @@ export function checkPath(userPath: string, use: PathUse = "write"): InspectedPa
   if (exposedPath === undefined || use === "read") return inspected;
   const reason = `other users can change ${exposedPath}`;
   if (use === "run") throw new UntrustedPathError(reason, "make it yours alone with chown and chmod go-w", exposedPath);
-  if (caller.isConfined || !hasDenoPermission("write", userPath) || findUserId(path) !== 0) return inspected;
+  if (caller.isConfined || !hasPermission("write", userPath) || findUserId(path) !== 0) return inspected;
   throw new UntrustedPathError(`${reason}, and Landlock does not confine root`, "use sudo -u USER", exposedPath);
 }
 
@@ -292,7 +283,7 @@ export function createCheckedDirectories(userPath: string): void {
   const { path, info, vacantPath } = checkPath(userPath);
   if (info !== undefined) return;
   const parent = getParentDirectory(path);
-  if (isWithin(parent, vacantPath) && hasDenoPermission("write", parent)) createCheckedDirectories(parent);
+  if (isWithin(parent, vacantPath) && hasPermission("write", parent)) createCheckedDirectories(parent);
   createDirectories(userPath);
   confirmPath(userPath);
 }

@@ -113,10 +113,8 @@ function applyPermissions(path: string, created: FileInfo, permissions: Permissi
 
 function checkOwner(file: FileInfo, { uid, gid }: Permissions): void {
   if (file.uid === uid && file.gid === gid) return;
-  throw createSystemError(
-    "PermissionDenied",
-    `it must keep the owner ${uid} and the group ${gid}; run this as that user`,
-  );
+  const reason = `it must keep the owner ${uid} and the group ${gid}; run this as that user`;
+  throw createSystemError("PermissionDenied", reason);
 }
 
 /** Changes permissions. Returns `false` if this user may not, or the file system has none. */
@@ -284,7 +282,7 @@ export function createLockFile(path: string, explicitPermissions?: Permissions):
   try {
     if (!isLinked) createFile(path, "", permissions).close();
   } catch (error) {
-    if (!(isSystemError(error, "AlreadyExists"))) throw error;
+    if (!isSystemError(error, "AlreadyExists")) throw error;
   }
 }
 
@@ -298,7 +296,7 @@ export function createDirectories(userPath: string): void {
   if (ignoreNotFound(() => system.statSync(userPath)) !== undefined) return;
   const path = userPath.replace(/(?<=.)\/+$/, "");
   const parent = getParentDirectory(path);
-  if (hasDenoPermission("read", parent) && hasDenoPermission("write", parent)) {
+  if (hasPermission("read", parent) && hasPermission("write", parent)) {
     createDirectories(parent);
     const { uid, mode } = system.statSync(parent);
     const groupBits = mode !== null && (mode & SETGID_BIT) !== 0 ? mode & GROUP_BITS : 0;
@@ -327,11 +325,6 @@ export function probeUserId(directory: string): number {
   using file = createFile(probe, "", PRIVATE_FILE);
   removeQuietly(probe);
   return file.statSync().uid ?? 0;
-}
-
-/** Whether this program holds a permission. To use a path without it would make Deno ask the user. */
-export function hasDenoPermission(name: "read" | "write", path: string): boolean {
-  return hasPermission({ name, path });
 }
 
 // Syncs.
@@ -367,13 +360,13 @@ export function syncPath(path: string): Promise<void> {
 
 /** Syncs a file or a directory, unless it is missing or this process may not read it. */
 export async function syncIfReadable(path: string): Promise<void> {
-  if (hasDenoPermission("read", path)) await syncPath(path).catch(ignoreUnreadable);
+  if (hasPermission("read", path)) await syncPath(path).catch(ignoreUnreadable);
 }
 
 /** Syncs the name of a file, if this process may read its directory. It blocks, so it is for rare changes. */
 export function syncParent(path: string): void {
   const directory = getParentDirectory(path);
-  if (!hasDenoPermission("read", directory)) return;
+  if (!hasPermission("read", directory)) return;
   try {
     using file = openToSync(directory);
     file.syncSync();

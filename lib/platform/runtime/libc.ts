@@ -4,6 +4,7 @@
  * @module
  */
 import { tryOrUndefined } from "./errors.ts";
+import { hasPermission } from "./system.ts";
 
 /**
  * The C library, which is loaded already. The system does not search the working directory for a name without a slash.
@@ -30,13 +31,14 @@ export type Libc = Deno.DynamicLibrary<typeof SYMBOLS>["symbols"];
 /** The flag that closes a file descriptor in programs that this process starts. */
 export const O_CLOEXEC = 0o2000000;
 
-/**
- * Opens the C library. Returns `undefined` without the permission to load a library, and on systems other than Linux.
- */
+/** Opens functions of the C library. Returns `undefined` without the permission, or if the system has another one. */
+export function tryOpenLibc<const Symbols extends Deno.ForeignLibraryInterface>(symbols: Symbols) {
+  return hasPermission("ffi") ? tryOrUndefined(() => Deno.dlopen(LIBC_PATH, symbols)) : undefined;
+}
+
+/** Opens the {@linkcode Libc} of Linux. Returns `undefined` on another system, or without the permission. */
 export function openLibc(): Deno.DynamicLibrary<typeof SYMBOLS> | undefined {
-  if (Deno.build.os !== "linux" || Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return undefined;
-  // The system may have another C library.
-  return tryOrUndefined(() => Deno.dlopen(LIBC_PATH, SYMBOLS));
+  return Deno.build.os === "linux" ? tryOpenLibc(SYMBOLS) : undefined;
 }
 
 /** Encodes a text as UTF-8 with a NUL at its end. */

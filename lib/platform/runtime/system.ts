@@ -53,12 +53,6 @@ export interface OpenOptions {
   readonly mode?: number;
 }
 
-/** A permission of Deno. */
-export type Permission =
-  | { readonly name: "read" | "write"; readonly path: string }
-  | { readonly name: "env"; readonly variable: string }
-  | { readonly name: "sys"; readonly kind: "uid" | "statfs" };
-
 /** The calls, with the names and the meanings that they have in Deno. */
 export interface System {
   readonly build: { readonly os: string };
@@ -83,9 +77,16 @@ export const isDeno: boolean = "Deno" in globalThis;
 /** The calls of this runtime. In a browser, each one throws. */
 export const system: System = isDeno ? Deno : /* @__PURE__ */ createNodeSystem();
 
-/** Whether this program holds a permission. To go on without it would make Deno ask the user. */
-export function hasPermission(permission: Permission): boolean {
-  return !isDeno || Deno.permissions.querySync(permission).state === "granted";
+/** The member of Deno's descriptor that narrows each permission. */
+const SCOPE_MEMBERS = { read: "path", write: "path", ffi: "path", run: "command", env: "variable", sys: "kind" };
+
+/**
+ * Whether this program holds a permission of Deno. To go on without it would make Deno ask the user.
+ *
+ * @param scope a path, the name of a variable, or a kind of `sys` `@default` the whole permission
+ */
+export function hasPermission(name: keyof typeof SCOPE_MEMBERS, scope?: string): boolean {
+  return !isDeno || Deno.permissions.querySync({ name, [SCOPE_MEMBERS[name]]: scope }).state === "granted";
 }
 
 let nodeFs: typeof NodeFs | undefined;

@@ -5,15 +5,15 @@
  */
 import type { Bus } from "../../core/bus/bus.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
 import type { Certificate } from "../../platform/network/listener.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
+import { isDeno } from "../../platform/runtime/system.ts";
 import { serveOnDeno } from "../http/transports/deno.ts";
-import type { HttpServer } from "../http/transports/transport.ts";
 import type { WsConnections } from "../http/transports/ws.ts";
 import { changeCertificate, createListenError, createOriginPolicy } from "../shared/listening.ts";
-import { requireDeno } from "../shared/runtime.ts";
 import { type HubControls, loadWs, startServer } from "./handler.ts";
 import {
   chooseDefaultTransport,
@@ -132,32 +132,28 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
   const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [] } = options;
   const { log } = guardCallbacks(options);
   const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;
-  if (transport === "deno") requireDeno("serve a hub on the transport deno", "leave out the option transport");
+  if (transport === "deno" && !isDeno) {
+    const remedy = "leave out the option transport";
+    throw new BusError("unsupported", `cannot serve a hub on the transport deno: that needs Deno; ${remedy}`);
+  }
   const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;
   const { maxTcpConnections = maxConnections + EXTRA_TCP_CONNECTIONS } = options;
   const policy = createOriginPolicy("a hub", { ...options, hostname, port }, trustedProxies);
   const server = await startServer(bus, policy, options);
   const { hub, handle } = server;
-  const listenOptions = {
-    hostname,
-    port,
-    tls,
-    reusePort,
-    handle,
-    log,
-    maxMessageBytes,
-    maxConnections: maxTcpConnections,
+  const address = { hostname, port, tls, reusePort };
+  const serverOptions = { ...address, handle, log, maxMessageBytes, maxConnections: maxTcpConnections };
+  const listen = async () => {
+    if (transport === "deno") return serveOnDeno(serverOptions);
+    const { serveOnWs } = await loadWs();
+    if (isDeno) return serveOnWs(serverOptions);
+    const { listenOnNode } = await import("../../platform/network/node_listener.ts");
+    return serveOnWs(serverOptions, await listenOnNode(address));
   };
-  let http: HttpServer;
-  try {
-    http = transport === "deno" ? serveOnDeno(listenOptions) : (await loadWs()).serveOnWs(
-      listenOptions,
-      "Deno" in globalThis ? undefined : await (await loadNodeListener()).listenOnNode(listenOptions),
-    );
-  } catch (error) {
+  const http = await listen().catch(async (error) => {
     await server.close();
-    throw createListenError(listenOptions, error);
-  }
+    throw createListenError(address, error);
+  });
   let externalConnections: Promise<WsConnections> | undefined;
   let closed: Promise<void> | undefined;
   const shutdown = async () => {
@@ -189,8 +185,4 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
     close,
     [Symbol.asyncDispose]: close,
   };
-}
-
-function loadNodeListener() {
-  return import("../../platform/network/node_listener.ts");
 }

@@ -8,8 +8,8 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { runAcceptLoop } from "../../platform/network/accept.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
+import { isDeno } from "../../platform/runtime/system.ts";
 import { formatNinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
-import { requireDeno } from "../shared/runtime.ts";
 import { listenAt, type NinepListener } from "./server/listen.ts";
 import { NinepServer, type NinepServerOptions } from "./server/server.ts";
 import { EventTree } from "./tree/event_tree.ts";
@@ -90,7 +90,7 @@ export interface ServedNinep extends AsyncDisposable {
  * ```
  */
 export async function serveNinep(bus: Bus, options: ServeNinepOptions): Promise<ServedNinep> {
-  requireDeno("serve 9P", "run ollie serve9p");
+  if (!isDeno) throw new BusError("unsupported", "cannot serve 9P: that needs Deno; run ollie serve9p");
   const { listen, mode = 0o600 } = options;
   const listening: NinepListener[] = [];
   try {

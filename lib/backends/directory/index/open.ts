@@ -7,8 +7,9 @@ import { isOnNetworkFileSystem } from "../../../platform/files/network_file_syst
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { NotRegularFileError, openRegularFile } from "../../../platform/files/regular_file.ts";
 import { caller } from "../../../platform/files/trust.ts";
-import { createPrivateDirectory, hasDenoPermission } from "../../../platform/files/writer.ts";
+import { createPrivateDirectory } from "../../../platform/files/writer.ts";
 import { isOutOfDescriptors, warn } from "../../../platform/runtime/errors.ts";
+import { hasPermission } from "../../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import { MAX_DATABASE_PATH_BYTES, resolveDatabasePath, UntrustedFileError } from "../database_file.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
@@ -73,7 +74,7 @@ export async function tryOpenSharedIndex(busPath: string): Promise<EventIndex | 
 
 /** Returns the directory of the shared index; `undefined` if this process must not have one. */
 export function findSharedIndexPath(busPath: string): string | undefined {
-  if (!hasDenoPermission("write", busPath)) return undefined;
+  if (!hasPermission("write", busPath)) return undefined;
   if (isOnNetworkFileSystem(busPath, checkSubdirectory(busPath, "events"))) return undefined;
   const directory = `${busPath}/index`;
   const path = new TextEncoder().encode(resolveDatabasePath(directory, SHARED_INDEX_FILE));

@@ -8,6 +8,7 @@
  */
 import { formatMissingPermission } from "../../../platform/runtime/errors.ts";
 import { LIBC_PATH, toCString } from "../../../platform/runtime/libc.ts";
+import { hasPermission } from "../../../platform/runtime/system.ts";
 import { CommandError } from "../../errors.ts";
 
 /** Whether the system has `/proc`, files in memory, and names of sockets that are not files. */
@@ -70,8 +71,9 @@ export function checkSystem(): void {
     throw new CommandError(`cannot run commands on ${Deno.build.os}: use Linux or macOS, or bus.work() in a program`);
   }
   for (const name of ["run", "ffi"] as const) {
-    if (Deno.permissions.querySync({ name }).state === "granted") continue;
-    throw new CommandError(`cannot run commands: ${formatMissingPermission(name, undefined)}`);
+    if (!hasPermission(name)) {
+      throw new CommandError(`cannot run commands: ${formatMissingPermission(name, undefined)}`);
+    }
   }
 }
 

@@ -30,14 +30,13 @@ import { getParentDirectory, ignoreNotFound } from "../../../platform/files/path
 import { caller, confirmPath, resolveTrustedSymlink } from "../../../platform/files/trust.ts";
 import {
   copyPermissions,
-  hasDenoPermission,
   inheritPermissions,
   type Permissions,
   PRIVATE_FILE,
   STICKY_BIT,
 } from "../../../platform/files/writer.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
-import { type OpenFile, SEEK, system } from "../../../platform/runtime/system.ts";
+import { hasPermission, type OpenFile, SEEK, system } from "../../../platform/runtime/system.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 
 const HEADER = "ollie cursor 2";
@@ -192,7 +191,7 @@ function choosePermissions(path: string): Permissions {
   const old = ignoreNotFound(() => system.lstatSync(path));
   if (old !== undefined) return copyPermissions(old);
   const parent = getParentDirectory(path);
-  const directory = hasDenoPermission("read", parent) ? ignoreNotFound(() => system.statSync(parent)) : undefined;
+  const directory = hasPermission("read", parent) ? ignoreNotFound(() => system.statSync(parent)) : undefined;
   if (directory === undefined || ((directory.mode ?? 0) & STICKY_BIT) !== 0) return PRIVATE_FILE;
   return inheritPermissions(directory, "writers' file");
 }
