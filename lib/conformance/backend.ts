@@ -49,13 +49,8 @@ export const ninep: Access = {
   connect: (_, port) => new NinepBus(`tcp:127.0.0.1:${port}`),
 };
 
-/** The ways to reach a bus in this runtime. Only Deno has 9P. */
+/** The ways to reach a bus in this runtime, by name. Only Deno has 9P. */
 export const ACCESSES: Readonly<Record<string, Access>> = isDeno ? { direct, hub, ninep } : { direct, hub };
-
-/** Whether this runtime has a way to reach a bus. */
-export function isAvailable(access: Access): boolean {
-  return Object.values(ACCESSES).includes(access);
-}
 
 /** A backend under test. */
 export interface Backend {
@@ -113,4 +108,9 @@ export function registerTest(name: string, run: (stack: AsyncDisposableStack) =>
 /** Registers a test that gets a new bus. */
 export function testOn(backend: Backend, name: string, run: (bus: Bus) => Promise<void>): void {
   registerTest(`${backend.name}: ${name}`, async (stack) => await run(await backend.open(stack)));
+}
+
+/** Registers a test that creates its own stores. */
+export function testOnStores(backend: StoringBackend, name: string, run: (create: () => Store) => Promise<void>): void {
+  registerTest(`${backend.name}: ${name}`, async (stack) => await run(await backend.start(stack)));
 }

@@ -3,17 +3,7 @@
  */
 import assert from "node:assert/strict";
 import type { Bus, SubscribeOptions } from "../core/bus/bus.ts";
-import {
-  type Access,
-  ACCESSES,
-  direct,
-  hub,
-  isAvailable,
-  ninep,
-  registerTest,
-  type Store,
-  type StoringBackend,
-} from "./backend.ts";
+import { type Access, ACCESSES, type Store, type StoringBackend, testOnStores } from "./backend.ts";
 import { within } from "./support/deadline.ts";
 import { awaitPortRelease, freePort } from "./support/ports.ts";
 import { take } from "./support/reading.ts";
@@ -29,16 +19,16 @@ async function publish(store: Store, payloads: readonly string[]): Promise<strin
 
 /** How a subscriber resumes: after an event, with a cursor, or by itself when its server is there again. */
 const RESUME_MODES = {
-  "directly, after an event": { access: direct, from: "start", resumes: "after" },
-  "directly, with a cursor": { access: direct, from: "start", resumes: "cursor" },
-  "at a hub, after an event": { access: hub, from: "start", resumes: "after" },
-  "at a hub, with a cursor": { access: hub, from: "start", resumes: "cursor" },
-  "at a hub that is restarted": { access: hub, from: "start", resumes: "itself" },
-  "at a hub that is restarted, from now": { access: hub, from: "now", resumes: "itself" },
-  "at a 9P server, after an event": { access: ninep, from: "start", resumes: "after" },
-  "at a 9P server, with a cursor": { access: ninep, from: "start", resumes: "cursor" },
-  "at a 9P server that is restarted": { access: ninep, from: "start", resumes: "itself" },
-  "at a 9P server that is restarted, from now": { access: ninep, from: "now", resumes: "itself" },
+  "directly, after an event": { route: "direct", from: "start", resumes: "after" },
+  "directly, with a cursor": { route: "direct", from: "start", resumes: "cursor" },
+  "at a hub, after an event": { route: "hub", from: "start", resumes: "after" },
+  "at a hub, with a cursor": { route: "hub", from: "start", resumes: "cursor" },
+  "at a hub that is restarted": { route: "hub", from: "start", resumes: "itself" },
+  "at a hub that is restarted, from now": { route: "hub", from: "now", resumes: "itself" },
+  "at a 9P server, after an event": { route: "ninep", from: "start", resumes: "after" },
+  "at a 9P server, with a cursor": { route: "ninep", from: "start", resumes: "cursor" },
+  "at a 9P server that is restarted": { route: "ninep", from: "start", resumes: "itself" },
+  "at a 9P server that is restarted, from now": { route: "ninep", from: "now", resumes: "itself" },
 } as const;
 
 /** The subscriber wants the topic `n`, receives the first events, and is away during the others. */
@@ -59,9 +49,10 @@ const EXPECTED = {
 /** Returns what a subscriber finds when it resumes after some events were removed. */
 async function resume(
   store: Store,
-  { access, from, resumes }: typeof RESUME_MODES[keyof typeof RESUME_MODES],
+  { route, from, resumes }: typeof RESUME_MODES[keyof typeof RESUME_MODES],
   removed: number,
 ): Promise<string> {
+  const access = ACCESSES[route];
   const found: string[] = [];
   let saved: string | undefined;
   const cursor = resumes === "cursor" ? { load: () => saved, save: (text: string) => void (saved = text) } : undefined;
@@ -182,16 +173,13 @@ async function readStored(bus: Bus, options: SubscribeOptions, unacknowledged?: 
 
 /** Tests the gaps of a backend. */
 export function testGaps(backend: StoringBackend): void {
-  const test = (name: string, run: (create: () => Store) => Promise<void>) =>
-    registerTest(`${backend.name}: ${name}`, async (stack) => {
-      await run(await backend.start(stack));
-    });
+  const test = testOnStores.bind(undefined, backend);
 
   test(
     "a subscriber that resumes gets a gap exactly if an event that it has not received was removed",
     async (create) => {
       await Promise.all(
-        Object.entries(RESUME_MODES).filter(([, { access }]) => isAvailable(access)).map(async ([name, mode]) => {
+        Object.entries(RESUME_MODES).filter(([, { route }]) => route in ACCESSES).map(async ([name, mode]) => {
           const found: Record<string, string> = {};
           for (const removed of Object.keys(EXPECTED)) found[removed] = await resume(create(), mode, Number(removed));
           assert.deepEqual(found, EXPECTED, name);

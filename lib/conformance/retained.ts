@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Bus } from "../core/bus/bus.ts";
 import { subscribeResumably } from "../servers/shared/resumable_subscription.ts";
-import { type Backend, registerTest, type StoringBackend, testOn } from "./backend.ts";
+import { type Backend, type StoringBackend, testOn, testOnStores } from "./backend.ts";
 import { within } from "./support/deadline.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
 
@@ -104,19 +104,17 @@ export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEv
     assert.deepEqual(await listRetained(bus), ["door open"]);
   });
 
-  registerTest(
-    `${backend.name}: the last event of several publishers at the same time is the retained one`,
-    async (stack) => {
-      const store = (await backend.start(stack))();
-      const [bus, other] = [store.open(), store.open()].map((bus) => stack.use(bus));
-      const topics = Array.from({ length: 20 }, (_, number) => `lamp${number}`);
-      for (const topic of topics) {
-        await Promise.all([bus, other, bus, other].map((each, at) => each.publish(topic, `${at}`, RETAIN)));
-      }
-      const latest = await take(stack.use(bus.subscribe(">", { from: "latest" })), topics.length);
-      assert.deepEqual(await listRetained(bus), latest.map((event) => `${event.topic} ${event.text()}`).sort());
-    },
-  );
+  testOnStores(backend, "the last event of concurrent publishers is the retained one", async (create) => {
+    await using stack = new AsyncDisposableStack();
+    const store = create();
+    const [bus, other] = [store.open(), store.open()].map((bus) => stack.use(bus));
+    const topics = Array.from({ length: 20 }, (_, number) => `lamp${number}`);
+    for (const topic of topics) {
+      await Promise.all([bus, other, bus, other].map((each, at) => each.publish(topic, `${at}`, RETAIN)));
+    }
+    const latest = await take(stack.use(bus.subscribe(">", { from: "latest" })), topics.length);
+    assert.deepEqual(await listRetained(bus), latest.map((event) => `${event.topic} ${event.text()}`).sort());
+  });
 
   testOn(
     backend,
@@ -143,26 +141,23 @@ export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEv
     },
   );
 
-  registerTest(
-    `${backend.name}: retained events outlast the removal of old events, also a delayed one`,
-    async (stack) => {
-      const store = (await backend.start(stack))();
-      const ids: string[] = [];
-      {
-        await using bus = store.open();
-        await using live = bus.subscribe("delayed");
-        await live.ready;
-        const due = hasDelayedEvents ? new Date(Date.now() + 50).toISOString() : undefined;
-        await bus.publish("delayed", "due", { ...RETAIN, due });
-        ids.push((await take(live, 1))[0].id);
-        for (const [topic, payload] of [["lamp", "old"], ["lamp", "keep"], ["cleared", "on"], ["cleared", ""]]) {
-          ids.push((await bus.publish(topic, payload, RETAIN)).id);
-        }
-        ids.push((await bus.publish("lamp", "other")).id);
-      }
-      await store.remove(ids, ids.length);
+  testOnStores(backend, "retained events outlast the removal of old events, also a delayed one", async (create) => {
+    const store = create();
+    const ids: string[] = [];
+    {
       await using bus = store.open();
-      assert.deepEqual(await listRetained(bus), ["delayed due", "lamp keep"]);
-    },
-  );
+      await using live = bus.subscribe("delayed");
+      await live.ready;
+      const due = hasDelayedEvents ? new Date(Date.now() + 50).toISOString() : undefined;
+      await bus.publish("delayed", "due", { ...RETAIN, due });
+      ids.push((await take(live, 1))[0].id);
+      for (const [topic, payload] of [["lamp", "old"], ["lamp", "keep"], ["cleared", "on"], ["cleared", ""]]) {
+        ids.push((await bus.publish(topic, payload, RETAIN)).id);
+      }
+      ids.push((await bus.publish("lamp", "other")).id);
+    }
+    await store.remove(ids, ids.length);
+    await using bus = store.open();
+    assert.deepEqual(await listRetained(bus), ["delayed due", "lamp keep"]);
+  });
 }

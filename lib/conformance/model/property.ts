@@ -6,22 +6,22 @@
  */
 import assert from "node:assert/strict";
 import { system } from "../../platform/runtime/system.ts";
-import { type Backend, direct, hub, isAvailable, ninep, registerTest, type StoringBackend } from "../backend.ts";
+import { ACCESSES, type Backend, registerTest, type StoringBackend } from "../backend.ts";
 import { runSteps } from "./driver.ts";
 import * as fc from "./fast_check.ts";
 import { steps } from "./steps.ts";
 
-/** The default runs of each route take a second or two. */
+/** The default runs of each route take a second or two. Only Deno has the last route. */
 const ROUTES = [
-  { name: "directly", access: direct, defaultRuns: 15 },
-  { name: "through a hub", access: hub, defaultRuns: 3 },
-  { name: "through a 9P server", access: ninep, defaultRuns: 5 },
+  { name: "directly", access: ACCESSES.direct, defaultRuns: 15 },
+  { name: "through a hub", access: ACCESSES.hub, defaultRuns: 3 },
+  { name: "through a 9P server", access: ACCESSES.ninep, defaultRuns: 5 },
 ];
 
 /** Compares a backend with the model: directly, and through each server. */
 export function testModel(backend: Backend | StoringBackend, { hasRetained = true, reusesIds = false } = {}): void {
   for (const [index, { name, access, defaultRuns }] of ROUTES.entries()) {
-    if (!isAvailable(access)) continue;
+    if (access === undefined) continue;
     registerTest(`${backend.name}: the bus agrees with the model, ${name}`, async (stack) => {
       const createStore = "start" in backend ? await backend.start(stack) : undefined;
       const property = fc.asyncProperty(steps, async (steps) => {
