@@ -12,16 +12,8 @@ import { sleep } from "../../platform/async/timers.ts";
 import type { ErrorCode } from "../../platform/errors/bus_error.ts";
 import { lstatIfExists } from "../../platform/files/paths.ts";
 import { isSameInode, openRegularFile } from "../../platform/files/regular_file.ts";
-import { hasCode, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
-import {
-  createSystemError,
-  type FileInfo,
-  isMainThread,
-  isSystemError,
-  onExit,
-  type OpenFile,
-  system,
-} from "../../platform/runtime/system.ts";
+import { createSystemError, hasCode, isSystemError, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
+import { type FileInfo, isMainThread, onExit, type OpenFile, system } from "../../platform/runtime/system.ts";
 import { DurableSqlite, MAX_KEPT_WAL_BYTES, resizeReserve } from "../../platform/sqlite/durable_sqlite.ts";
 import { FileLock } from "../../platform/sqlite/file_lock.ts";
 import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";

@@ -42,14 +42,8 @@ import {
   syncParent,
   tryLinkFile,
 } from "../../platform/files/writer.ts";
-import { errorMessage, errorReason } from "../../platform/runtime/errors.ts";
-import {
-  createSystemError,
-  type FileInfo,
-  hasPermission,
-  isSystemError,
-  system,
-} from "../../platform/runtime/system.ts";
+import { createSystemError, errorMessage, errorReason, isSystemError } from "../../platform/runtime/errors.ts";
+import { type FileInfo, hasPermission, system } from "../../platform/runtime/system.ts";
 import { CorruptDatabaseError, isCorrupt, isLocked, isOutOfSpaceError, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
 

@@ -4,15 +4,8 @@
  *
  * @module
  */
-import {
-  createSystemError,
-  hasPermission,
-  isDeno,
-  isSystemError,
-  type OpenFile,
-  SEEK,
-  system,
-} from "../runtime/system.ts";
+import { createSystemError, isSystemError } from "../runtime/errors.ts";
+import { hasPermission, isDeno, type OpenFile, SEEK, system } from "../runtime/system.ts";
 import { ignoreNotFound, lstatIfExists } from "./paths.ts";
 import { isSameInode, openRegularFile, readExactly } from "./regular_file.ts";
 import { copyPermissions, createLockFile, type Permissions, writeFileAtomically } from "./writer.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { CWD_REMOVED_REASON, tryOrUndefined } from "../runtime/errors.ts";
-import { createSystemError, type FileInfo, isSystemError, system } from "../runtime/system.ts";
+import { createSystemError, CWD_REMOVED_REASON, isSystemError, tryOrUndefined } from "../runtime/errors.ts";
+import { type FileInfo, system } from "../runtime/system.ts";
 
 /**
  * Returns the directory of a file.

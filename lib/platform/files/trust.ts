@@ -5,8 +5,8 @@
  *
  * @module
  */
-import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
-import { createSystemError, type FileInfo, hasPermission, type OpenFile, system } from "../runtime/system.ts";
+import { createSystemError, hasCode, tryOrUndefined } from "../runtime/errors.ts";
+import { type FileInfo, hasPermission, type OpenFile, system } from "../runtime/system.ts";
 import { getParentDirectory, lstatIfExists, normalizePath, resolvePath, toAbsolutePath } from "./paths.ts";
 import { isSameInode } from "./regular_file.ts";
 import { createDirectories, GROUP_WRITE, OTHERS_WRITE, probeUserId, SETGID_BIT, STICKY_BIT } from "./writer.ts";

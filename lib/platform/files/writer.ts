@@ -10,15 +10,8 @@
  * @module
  */
 import { writeAllSync } from "../encoding/bytes.ts";
-import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
-import {
-  createSystemError,
-  type FileInfo,
-  hasPermission,
-  isSystemError,
-  type OpenFile,
-  system,
-} from "../runtime/system.ts";
+import { createSystemError, hasCode, isSystemError, tryOrUndefined } from "../runtime/errors.ts";
+import { type FileInfo, hasPermission, type OpenFile, system } from "../runtime/system.ts";
 import { retryWhileOutOfDescriptors } from "./descriptor_retry.ts";
 import { findNameStart, getParentDirectory, ignoreNotFound, lstatIfExists } from "./paths.ts";
 import { openRegularFile, useDescriptor } from "./regular_file.ts";
@@ -371,7 +364,7 @@ export function syncParent(path: string): void {
     using file = openToSync(directory);
     file.syncSync();
   } catch (error) {
-    if (!(isSystemError(error, "PermissionDenied"))) ignoreUnsupported(error);
+    if (!isSystemError(error, "PermissionDenied")) ignoreUnsupported(error);
   }
 }
 

@@ -7,6 +7,7 @@
 /** The parts of Deno that these modules use. */
 export interface DenoRuntime {
   readonly build: { readonly standalone: boolean; readonly os: string };
+  readonly errors: Readonly<Record<string, new (message?: string) => Error>>;
   readonly env: {
     get(name: string): string | undefined;
     set(name: string, value: string): void;

@@ -33,6 +33,28 @@ export function hasCode(thrown: unknown, ...codes: readonly string[]): boolean {
   return thrown instanceof Error && "code" in thrown && codes.some((code) => code === thrown.code);
 }
 
+/** Deno's names for errors of the system, with the codes that Node has for them. */
+const SYSTEM_ERROR_CODES = {
+  NotFound: ["ENOENT"],
+  AlreadyExists: ["EEXIST"],
+  PermissionDenied: ["EACCES", "EPERM"],
+  NotCapable: ["ERR_ACCESS_DENIED"],
+  Busy: ["EBUSY"],
+} as const;
+
+/** Whether a thrown value is an error of the system of this kind. */
+export function isSystemError(thrown: unknown, kind: keyof typeof SYSTEM_ERROR_CODES): boolean {
+  const deno = getDenoRuntime();
+  return deno === undefined ? hasCode(thrown, ...SYSTEM_ERROR_CODES[kind]) : thrown instanceof deno.errors[kind];
+}
+
+/** Returns an error for which {@linkcode isSystemError} is true. */
+export function createSystemError(kind: keyof typeof SYSTEM_ERROR_CODES, message?: string): Error {
+  const deno = getDenoRuntime();
+  if (deno !== undefined) return new deno.errors[kind](message);
+  return Object.assign(new Error(message), { code: SYSTEM_ERROR_CODES[kind][0] });
+}
+
 /**
  * Returns the codes and messages of a thrown value and of its causes, a line for each. `fetch` and libraries report the
  * reason of a failure only in a cause.

@@ -6,7 +6,6 @@
  * @module
  */
 import type * as NodeFs from "node:fs";
-import { hasCode } from "./errors.ts";
 
 /** The metadata of a file, as in stat(2). A member is `null` where the system lacks it. */
 export interface FileInfo {
@@ -114,25 +113,6 @@ export function onExit(listener: () => void): Disposable {
   }
   (exitListeners ??= new Set()).add(listener);
   return { [Symbol.dispose]: () => void exitListeners?.delete(listener) };
-}
-
-/** Deno's names for errors of the system, with the codes that Node has for them. */
-const ERROR_CODES = {
-  NotFound: ["ENOENT"],
-  AlreadyExists: ["EEXIST"],
-  PermissionDenied: ["EACCES", "EPERM"],
-  NotCapable: ["ERR_ACCESS_DENIED"],
-  Busy: ["EBUSY"],
-} as const;
-
-/** Whether a thrown value is an error of the system of this kind. */
-export function isSystemError(thrown: unknown, kind: keyof typeof ERROR_CODES): boolean {
-  return isDeno ? thrown instanceof Deno.errors[kind] : hasCode(thrown, ...ERROR_CODES[kind]);
-}
-
-/** Returns an error that counts as one of the system. */
-export function createSystemError(kind: keyof typeof ERROR_CODES, message?: string): Error {
-  return isDeno ? new Deno.errors[kind](message) : Object.assign(new Error(message), { code: ERROR_CODES[kind][0] });
 }
 
 // Node and Bun.

@@ -13,8 +13,8 @@ import { writeAllSync } from "../encoding/bytes.ts";
 import { ignoreNotFound } from "../files/paths.ts";
 import { openRegularFile } from "../files/regular_file.ts";
 import { createLockFile, removeQuietly } from "../files/writer.ts";
-import { tryOrUndefined } from "../runtime/errors.ts";
-import { createSystemError, type OpenFile, SEEK, system } from "../runtime/system.ts";
+import { createSystemError, tryOrUndefined } from "../runtime/errors.ts";
+import { type OpenFile, SEEK, system } from "../runtime/system.ts";
 import { isIoError, Sqlite } from "./sqlite.ts";
 
 /** The layout of a WAL, in bytes. See https://sqlite.org/fileformat.html, section 4.1. */

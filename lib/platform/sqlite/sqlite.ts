@@ -8,8 +8,8 @@
  */
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import { sleep } from "../async/timers.ts";
-import { errorMessage, hasCode, isDiskFull, tryOrUndefined } from "../runtime/errors.ts";
-import { isDeno, isSystemError } from "../runtime/system.ts";
+import { errorMessage, hasCode, isDiskFull, isSystemError, tryOrUndefined } from "../runtime/errors.ts";
+import { isDeno } from "../runtime/system.ts";
 
 /** Default time to wait for a lock, in milliseconds. */
 const LOCK_TIMEOUT_MS = 10_000;
