@@ -76,7 +76,7 @@ export function waitForSignal(
 /**
  * Listens for a signal until the result is disposed of. From then on, the signal has its usual effect.
  *
- * @param listener called for each of them
+ * @param listener called each time the signal arrives
  */
 export function onSignal(signal: Deno.Signal, listener: () => void): Disposable {
   Deno.addSignalListener(signal, listener);

@@ -22,7 +22,7 @@ export interface Backend<Options = object> {
   readonly pattern: RegExp;
   /** Paragraphs for its help, with an empty line between them. */
   readonly description: string;
-  /** The runtimes that have it. The servers are Deno, Node and Bun; all of them include browsers. */
+  /** The runtimes that have the backend. `servers` stands for Deno, Node and Bun, and `all` adds browsers. */
   readonly runsOn: "Deno" | "servers" | "all";
   /** Whether several processes can open the same bus. */
   readonly isShared: boolean;

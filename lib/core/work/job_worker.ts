@@ -47,8 +47,13 @@ export class JobWorkers {
     const errors: unknown[] = [];
     const stopping = new AbortController();
     const stop = () => stopping.abort();
-    const fail = (error: unknown) => (errors.push(error), stop());
-    const takeJob = () => stopping.signal.aborted || jobs.next().then(({ value }) => value ? run(value) : stop(), fail);
+    const fail = (error: unknown) => {
+      errors.push(error);
+      stop();
+    };
+    const takeJob = () => {
+      if (!stopping.signal.aborted) jobs.next().then(({ value }) => value ? run(value) : stop(), fail);
+    };
     const run = (job: Job) => {
       const answered = answerJob(job).catch(fail).finally(() => running.delete(answered));
       running.add(answered);
@@ -69,12 +74,18 @@ export class JobWorkers {
       this.#workers.delete(worker);
     });
     const closed = left.then(() => errors.length > 0 ? Promise.reject(errors[0]) : undefined);
-    // A failure from before the call is not one of closing.
-    const close = () => (stop(), errors.length > 0 ? left : closed);
+    const close = () => {
+      stop();
+      // A failure from before the call is not one of closing.
+      return errors.length > 0 ? left : closed;
+    };
     const worker: JobWorker = {
       get ready() {
         // A caller that learns of a failure here need not handle it in `closed`, too.
-        return jobs.ready.catch((error) => (closed.catch(() => {}), Promise.reject(error)));
+        return jobs.ready.catch((error) => {
+          closed.catch(() => {});
+          throw error;
+        });
       },
       closed,
       close,

@@ -36,7 +36,7 @@ export interface ListenOptions {
 
 /** Accepts connections at one address until it is closed. */
 export interface Listener {
-  /** Where it listens. */
+  /** The address at which the server listens. */
   readonly addr: Pick<ListenOptions, "hostname" | "port">;
   /** Number of connections that the server has closed, and that still have a file descriptor. */
   readonly closingCount: number;

@@ -44,7 +44,7 @@ export interface OpenFile extends Disposable {
   close(): void;
 }
 
-/** How to open a file. */
+/** Options of {@linkcode System.openSync}. */
 export interface OpenOptions {
   readonly read?: boolean;
   readonly write?: boolean;
@@ -52,7 +52,7 @@ export interface OpenOptions {
   readonly mode?: number;
 }
 
-/** The calls, with the names and the meanings that they have in Deno. */
+/** The calls to the operating system, with the names and the meanings that they have in Deno. */
 export interface System {
   readonly build: { readonly os: string };
   readonly pid: number;
@@ -101,7 +101,7 @@ export function isMainThread(): boolean {
   return globalThis.process.getBuiltinModule("node:worker_threads").isMainThread;
 }
 
-/** The listeners share one of the runtime, since Node warns of a leak from the eleventh on. */
+/** These functions share one listener of the runtime, since Node warns of a leak from the eleventh listener on. */
 let exitListeners: Set<() => void> | undefined;
 
 /** Calls a function when the program exits, unless the result is disposed before. A fatal signal skips it. */
@@ -127,7 +127,8 @@ function createNodeSystem(): System {
     uid: () => process.getuid?.() ?? null,
     cwd: () => process.cwd(),
     openSync(path, { write, createNew, mode } = {}) {
-      return adaptDescriptor(fs, fs.openSync(path, createNew ? "wx+" : write ? "r+" : "r", mode));
+      const access = write ? "r+" : "r";
+      return adaptDescriptor(fs, fs.openSync(path, createNew ? "wx+" : access, mode));
     },
     statSync: (path) => toFileInfo(fs.statSync(path)),
     lstatSync: (path) => toFileInfo(fs.lstatSync(path)),
@@ -160,8 +161,8 @@ function adaptDescriptor(fs: typeof NodeFs, descriptor: number): OpenFile {
     readSync: (bytes) => advance(fs.readSync(descriptor, bytes, 0, bytes.length, position)),
     writeSync: (bytes) => advance(fs.writeSync(descriptor, bytes, 0, bytes.length, position)),
     seekSync(offset, origin) {
-      const base = origin === SEEK.end ? fs.fstatSync(descriptor).size : origin === SEEK.current ? position : 0;
-      return position = base + offset;
+      if (origin !== SEEK.current) position = origin === SEEK.end ? fs.fstatSync(descriptor).size : 0;
+      return position += offset;
     },
     truncateSync: (size = 0) => fs.ftruncateSync(descriptor, size),
     statSync: () => toFileInfo(fs.fstatSync(descriptor)),

@@ -78,7 +78,7 @@ export class FileLock implements Disposable {
 /**
  * Whether a file has an exclusive {@linkcode FileLock}.
  *
- * @throws {Error} As the constructor of that class does.
+ * @throws {Error} If the file is missing, or is not a lock file.
  */
 export function isLockHeld(path: string): boolean {
   using lock = new FileLock(path, { readOnly: true });

@@ -100,8 +100,8 @@ export async function runCommand(
 
   if (!hasExited) await attempt.terminate();
   const status = await child.status;
-  const [hasStdout, hasStderr] = await Promise.all([stdout.drain(interrupted), stderr.drain(interrupted)]);
-  const blockedStream = !hasStdout ? "standard output" : !hasStderr ? "standard error" : undefined;
+  const isDrained = await Promise.all([stdout.drain(interrupted), stderr.drain(interrupted)]);
+  const blockedStream = ["standard output", "standard error"].find((_, index) => !isDrained[index]);
   const endedBy = hasExited && blockedStream === undefined ? undefined : await interrupted;
   finished.abort();
   if (endedBy === undefined && status.code === 0 && status.signal === undefined) {
