@@ -6,27 +6,17 @@
  */
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
-import { readOptionalEnv } from "../options/environment.ts";
 import { logLine } from "../output/failure.ts";
 
 /** How long to wait for room in the queue of the manager, in milliseconds. */
 const SEND_TIMEOUT_MS = 5000;
 
 /**
- * Returns where the service manager listens. Call it before the process drops its `env` permission.
- *
- * @returns a path, or `@` and an abstract name; `undefined` if no manager waits, or if the environment may not be read
- */
-export function readNotifySocket(): string | undefined {
-  return readOptionalEnv("NOTIFY_SOCKET");
-}
-
-/**
  * Notifies the manager, if there is one, that a server listens. A failure is logged, and the server continues.
  *
  * @param commandName the program and subcommand, such as `ollie hub`
  * @param addresses where it listens
- * @param managerSocket where the service manager listens, as {@linkcode readNotifySocket} has it
+ * @param managerSocket the value of `$NOTIFY_SOCKET`: a path, or `@` and an abstract name
  */
 export async function notifyReady(
   commandName: string,

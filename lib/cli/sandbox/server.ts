@@ -21,6 +21,7 @@ import { readCa } from "../options/backend.ts";
 import { parseBusOperand } from "../options/bus.ts";
 import { LIMIT_OPTION, parseClientLimits } from "../options/client_limits.ts";
 import type { OptionTable, OptionValues } from "../options/command.ts";
+import { readOptionalEnv } from "../options/environment.ts";
 import { RETENTION_OPTION } from "../options/limits.ts";
 import { parseOrigin } from "../options/network.ts";
 import { parseBytes, parseCount } from "../options/quantity.ts";
@@ -29,7 +30,7 @@ import { logLine } from "../output/failure.ts";
 import { LOG_OPTION } from "../output/log.ts";
 import { waitForSignal } from "../signals.ts";
 import { dropPermissionsExcept } from "./permissions.ts";
-import { notifyReady, readNotifySocket } from "./sd_notify.ts";
+import { notifyReady } from "./sd_notify.ts";
 import {
   checkFileFlags,
   FILE_OPTIONS,
@@ -37,8 +38,8 @@ import {
   getJwksUrl,
   listFilePaths,
   readServerFiles,
+  reloadOnChange,
   reservePort,
-  watchServerFiles,
 } from "./server_files.ts";
 import type { Listener, ReadyReport, ServerOptions, ServerSettings } from "./server_worker.ts";
 import { readServedBus, runSandboxed } from "./supervisor.ts";
@@ -200,7 +201,7 @@ export interface RunOptions extends Pick<ServerSettings, "debug" | "clients"> {
 export async function runServer(server: PreparedServer, runOptions: RunOptions = {}): Promise<number> {
   const { commandName, values, bus, keysCa } = server;
   const { debug, clients, mode = 0o600 } = runOptions;
-  const managerSocket = readNotifySocket();
+  const managerSocket = readOptionalEnv("NOTIFY_SOCKET");
   const socketCalls = serveSocketCalls();
   // If this program was loaded over the network, so is the worker. Landlock needs the C library.
   dropPermissionsExcept("read", "write", "net", "import", "ffi");
@@ -208,7 +209,8 @@ export async function runServer(server: PreparedServer, runOptions: RunOptions =
   const signal = waitForSignal();
   const changes = new MessageChannel();
   using resources = new DisposableStack();
-  resources.use(watchServerFiles(commandName, values, changes.port1));
+  const reload = async () => changes.port1.postMessage(await readServerFiles(commandName, values));
+  resources.use(reloadOnChange(commandName, listFilePaths(values), reload));
 
   const keysUrl = getJwksUrl(values);
   const access: BusAccess[] = [{ hosts: keysUrl && listRequiredHosts(keysUrl) }];

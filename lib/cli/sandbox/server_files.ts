@@ -169,21 +169,6 @@ async function findCertificateFault(chain: string): Promise<string | undefined> 
 }
 
 /**
- * Reads the files again when one has changed, and at SIGHUP, until the result is disposed of.
- *
- * @param commandName the program and subcommand, for standard error
- * @param flags the files
- * @param changes sends the contents to the worker, which passes them to `applyFileChanges`
- */
-export function watchServerFiles(commandName: string, flags: FileFlags, changes: MessagePort): Disposable {
-  return reloadOnChange(
-    commandName,
-    listFilePaths(flags),
-    async () => changes.postMessage(await readServerFiles(commandName, flags)),
-  );
-}
-
-/**
  * Chooses a port for a worker that may have to listen again at the same one, as for a new certificate. Its permissions
  * must name that port.
  *
@@ -214,7 +199,7 @@ const LOOPBACKS: Readonly<Record<string, string>> = { "0.0.0.0": "127.0.0.1", ":
 const POLL_INTERVAL_MS = 1000;
 
 /**
- * Follows files until the result is disposed of.
+ * Reads files again when one has changed, and at SIGHUP, until the result is disposed of.
  *
  * @param commandName the program and subcommand, for standard error
  * @param paths the files; they need not exist

@@ -40,7 +40,15 @@ export type ServerOptions = ServeHubOptions & Pick<NinepServerOptions, "maxFids"
 };
 
 /** Settings of a server, beside its bus. */
-export interface ServerSettings extends TokenSettings {
+export interface ServerSettings {
+  /** The file contents at startup. */
+  readonly files: ServerFiles;
+  /** Receives the contents again when they may have changed. */
+  readonly changes: MessagePort;
+  /** Further certificates to trust at the URL of `--jwks`, PEM. */
+  readonly keysCa: string | undefined;
+  /** Whether to log connections, and what the server refuses. */
+  readonly verbose: boolean | undefined;
   /** Where to listen. The first has the protocol of the subcommand. */
   readonly listeners: readonly Listener[];
   readonly options: ServerOptions;
@@ -59,18 +67,6 @@ export interface ReadyReport extends Pick<Bus, "capabilities"> {
 /** The topic of the probe subscription. It works with or without events. */
 const PROBE_TOPIC = "ollie";
 
-/** The files of a server, and the options for its tokens. */
-interface TokenSettings {
-  /** The file contents at startup. */
-  readonly files: ServerFiles;
-  /** Receives the contents again when they may have changed. */
-  readonly changes: MessagePort;
-  /** Further certificates to trust at the URL of `--jwks`, PEM. */
-  readonly keysCa: string | undefined;
-  /** Whether to log connections, and what the server refuses. */
-  readonly verbose: boolean | undefined;
-}
-
 /** The keys at the URL of `--jwks`. They outlive a reload, which may happen while the URL is down. */
 let remoteKeys: RemoteKeys | undefined;
 
@@ -78,9 +74,8 @@ let remoteKeys: RemoteKeys | undefined;
  * Uses the new contents of files. If they have an error, logs it, and the server keeps the old contents.
  *
  * @param commandName the program and subcommand, for standard error
- * @param settings its files
  */
-function applyFileChanges(commandName: string, interfaces: readonly Served[], settings: TokenSettings): void {
+function applyFileChanges(commandName: string, interfaces: readonly Served[], settings: ServerSettings): void {
   let { tls } = settings.files;
   const tryApply = async (apply: () => void | Promise<void>, successMessage: string) => {
     try {
@@ -120,11 +115,10 @@ function applyFileChanges(commandName: string, interfaces: readonly Served[], se
  * Parses the file of `--tokens`, and the keys of JSON Web Tokens. Logs if the file has no token.
  *
  * @param commandName the program and subcommand, for standard error
- * @param settings the contents of the files
  * @returns `undefined` if the server asks for no token
  * @throws {CommandError} If a file has an error.
  */
-async function readTokens(commandName: string, settings: TokenSettings): Promise<TokenVerifier | undefined> {
+async function readTokens(commandName: string, settings: ServerSettings): Promise<TokenVerifier | undefined> {
   const { files: { tokens, jwks, jwtSecret, jwtClaims }, keysCa, verbose } = settings;
   const verifiers: TokenVerifier[] = [];
   if (tokens !== undefined) {

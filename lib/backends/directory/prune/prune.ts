@@ -242,13 +242,8 @@ class DirectoryPruning extends Pruner {
 
   /** The directory of the shared index, if there is one. */
   get #indexPath(): string | undefined {
-    try {
-      const path = findSharedIndexPath(this.#busPath);
-      return path !== undefined && Deno.lstatSync(path).isDirectory ? path : undefined;
-    } catch {
-      // The directory is missing.
-      return undefined;
-    }
+    const path = tryOrUndefined(() => findSharedIndexPath(this.#busPath));
+    return path !== undefined && tryOrUndefined(() => Deno.lstatSync(path))?.isDirectory ? path : undefined;
   }
 
   #releaseReserve(): void {

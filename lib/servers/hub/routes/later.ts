@@ -17,6 +17,7 @@ import { compileFilter, isLiteral } from "../../../core/filter/filter.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery, DelayedSummary } from "../../../protocols/hub/delayed_page.ts";
 import { mayManageSchedule, mayReadSchedule } from "../../auth/client_access.ts";
 import { createUncachedResponse } from "../../http/app.ts";
@@ -103,12 +104,9 @@ async function summarizeEvent(context: RequestContext, event: DelayedEvent): Pro
 /** Returns the start of a payload; `undefined` if that is not UTF-8. */
 function decodePreview(payload: Uint8Array): string | undefined {
   const decoder = new TextDecoder("utf-8", { fatal: true });
-  try {
-    // With `stream`, the decoder holds back a character that the cut has split.
-    return decoder.decode(payload.subarray(0, PREVIEW_BYTES), { stream: payload.length > PREVIEW_BYTES });
-  } catch {
-    return undefined;
-  }
+  // With `stream`, the decoder holds back a character that the cut has split.
+  const stream = payload.length > PREVIEW_BYTES;
+  return tryOrUndefined(() => decoder.decode(payload.subarray(0, PREVIEW_BYTES), { stream }));
 }
 
 function isRestricted({ access }: RequestContext): boolean {
