@@ -50,7 +50,7 @@ export function recordCursor(busPath: string, cursor: string): void {
     // A subscriber does not create the bus.
     checkSubdirectory(busPath, "events");
     const path = Deno.realPathSync(cursor);
-    const name = computeHashPair(path, 0).map((hash) => (hash >>> 0).toString(16).padStart(8, "0")).join("");
+    const name = computeHashPair(path).map((hash) => (hash >>> 0).toString(16).padStart(8, "0")).join("");
     const file = `${busPath}/cursors/${name}`;
     const permissions = inheritPermissions(ensureSubdirectory(busPath, "cursors"), "file");
     if (readCursorPath(file) === path) return;

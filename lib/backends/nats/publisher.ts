@@ -18,7 +18,7 @@ import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.t
 import { BusError, type ErrorCode, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
+import { createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import { CLUSTER_UNAVAILABLE, STREAM_OFFLINE } from "./cluster.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
 import { formatEventId } from "./event_id.ts";
@@ -111,7 +111,7 @@ interface PubAck {
 export class NatsPublisher {
   readonly #connection: ServerConnection;
   readonly #stream: Stream | undefined;
-  readonly #clock: Clock;
+  readonly #clock = createIncreasingClock(systemClock);
   /** Unique name of this publisher. */
   readonly #name = createRandomName();
   readonly #inbox: string;
@@ -140,11 +140,10 @@ export class NatsPublisher {
    * @param stream the stream that acknowledges events; without one, the server's answer to the next ping does
    * @param maxBytes maximum bytes in the queue; each event counts as its payload and 256 bytes
    */
-  constructor(connection: ServerConnection, stream: Stream | undefined, maxBytes: number, clock: Clock = systemClock) {
+  constructor(connection: ServerConnection, stream: Stream | undefined, maxBytes: number) {
     this.#connection = connection;
     this.#stream = stream;
     this.pending = new PendingEvents(maxBytes);
-    this.#clock = createIncreasingClock(clock);
     this.#inbox = `_INBOX.${this.#name}.`;
     if (stream !== undefined) {
       connection.nats.subscribe(`${this.#inbox}*`, {

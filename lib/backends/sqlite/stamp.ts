@@ -49,7 +49,7 @@ interface FileState extends Pick<Stamp, "id" | "schemaCookie"> {
 export function identifyFiles(path: string): Inodes {
   const [file, wal] = [system.lstatSync(path), system.lstatSync(`${path}-wal`)]
     .map(({ ino, birthtime }) => `${ino} ${birthtime?.getTime()}`);
-  return { file, wal: `${wal} ${computeHashPair(path, 0)[0]}` };
+  return { file, wal: `${wal} ${computeHashPair(path)[0]}` };
 }
 
 /** Stamps the current transaction. */

@@ -18,7 +18,7 @@ import { parseFilters } from "../options/filters.ts";
 import { requireBus, warnIfBusMissing } from "../options/missing_bus.ts";
 import { parseTimeout } from "../options/quantity.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
-import { createEventWriter, type EventWriter } from "./event_writer.ts";
+import { createEventWriter, type EventWriter, type WriterOptions } from "./event_writer.ts";
 import { logLine, printError } from "./failure.ts";
 import type { ReplayPace } from "./replay_pace.ts";
 import { BufferedStdout } from "./stdout.ts";
@@ -26,13 +26,9 @@ import { waitForStdoutClose } from "./stdout_close.ts";
 import { ProgressBar, TerminalHint } from "./terminal.ts";
 
 /** The given options. `ollie events` lacks the last two. */
-export interface PrintOptions extends RangeOptions {
+export interface PrintOptions extends RangeOptions, Omit<WriterOptions, "path"> {
   readonly event: readonly string[];
   readonly timeout: string | undefined;
-  readonly format: string | undefined;
-  readonly null: boolean;
-  /** Whether a newline ends each payload without `--format`, as it does on a terminal. */
-  readonly endsLines?: boolean;
   readonly "ready-fd"?: string;
   readonly verbose?: boolean;
 }

@@ -35,7 +35,7 @@ export interface EventWriter {
 }
 
 /** Options of {@linkcode createEventWriter}. */
-interface WriterOptions {
+export interface WriterOptions {
   /** The `--format`. */
   readonly format: string | undefined;
   /** Whether a NUL character ends each event. */

@@ -7,12 +7,10 @@
 /**
  * Returns two 32-bit hashes of a text. Multiplications spread each character, and `mixBits` makes each bit depend on
  * all others, as in MurmurHash3.
- *
- * @param seed 32 bits
  */
-export function computeHashPair(text: string, seed: number): [number, number] {
-  let a = seed ^ 0x9e3779b9;
-  let b = seed ^ 0x243f6a88;
+export function computeHashPair(text: string): [number, number] {
+  let a = 0x9e3779b9;
+  let b = 0x243f6a88;
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i);
     a = Math.imul(a ^ code, 0x85ebca6b);

@@ -60,7 +60,7 @@ export function createStat(attributes: FileAttributes): Stat {
  * @param text names the file among all of them
  */
 export function hashQidPath(text: string): bigint {
-  const [high, low] = computeHashPair(text, 0);
+  const [high, low] = computeHashPair(text);
   return DYNAMIC_QID_BIT | BigInt(high >>> 2) << 32n | BigInt(low);
 }
 
