@@ -23,28 +23,30 @@ import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import { checkDirectorySupport } from "../../core/bus/address.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilities.ts";
-import type { BusSummary, EventCatalog } from "../../core/bus/catalog.ts";
+import type { BusSummary, CatalogEntry, EventCatalog } from "../../core/bus/catalog.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
-import { BusEvent, type EventParts } from "../../core/event/event.ts";
+import { BusEvent, type EventHead, type EventParts } from "../../core/event/event.ts";
+import { isExpired } from "../../core/event/headers.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
-import { wrapError } from "../../platform/errors/bus_error.ts";
+import { type BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { resolveTrustedSymlink } from "../../platform/files/trust.ts";
-import { errorReason } from "../../platform/runtime/errors.ts";
+import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { Clock } from "../../platform/time/clock.ts";
-import type { EventTable } from "../store/event_table.ts";
+import { TableCatalog } from "../store/catalog.ts";
+import type { EventTable, Row } from "../store/event_table.ts";
 import { type LoadEvent, type Offset, parsePosition, SharedEventCache, TableLog } from "../store/log.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
-import { DirectoryCatalog, type QueryIndex } from "./catalog.ts";
 import { EventFiles } from "./event_files.ts";
+import type { DirectoryFollower } from "./follower.ts";
 import { readOrCreateIdentity } from "./identity.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import { createMemoryIndex, openPrivateIndex, openSharedIndex, tryOpenSharedIndex } from "./index/open.ts";
 import { checkSubdirectory } from "./layout.ts";
-import { FILE_NAME_ID_FORMAT, isEventName } from "./name.ts";
+import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "./name.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
 import { recordCursor } from "./recorded_cursors.ts";
@@ -346,5 +348,81 @@ export class DirectoryBus extends AbstractBus {
       this.#pendingCleanup = Promise.all([this.#pendingCleanup, privateReader.follower.close()]).then(() => {});
     }
     if (this.#subscriptions.size === 0 && !this.#isServed) this.#publisher.schedules.stop();
+  }
+}
+
+/** Maximum bytes of a file name. */
+const MAX_NAME_BYTES = 255;
+
+/** Runs a query on an up-to-date index. The index is `undefined` if the directory is missing. */
+type QueryIndex = <Result>(query: (index: EventIndex | undefined) => Result) => Promise<Result>;
+
+/** Lists and finds the events of one directory. */
+class DirectoryCatalog extends TableCatalog {
+  readonly #busPath: string;
+  readonly #files: EventFiles;
+  readonly #queryIndex: QueryIndex;
+  readonly #follower: DirectoryFollower;
+
+  /** @param follower has that index while it is open */
+  constructor(busPath: string, files: EventFiles, queryIndex: QueryIndex, follower: DirectoryFollower) {
+    super();
+    this.#busPath = busPath;
+    this.#files = files;
+    this.#queryIndex = queryIndex;
+    this.#follower = follower;
+  }
+
+  protected open(): Promise<EventIndex | undefined> {
+    return this.#queryIndex((index) => index);
+  }
+
+  protected toEntry({ id }: Row): CatalogEntry | undefined {
+    return this.#statEntry(id);
+  }
+
+  async find(name: string): Promise<CatalogEntry | undefined> {
+    const entry = this.#statEntry(name);
+    if (entry === undefined || isExpired({ ...entry, headers: this.#files.readHeaders(name) })) return undefined;
+    await this.#syncUnlessIndexed(name);
+    return entry;
+  }
+
+  async read({ id }: EventHead): Promise<BusEvent | undefined> {
+    const event = this.#files.read(id);
+    if (typeof event === "string" || isExpired(event)) return undefined;
+    await this.#syncUnlessIndexed(id);
+    return event;
+  }
+
+  /** A lookup by name bypasses the index, and so may find an event whose publisher has yet to sync it. */
+  async #syncUnlessIndexed(name: string): Promise<void> {
+    const { index } = this.#follower;
+    const isIndexed = tryOrUndefined(() => {
+      index?.database.verify();
+      return index?.has(name);
+    });
+    try {
+      if (!isIndexed) await this.#files.syncNames();
+    } catch (error) {
+      throw this.wrapError(error);
+    }
+  }
+
+  /** Returns the entry of a file; `undefined` if it is missing or not an event. */
+  #statEntry(name: string): CatalogEntry | undefined {
+    const parsed = parseName(name);
+    // A client may send a name that is too long for a file.
+    if (parsed === undefined || name.length > MAX_NAME_BYTES) return undefined;
+    try {
+      const { isFile, size } = ignoreNotFound(() => Deno.lstatSync(`${this.#busPath}/events/${name}`)) ?? {};
+      return isFile ? { id: name, name, ...parsed, bytes: size ?? 0 } : undefined;
+    } catch (error) {
+      throw this.wrapError(error);
+    }
+  }
+
+  protected wrapError(error: unknown): BusError {
+    return wrapError(error, `cannot list the events in ${this.#busPath}: ${errorReason(error, this.#busPath)}`);
   }
 }

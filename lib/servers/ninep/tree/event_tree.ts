@@ -19,6 +19,7 @@
  */
 import type { Bus } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
+import type { EventCatalog } from "../../../core/bus/catalog.ts";
 import type { BatchEvent, PublishResult } from "../../../core/bus/publish/batch.ts";
 import type { EventLine } from "../../../core/bus/publish/json_line.ts";
 import { isScheduled } from "../../../core/bus/publish/options.ts";
@@ -31,17 +32,18 @@ import { concatBytes, measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
+import { normalizeTime } from "../../../platform/time/parse.ts";
 import { decodeClientText, REFUSED_PREFIX } from "../../../protocols/ninep/bus_error.ts";
 import { createStandardError, Errno, NinepError } from "../../../protocols/ninep/error.ts";
 import type { Stat } from "../../../protocols/ninep/message.ts";
 import { FixedContent } from "./content.ts";
 import type { Counters } from "./counters.ts";
 import { type EventFormat, EventStream } from "./event.ts";
+import { createEventFile, toEventStat } from "./event_file.ts";
 import type { Directory, File, OpenFile, OpenMode, StaticEntries } from "./file.ts";
 import { FILE_NAMES, type FileName } from "./file_names.ts";
-import { createLogDirectory } from "./log.ts";
 import { LinePublisher, parseJsonLine } from "./pub.ts";
-import { createStat } from "./stat.ts";
+import { createStat, hashQidPath, toMtimeSeconds } from "./stat.ts";
 import { SubscribedCatalog } from "./subscribed_catalog.ts";
 import { createTopicsDirectory, LatestEvents } from "./topics.ts";
 import { createWorkDirectory } from "./work.ts";
@@ -229,4 +231,49 @@ function parseTextLine(line: Uint8Array): EventLine {
   const space = line.indexOf(SPACE);
   const end = space < 0 ? line.length : space;
   return { topic: decodeClientText(line.subarray(0, end), "the topic"), payload: line.subarray(end + 1) };
+}
+
+const DAY_PATTERN = /^\d{4}-\d\d-\d\d$/;
+
+/**
+ * Returns the directory `log`: the stored events by day, one file each, such as
+ * `log/2026-12-07/2026-12-07T12:34:56,123456789+00:00_color`.
+ */
+function createLogDirectory(catalog: EventCatalog, stat: Stat): Directory {
+  return {
+    stat,
+    entries: {
+      // It would take a listing to check whether a day has events. Without any, its directory is empty.
+      // deno-lint-ignore require-await -- DynamicEntries requires a promise
+      async get(name) {
+        return DAY_PATTERN.test(name) && normalizeTime(`${name}T00:00Z`) !== undefined
+          ? createDayDirectory(catalog, name)
+          : undefined;
+      },
+      async *list() {
+        // There may be thousands, and the reader may yield to the event loop between two.
+        for (const day of await catalog.days()) yield [toDayStat(day)];
+      },
+    },
+  };
+}
+
+function toDayStat(day: string): Stat {
+  const seconds = toMtimeSeconds(`${day}T00:00:00Z`);
+  return createStat({ name: day, permissions: 0o555, isDirectory: true, path: hashQidPath(`log/${day}`), seconds });
+}
+
+function createDayDirectory(catalog: EventCatalog, day: string): Directory {
+  return {
+    stat: toDayStat(day),
+    entries: {
+      async get(name) {
+        const entry = await catalog.find(name);
+        return entry?.time.startsWith(day) ? createEventFile(catalog, entry) : undefined;
+      },
+      async *list() {
+        for await (const entries of catalog.listEvents(day)) yield entries.map(toEventStat);
+      },
+    },
+  };
 }
