@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import type { Bus } from "../core/bus/bus.ts";
 import { HubBus, serveHub } from "../servers/hub/mod.ts";
 import { ACCESSES, type Backend, connectThrough, direct, testOn } from "./backend.ts";
+import { awaitReady } from "./support/reading.ts";
 
 const FAR_FUTURE = "2999-12-24T18:00:00.000000000Z";
 
 /** Publishes an event on one bus, and expects it on another when it is due. */
 async function checkDelay(publisher: Bus, subscriber: Bus): Promise<void> {
-  await using events = subscriber.subscribe("n");
-  await events.ready;
+  await using events = await awaitReady(subscriber.subscribe("n"));
   await publisher.publish("n", "at once", { due: "2000-01-01T00:00Z" });
   assert.equal((await events.next()).value?.text(), "at once");
   await publisher.publish("n", "replaced", { due: FAR_FUTURE, deduplicationId: "k" });

@@ -9,7 +9,7 @@ import { TopicError } from "../core/event/topic.ts";
 import { RefusedEventError } from "../platform/errors/bus_error.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { within } from "./support/deadline.ts";
-import { decodePayloads, take, takeTexts } from "./support/reading.ts";
+import { awaitReady, decodePayloads, take, takeTexts } from "./support/reading.ts";
 
 /** Calls `publish` with a value that its type forbids, as JavaScript can. */
 const publishAny = (bus: Pick<Bus, "publish">, topic: unknown, payload: unknown): Promise<unknown> =>
@@ -37,8 +37,7 @@ export function testEvents(backend: Backend): void {
   testCapabilities(backend);
 
   testOn(backend, "a publisher may change its bytes as soon as it has called publish", async (bus) => {
-    await using events = bus.subscribe("a");
-    await events.ready;
+    await using events = await awaitReady(bus.subscribe("a"));
     const payload = new TextEncoder().encode("first");
     await Promise.all([bus.publish("a", payload), payload.fill(0)]);
     assert.deepEqual(await takeTexts(events, 1), ["first"]);
@@ -76,8 +75,7 @@ export function testEvents(backend: Backend): void {
   });
 
   testOn(backend, "an event arrives to the byte, with the id and the time that its publisher received", async (bus) => {
-    await using events = bus.subscribe(">");
-    await events.ready;
+    await using events = await awaitReady(bus.subscribe(">"));
     const topic = "a.é/50%";
     for (
       const payload of [new Uint8Array(), Uint8Array.of(0, 255, 10, 13), new TextEncoder().encode('{ "n": 1.0 }\n')]
@@ -89,16 +87,14 @@ export function testEvents(backend: Backend): void {
   });
 
   testOn(backend, "events keep their order when the publisher does not wait for each", async (bus) => {
-    await using events = bus.subscribe("n");
-    await events.ready;
+    await using events = await awaitReady(bus.subscribe("n"));
     const payloads = Array.from({ length: 200 }, (_, i) => `${i}`);
     await Promise.all(payloads.map((payload) => bus.publish("n", payload)));
     assert.deepEqual(await takeTexts(events, payloads.length), payloads);
   });
 
   testOn(backend, "a batch has a result for each event, and stops at a failure only on request", async (bus) => {
-    await using events = bus.subscribe("n");
-    await events.ready;
+    await using events = await awaitReady(bus.subscribe("n"));
     const batch = ["n", "n..", "n"].map((topic, i) => ({ topic, payload: `${i}` }));
     const results = [...await bus.publishBatch(batch, { stopOnFailure: true }), ...await bus.publishBatch(batch)];
     const received = await take(events, 3);
@@ -109,8 +105,7 @@ export function testEvents(backend: Backend): void {
   });
 
   testOn(backend, "a request returns its answer", async (bus) => {
-    await using requests = bus.subscribe("double");
-    await requests.ready;
+    await using requests = await awaitReady(bus.subscribe("double"));
     const answer = bus.request("double", "21");
     const [request] = await take(requests, 1);
     assert(await reply(bus, request, "42"));
@@ -118,8 +113,7 @@ export function testEvents(backend: Backend): void {
   });
 
   testOn(backend, "waiting calls of next() are answered in their order", async (bus) => {
-    const events = bus.subscribe(">");
-    await events.ready;
+    const events = await awaitReady(bus.subscribe(">"));
     const reads = [events.next(), events.next(), events.next()];
     for (const payload of ["1", "2"]) await bus.publish("a", payload);
     assert.deepEqual(decodePayloads([(await reads[0]).value, (await reads[1]).value]), ["1", "2"]);
@@ -149,8 +143,7 @@ export function testEvents(backend: Backend): void {
     backend,
     "publish rejects with a TypeError when a payload is neither a string nor a Uint8Array",
     async (bus) => {
-      await using events = bus.subscribe(">");
-      await events.ready;
+      await using events = await awaitReady(bus.subscribe(">"));
       for (const [payload, kind] of INVALID_PAYLOADS) {
         await assert.rejects(publishAny(bus, "t", payload), (error) => {
           assert(error instanceof TypeError, String(error));
@@ -165,8 +158,7 @@ export function testEvents(backend: Backend): void {
   );
 
   testOn(backend, "publish rejects with a TopicError when a topic is a filter", async (bus) => {
-    await using events = bus.subscribe(">");
-    await events.ready;
+    await using events = await awaitReady(bus.subscribe(">"));
     for (const topic of FILTERS) {
       await assert.rejects(bus.publish(topic, "x"), (error) => {
         assert(error instanceof TopicError, String(error));
@@ -179,8 +171,7 @@ export function testEvents(backend: Backend): void {
   });
 
   testOn(backend, "publish rejects with a RefusedEventError when a payload is longer than the limit", async (bus) => {
-    await using events = bus.subscribe(">");
-    await events.ready;
+    await using events = await awaitReady(bus.subscribe(">"));
     for (const payload of [new Uint8Array(MAX_PAYLOAD_BYTES + 1), "é".repeat(MAX_PAYLOAD_BYTES / 2) + "x"]) {
       await assert.rejects(bus.publish("t", payload), (error) => {
         assert(error instanceof RefusedEventError, String(error));
@@ -236,8 +227,7 @@ function testCapabilities(backend: Backend): void {
 
   testOn(backend, "publish honours the options in the capabilities, and refuses the others", async (bus) => {
     await bus.ping();
-    await using events = bus.subscribe("n");
-    await events.ready;
+    await using events = await awaitReady(bus.subscribe("n"));
     for (const [capability, options] of OPTIONS) {
       const payload = Object.keys(options).join();
       const publish = () => bus.publish("n", payload, options);
@@ -271,8 +261,7 @@ function testCapabilities(backend: Backend): void {
   });
 
   testOn(backend, "an empty list of buses is the same as none", async (bus) => {
-    await using events = bus.subscribe("n");
-    await events.ready;
+    await using events = await awaitReady(bus.subscribe("n"));
     await bus.publish("n", "1", { via: [] });
     assert.equal((await take(events, 1))[0].via, undefined);
   });

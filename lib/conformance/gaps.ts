@@ -6,7 +6,7 @@ import type { Bus, SubscribeOptions } from "../core/bus/bus.ts";
 import { type Access, ACCESSES, type Store, type StoringBackend, testOnStores } from "./backend.ts";
 import { within } from "./support/deadline.ts";
 import { awaitPortRelease, freePort } from "./support/ports.ts";
-import { take } from "./support/reading.ts";
+import { awaitReady, take } from "./support/reading.ts";
 import { temporaryDirectory } from "./support/temporary.ts";
 
 /** Publishes events. The topic of each is its payload without digits. Returns their ids. */
@@ -57,8 +57,7 @@ async function resume(
   let saved: string | undefined;
   const cursor = resumes === "cursor" ? { load: () => saved, save: (text: string) => void (saved = text) } : undefined;
   const subscribe = async (bus: Bus, from: SubscribeOptions["from"]) => {
-    const events = bus.subscribe("n", { from, cursor, onGap: () => found.push("GAP") });
-    await events.ready;
+    const events = await awaitReady(bus.subscribe("n", { from, cursor, onGap: () => found.push("GAP") }));
     return events;
   };
   const readUntil = async (last: string) => {
@@ -153,8 +152,7 @@ async function initCursor(cursor: string, store: Store, access: Access): Promise
   await using bus = store.open();
   const server = await access.serve(bus, 0);
   const client = access.connect(bus, server.port);
-  const events = client.subscribe("n", { cursor, from: "start" });
-  await events.ready;
+  const events = await awaitReady(client.subscribe("n", { cursor, from: "start" }));
   await events.return();
   await client.close();
   await server.close();

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import type { Bus, Published, SubscribeOptions } from "../core/bus/bus.ts";
 import { readHistoryPage } from "../servers/shared/history.ts";
 import { type Backend, testOn } from "./backend.ts";
-import { REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
+import { awaitReady, REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
 
 /** The events of a case, in their order: the last part of the topic, and the payload. */
 const HISTORY = ["red 1", "blue 2", "blue 3", "red 4", "red 5"].map((event) => event.split(" "));
@@ -174,8 +174,7 @@ const CASES: Readonly<Record<string, Case>> = {
     assert.deepEqual(await takeTexts(events, Infinity), ["1"]);
   },
   "the last event of a burst first, beside another live subscription": async (bus, topic) => {
-    await using other = bus.subscribe(`${topic}.none`);
-    await other.ready;
+    await using _other = await awaitReady(bus.subscribe(`${topic}.none`));
     await Promise.all(Array.from({ length: 200 }, (_, index) => bus.publish(topic, String(index + 1))));
     await using events = bus.subscribe(topic, { from: "latest" });
     assert.deepEqual(await takeTexts(events, 1), ["200"]);

@@ -4,7 +4,7 @@ import type { Bus } from "../core/bus/bus.ts";
 import { subscribeResumably } from "../servers/shared/resumable_subscription.ts";
 import { type Backend, type StoringBackend, testOn, testOnStores } from "./backend.ts";
 import { within } from "./support/deadline.ts";
-import { REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
+import { awaitReady, REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
 
 const RETAIN = { headers: { retain: "true" } };
 
@@ -46,8 +46,7 @@ export function testRetained(backend: Backend): void {
   });
 
   testOn(backend, "a retained event is delivered live once, and later with its headers and bytes", async (bus) => {
-    await using live = bus.subscribe(">");
-    await live.ready;
+    await using live = await awaitReady(bus.subscribe(">"));
     const [payload, headers] = [new Uint8Array([0, 255, 10]), { retain: "true", "content-type": "image/png" }];
     await bus.publish("photo", payload, { headers });
     await bus.publish("end", "");
@@ -67,8 +66,7 @@ export function testRetained(backend: Backend): void {
   testOn(backend, "live events follow the retained ones", async (bus) => {
     await bus.publish("home.lamp", "on", RETAIN);
     await bus.publish("home.door", "toggle");
-    await using events = bus.subscribe("home.*", { ...REJECT_ON_LOSS, from: "retained" });
-    await events.ready;
+    await using events = await awaitReady(bus.subscribe("home.*", { ...REJECT_ON_LOSS, from: "retained" }));
     await bus.publish("home.door", "open");
     await bus.publish("home.lamp", "off", RETAIN);
     await bus.publish("home.lamp", "", RETAIN);
@@ -124,11 +122,9 @@ export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEv
       const publishAll = (text: string) => Promise.all(topics.map((topic) => bus.publish(topic, text, RETAIN)));
       await publishAll("1");
       const request = { filters: ["lamp.*"], from: "retained" } as const;
-      const first = subscribeResumably(bus, request, REJECT_ON_LOSS);
-      await first.ready;
+      const first = await awaitReady(subscribeResumably(bus, request, REJECT_ON_LOSS));
       await first.return();
-      const resumed = subscribeResumably(bus, { ...request, end: first.end }, REJECT_ON_LOSS);
-      await resumed.ready;
+      const resumed = await awaitReady(subscribeResumably(bus, { ...request, end: first.end }, REJECT_ON_LOSS));
       for (const text of ["2", "3", "4"]) await publishAll(text);
       const states = new Map<string, string>();
       for (let finished = 0; finished < topics.length;) {
@@ -146,8 +142,7 @@ export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEv
     const ids: string[] = [];
     {
       await using bus = store.open();
-      await using live = bus.subscribe("delayed");
-      await live.ready;
+      await using live = await awaitReady(bus.subscribe("delayed"));
       const due = hasDelayedEvents ? new Date(Date.now() + 50).toISOString() : undefined;
       await bus.publish("delayed", "due", { ...RETAIN, due });
       ids.push((await take(live, 1))[0].id);

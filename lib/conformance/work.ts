@@ -6,29 +6,26 @@ import { JOB_STATES, type WorkGroups, type WorkOptions } from "../core/work/work
 import { BusError } from "../platform/errors/bus_error.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { until, within } from "./support/deadline.ts";
-import { takeJob } from "./support/reading.ts";
+import { awaitReady, takeJob } from "./support/reading.ts";
 
 const HOUR_MS = 3_600_000;
 
-function test(
-  backend: Backend,
-  name: string,
-  run: (bus: Bus & { readonly groups: WorkGroups }) => Promise<void>,
-): void {
+type WorkBus = Bus & { readonly groups: WorkGroups };
+
+function test(backend: Backend, name: string, run: (bus: WorkBus) => Promise<void>): void {
   testOn(backend, name, async (bus) => {
     assert(hasGroups(bus));
     await run(bus);
   });
 }
 
-function hasGroups(bus: Bus): bus is Bus & { readonly groups: WorkGroups } {
+function hasGroups(bus: Bus): bus is WorkBus {
   return bus.groups !== undefined;
 }
 
 /** Publishes an event for the group `g`, and leases its job from a worker that then leaves. */
 async function leaseJob(bus: Bus, leaseMs: number, options: WorkOptions = {}): Promise<JobLease> {
-  await using jobs = bus.work("g", "n", options);
-  await jobs.ready;
+  await using jobs = await awaitReady(bus.work("g", "n", options));
   const { id } = await bus.publish("n", "x");
   await (await takeJob(jobs)).perform({ type: "lease", secret: "s3cret", leaseMs });
   return { id, topic: "n", secret: "s3cret" };
@@ -62,8 +59,7 @@ export function testWork(backend: Backend): void {
     backend,
     "a failed job is retried, is dead after its last attempt, and can be retried by an operator",
     async (bus) => {
-      await using jobs = bus.work("g", ">", { retries: 1, backoffMs: [1, 1] });
-      await jobs.ready;
+      await using jobs = await awaitReady(bus.work("g", ">", { retries: 1, backoffMs: [1, 1] }));
       await bus.publish("a", "x");
       await (await takeJob(jobs)).retry({ reason: "no disk" });
       const second = await takeJob(jobs);
@@ -93,8 +89,7 @@ export function testWork(backend: Backend): void {
   });
 
   test(backend, "a job that a cancelled loop has not answered has failed an attempt", async (bus) => {
-    const first = bus.work("g", "n", { retries: 0 });
-    await first.ready;
+    const first = await awaitReady(bus.work("g", "n", { retries: 0 }));
     await bus.publish("n", "x");
     const job = await takeJob(first);
     await first.return();
@@ -105,8 +100,7 @@ export function testWork(backend: Backend): void {
   });
 
   test(backend, "events that are published while a group has no worker wait for the next one", async (bus) => {
-    const first = bus.work("g");
-    await first.ready;
+    const first = await awaitReady(bus.work("g"));
     await first.return();
     await bus.publish("a", "x");
     await using second = bus.work("g");
@@ -114,8 +108,7 @@ export function testWork(backend: Backend): void {
   });
 
   test(backend, "a worker with another filter than its group is refused", async (bus) => {
-    await using jobs = bus.work("g", "a.*");
-    await jobs.ready;
+    await using _jobs = await awaitReady(bus.work("g", "a.*"));
     await assert.rejects(bus.work("g", "b.*").ready, /the group has a\.\*/);
     assert.throws(() => bus.work("no name"), /is not the name of a work group/);
   });
@@ -135,8 +128,7 @@ export function testWork(backend: Backend): void {
   });
 
   test(backend, "an operator sees the state of a job without its payload", async (bus) => {
-    await using jobs = bus.work("g", "n");
-    await jobs.ready;
+    await using jobs = await awaitReady(bus.work("g", "n"));
     const { id, time } = await bus.publish("n", "x");
     await (await takeJob(jobs)).fail("odd");
     const [{ since, ...status }] = await bus.groups.jobs("g");
@@ -145,8 +137,7 @@ export function testWork(backend: Backend): void {
   });
 
   test(backend, "an operator looks up a job in each open state, with its payload", async (bus) => {
-    await using jobs = bus.work("g", "n");
-    await jobs.ready;
+    await using jobs = await awaitReady(bus.work("g", "n"));
     const states = ["dead", "retrying", "running", "waiting"];
     const ids: string[] = [];
     for (const state of states) ids.push((await bus.publish("n", state)).id);
@@ -166,8 +157,7 @@ export function testWork(backend: Backend): void {
   });
 
   test(backend, "an operator cancels a job that waits for its next attempt", async (bus) => {
-    await using jobs = bus.work("g", "n");
-    await jobs.ready;
+    await using jobs = await awaitReady(bus.work("g", "n"));
     const { id } = await bus.publish("n", "x");
     await (await takeJob(jobs)).retry({ delayMs: HOUR_MS });
     assert.equal(await bus.groups.cancel("g", [id]), 1);
@@ -176,12 +166,10 @@ export function testWork(backend: Backend): void {
   });
 
   test(backend, "a job that a leaving worker has not answered waits for that worker's time to stop", async (bus) => {
-    const first = bus.work("g", "n", { graceMs: 300, backoffMs: [1, 1] });
-    await first.ready;
+    const first = await awaitReady(bus.work("g", "n", { graceMs: 300, backoffMs: [1, 1] }));
     await bus.publish("n", "x");
     const job = await takeJob(first);
-    await using second = bus.work("g");
-    await second.ready;
+    await using second = await awaitReady(bus.work("g"));
     const leftAt = Date.now();
     const [again] = await Promise.all([takeJob(second), first.return()]);
     // The clocks of a server and of this process round differently.
@@ -258,12 +246,10 @@ export function testWork(backend: Backend): void {
   }
 
   test(backend, "a group lists its workers with their jobs, also idle ones with the same name", async (bus) => {
-    await using busy = bus.work("g", "n", { worker: "w" });
-    await busy.ready;
+    await using busy = await awaitReady(bus.work("g", "n", { worker: "w" }));
     const { id } = await bus.publish("n", "x");
     await takeJob(busy);
-    await using idle = bus.work("g", "n", { worker: "w" });
-    await idle.ready;
+    await using _idle = await awaitReady(bus.work("g", "n", { worker: "w" }));
     const workers = (await bus.groups.workers("g")).toSorted((a, b) => b.running - a.running);
     assert.deepEqual(workers.map(({ name, running, jobs }) => [name, running, jobs.map(({ id }) => id)]), [
       ["w", 1, [id]],
@@ -285,8 +271,7 @@ export function testWork(backend: Backend): void {
     backend,
     "an event that is published shortly before the last worker leaves is a job for the next worker",
     async (bus) => {
-      const first = bus.work("g");
-      await first.ready;
+      const first = await awaitReady(bus.work("g"));
       await bus.publish("a", "x");
       await first.return();
       await using second = bus.work("g");
@@ -329,8 +314,7 @@ export function testEngineWork(backend: Backend): void {
 /** Tests a backend that keeps the order of jobs. */
 export function testOrderedWork(backend: Backend): void {
   test(backend, "a group in order handles the events of a topic one at a time", async (bus) => {
-    await using jobs = bus.work("g", ">", { order: "topic", backoffMs: [1, 1] });
-    await jobs.ready;
+    await using jobs = await awaitReady(bus.work("g", ">", { order: "topic", backoffMs: [1, 1] }));
     for (const [topic, payload] of [["a", "1"], ["a", "2"], ["b", "3"]]) await bus.publish(topic, payload);
     const [first, other, waiting] = [await takeJob(jobs), await takeJob(jobs), jobs.next()];
     assert.deepEqual([first.text(), other.text()], ["1", "3"]);
@@ -342,8 +326,7 @@ export function testOrderedWork(backend: Backend): void {
   });
 
   test(backend, "a group in the order of ids lets no priority overtake a retry of the same id", async (bus) => {
-    await using jobs = bus.work("g", ["inv.created:*", "inv.paid:*"], { order: "id" });
-    await jobs.ready;
+    await using jobs = await awaitReady(bus.work("g", ["inv.created:*", "inv.paid:*"], { order: "id" }));
     const { id } = await bus.publish("inv.created:ann.lee", "");
     await (await takeJob(jobs)).retry({ delayMs: HOUR_MS });
     await bus.publish("inv.paid:ann.lee", "", bus.capabilities.priority ? { priority: 9 } : {});
@@ -367,8 +350,7 @@ export function testOrderedWork(backend: Backend): void {
 
   for (const bulk of [0, -1]) {
     test(backend, `higher priorities and their retries overtake a backlog of priority ${bulk}`, async (bus) => {
-      await using jobs = bus.work("g");
-      await jobs.ready;
+      await using jobs = await awaitReady(bus.work("g"));
       if (!bus.capabilities.priority) return;
       await bus.groups.pause("g");
       const priorities = [-5, ...Array.from({ length: 300 }, () => bulk), bulk + 1];
@@ -385,14 +367,12 @@ export function testOrderedWork(backend: Backend): void {
   }
 
   test(backend, "a worker with another order than its group is refused", async (bus) => {
-    await using jobs = bus.work("g");
-    await jobs.ready;
+    await using _jobs = await awaitReady(bus.work("g"));
     await assert.rejects(bus.work("g", undefined, { order: "topic" }).next(), /the group has "none"/);
   });
 
   test(backend, "an operator retries more than a hundred dead jobs in order, or drops them", async (bus) => {
-    await using worker = bus.work("g", "a", { order: "topic" });
-    await worker.ready;
+    await using worker = await awaitReady(bus.work("g", "a", { order: "topic" }));
     for (let index = 0; index < 120; index++) await bus.publish("a", `${index}`);
     for (let index = 0; index < 120; index++) await (await takeJob(worker)).fail("no disk");
     assert.equal(await bus.groups.retry("g"), 120);
@@ -406,8 +386,7 @@ export function testOrderedWork(backend: Backend): void {
   });
 
   test(backend, "two operators who retry all dead jobs at the same time retry each once", async (bus) => {
-    await using worker = bus.work("g", "a", { order: "topic" });
-    await worker.ready;
+    await using worker = await awaitReady(bus.work("g", "a", { order: "topic" }));
     for (let index = 0; index < 120; index++) await bus.publish("a", `${index}`);
     for (let index = 0; index < 120; index++) await (await takeJob(worker)).fail("no disk");
     const counts = await Promise.all([bus.groups.retry("g"), bus.groups.retry("g")]);

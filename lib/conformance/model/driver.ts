@@ -7,7 +7,7 @@ import type { GapError } from "../../core/event/errors.ts";
 import type { BusEvent } from "../../core/event/event.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Access, Store } from "../backend.ts";
-import { REJECT_ON_LOSS, take, takeJob } from "../support/reading.ts";
+import { awaitReady, REJECT_ON_LOSS, take, takeJob } from "../support/reading.ts";
 import {
   BusModel,
   CursorModel,
@@ -199,8 +199,7 @@ class Driver implements AsyncDisposable {
       if (!early.some(({ id }) => id === gap.until.id)) receipts.push(gap);
     };
     resources.defer(() => model.receive(receipts, false));
-    const events = resources.use(client.subscribe(filters, { ...query, onGap }));
-    await events.ready;
+    const events = await awaitReady(resources.use(client.subscribe(filters, { ...query, onGap })));
     const expected = model.listOwed(undefined);
     const received: BusEvent[] = [];
     for (const event of expected) {
@@ -313,8 +312,7 @@ class Driver implements AsyncDisposable {
     const errors = this.#model.listSubscribeErrors(query, cursor !== undefined);
     if (errors.length === 0) return false;
     await assertRefused(async () => {
-      await using events = this.#session.client.subscribe(query.filters, { ...query, cursor });
-      await events.ready;
+      await using _events = await awaitReady(this.#session.client.subscribe(query.filters, { ...query, cursor }));
     }, errors);
     return true;
   }

@@ -6,6 +6,12 @@ import type { Job } from "../../core/work/job.ts";
 import type { Jobs } from "../../core/work/work.ts";
 import { within } from "./deadline.ts";
 
+/** Returns a subscription or a worker once it cannot miss an event. */
+export async function awaitReady<Reader extends { readonly ready: Promise<void> }>(reader: Reader): Promise<Reader> {
+  await reader.ready;
+  return reader;
+}
+
 /** Returns the payloads of events, as text. */
 export function decodePayloads(events: readonly (BusEvent | undefined)[]): (string | undefined)[] {
   return events.map((event) => event && new TextDecoder().decode(event.payload));
