@@ -12,7 +12,7 @@ import type { DeclaredName, ExtractPayload, UndeclaredFilter } from "../core/eve
 import { toFilterList } from "../core/filter/filter.ts";
 import { Job } from "../core/work/job.ts";
 import { JobWorkers } from "../core/work/job_worker.ts";
-import { checkGroupName, checkGroupSettings } from "../core/work/work.ts";
+import { checkGroupSettings } from "../core/work/work.ts";
 import type { JobDetails, JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../core/work/work.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { BaseSpoke, getClient } from "./spoke.ts";
@@ -188,7 +188,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
   }
 
   #joinGroup(group: string, names: Names, options: WorkOptions): Jobs {
-    checkGroupName(group);
     checkGroupSettings(group, options);
     const client = getClient(this);
     if ([...client.observers].some((worker) => worker instanceof HubWorker && worker.group === group)) {

@@ -93,7 +93,7 @@ export function toFoundingFrame(server: string, topic: string, envelope: string)
  * @returns `undefined` if the frame is not an envelope
  */
 export function parseFoundingEvent(text: string): Incoming | undefined {
-  try {
+  return tryOrUndefined(() => {
     const { type, id, payload } = toRecord(JSON.parse(text));
     const envelope = toReceivedEnvelope({ type, id: typeof id === "number" ? String(id) : id, payload });
     if (envelope === undefined) return undefined;
@@ -102,7 +102,5 @@ export function parseFoundingEvent(text: string): Incoming | undefined {
     const hasId = envelope.id !== "" || topicToTypeAndId(envelope.type).id !== "";
     const topic = hasId ? eventNameToTopic(`${envelope.type}:${envelope.id}`) : envelope.type;
     return { type: "event", topic, envelope, text };
-  } catch {
-    return undefined;
-  }
+  });
 }

@@ -9,7 +9,7 @@ import type { BusEvent } from "../event/event.ts";
 import { toFilterList } from "../filter/filter.ts";
 import { createReplier, JobWorkers } from "../work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../work/rules.ts";
-import { checkGroupName, checkGroupSettings } from "../work/work.ts";
+import { checkGroupSettings } from "../work/work.ts";
 import type { GroupFilter, JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../work/work.ts";
 import type {
   Bus,
@@ -150,7 +150,6 @@ export abstract class AbstractBus implements Bus {
   }
 
   #joinGroup(group: string, filter: GroupFilter, options: WorkOptions): Jobs {
-    checkGroupName(group);
     checkGroupSettings(group, options);
     if (typeof filter === "object" && filter.length > MAX_GROUP_FILTERS) {
       throw new BusError(

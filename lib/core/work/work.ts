@@ -407,11 +407,12 @@ export function checkGroupName(name: string): void {
 }
 
 /**
- * Checks the settings of a group, and the concurrency of its worker.
+ * Checks the name and the settings of a group, and the concurrency of its worker.
  *
- * @throws {BusError} If a number is out of its range.
+ * @throws {BusError} If the name is invalid, or a number is out of its range.
  */
 export function checkGroupSettings(group: string, { rate, limit, history, concurrency }: JobWorkerOptions): void {
+  checkGroupName(group);
   const createError = (reason: string) => new BusError("invalid", `cannot work on the group ${group}: ${reason}`);
   for (const [name, value] of Object.entries({ "rate.jobs": rate?.jobs, limit, history, concurrency })) {
     const min = name === "history" ? 0 : 1;

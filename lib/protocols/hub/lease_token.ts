@@ -6,6 +6,7 @@
  */
 import type { JobLease } from "../../core/work/job.ts";
 import { decodeBase64, encodeBase64 } from "../../platform/encoding/base64.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 
 /** Formats a lease in base64url. */
 export function formatLeaseToken({ secret, id, topic }: JobLease): string {
@@ -15,11 +16,9 @@ export function formatLeaseToken({ secret, id, topic }: JobLease): string {
 
 /** Parses a token. Returns `undefined` for any other text. */
 export function parseLeaseToken(token: string): JobLease | undefined {
-  try {
+  return tryOrUndefined(() => {
     const bytes = decodeBase64(token.replaceAll("-", "+").replaceAll("_", "/"));
     const [secret, id, topic] = JSON.parse(new TextDecoder().decode(bytes));
     return [secret, id, topic].every((part) => typeof part === "string") ? { secret, id, topic } : undefined;
-  } catch {
-    return undefined;
-  }
+  });
 }

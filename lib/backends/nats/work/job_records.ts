@@ -14,6 +14,7 @@ import type { JobAnswer } from "../../../core/work/job.ts";
 import { computeNextAttemptDelay, formatFiniteJson, toExpiredLeaseOutcome } from "../../../core/work/rules.ts";
 import type { OpenJobState, WorkOptions } from "../../../core/work/work.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { parseEventId } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
@@ -224,12 +225,10 @@ export class JobRecords {
    * program has written something else.
    */
   #parseRecord(event: BusEvent): JobRecord | undefined {
-    try {
+    return tryOrUndefined(() => {
       const record: JobRecord = event.json();
       return parseEventId(record.id).streamId === this.#busStream.id ? record : undefined;
-    } catch {
-      return undefined;
-    }
+    });
   }
 }
 

@@ -72,17 +72,16 @@ export async function runWorker(
   });
   const settings = { group, filters, concurrency, options, drains, sendsReplies };
   thread.postMessage({ settings, port: port2 } satisfies StartWorkerMessage, [port2]);
-  const listenerScope = new AbortController();
+  const listeners = new AbortController();
+  const { signal } = listeners;
   if (stopped.aborted) send("stop");
-  stopped.addEventListener("abort", () => send("stop"), { signal: listenerScope.signal });
-  cancelled.addEventListener("abort", () => running.forEach(({ stop }) => stop.abort()), {
-    signal: listenerScope.signal,
-  });
+  stopped.addEventListener("abort", () => send("stop"), { signal });
+  cancelled.addEventListener("abort", () => running.forEach(({ stop }) => stop.abort()), { signal });
 
   const { error, died } = await ended;
   // Wait for the commands of lost jobs, which are still being terminated.
   await Promise.all(Array.from(running.values(), ({ answered }) => answered));
-  listenerScope.abort();
+  listeners.abort();
   port.close();
   if (failure !== undefined) throw failure;
   if (error !== undefined) throw new CommandError(error);
