@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { type Bus, openBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
-import { OLLIE, ollie, Running, succeed as runOllie } from "../../support/ollie.ts";
+import { OLLIE, ollie, Running, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { RUNTIMES } from "../runtimes.ts";
-import { installLibrary, succeed } from "./npm_project.ts";
+import { installLibrary } from "./npm_project.ts";
 
 const directory = temporaryDirectory();
 addEventListener("unload", () => directory[Symbol.dispose]());
@@ -36,7 +36,7 @@ async function killAfter(running: Running, lines: number): Promise<(string | und
 }
 
 async function readPayloads(address: string): Promise<string[]> {
-  return (await runOllie("events", "-f", "{payload}", address)).split("\n").slice(0, -1);
+  return (await succeed("events", "-f", "{payload}", address)).split("\n").slice(0, -1);
 }
 
 async function countDoneJobs(bus: Bus): Promise<number | undefined> {
@@ -45,8 +45,16 @@ async function countDoneJobs(bus: Bus): Promise<number | undefined> {
 
 for (const [runtime, executable] of Object.entries(RUNTIMES)) {
   Deno.test(`${runtime}: mem: and sqlite: pass the conformance suite`, async () => {
-    const runner = runtime === "Bun" ? "test --timeout 120000" : "--test --test-reporter tap";
-    const output = await succeed(project, `${executable} ${runner} ./conformance.test.js`);
+    const runner = runtime === "Bun" ? "test --timeout 120000" : "--test-reporter tap";
+    await using suite = new Running([
+      "sh",
+      "-c",
+      `cd ${project} && exec ${executable} ${runner} ./conformance.test.js 2>&1`,
+    ]);
+    // Each of its tests has a deadline of its own.
+    let output = "";
+    for (let line; (line = await suite.stdout.next()) !== undefined;) output += `${line}\n`;
+    assert((await suite.status).success, output);
     const [, byNode, byBun] = /^# pass (\d+)$|^ (\d+) pass$/m.exec(output) ?? [];
     assert(Number(byNode ?? byBun) > 100, output);
   });
@@ -79,13 +87,13 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
 
   Deno.test(`${runtime}: a worker keeps its job while it is stopped, and loses it when it is killed`, async () => {
     const address = createAddress();
-    await runOllie("pub", "-d", "held", address, "n");
+    await succeed("pub", "-d", "held", address, "n");
     for (const [index, name] of [runtime, "Deno", runtime].entries()) {
       await using holder = start(name, "hold", address);
       assert.equal(await holder.stdout.next(), `${index + 1}`);
       holder.signal("SIGSTOP");
       // A worker of the other runtime takes only the later job.
-      await runOllie("pub", "-d", "free", address, "n");
+      await succeed("pub", "-d", "free", address, "n");
       await using other = start(name === "Deno" ? runtime : "Deno", "work", address);
       await using bus = await openBus(address);
       await until("the end of the later job", async () => await countDoneJobs(bus) === index + 1);
@@ -96,14 +104,14 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
   Deno.test(`${runtime}: a cursor file resumes, and excludes a second subscriber`, async () => {
     const address = createAddress();
     const cursor = `${address.slice("sqlite:".length)}.cursor`;
-    for (const payload of ["a", "b"]) await runOllie("pub", "-d", payload, address, "n");
+    for (const payload of ["a", "b"]) await succeed("pub", "-d", payload, address, "n");
     await using first = start(runtime, "resume", address, cursor);
     assert.deepEqual(await first.stdout.take(2), ["a", "b"]);
     await using second = start(runtime, "resume", address, cursor);
     assert.match(await second.stdout.next() ?? "", /cannot use the cursor .*: another process is using it/);
     assert.match((await ollie(["sub", "--cursor", cursor, address])).stderr, /another process is using it/);
     await killAfter(first, 0);
-    await runOllie("pub", "-d", "c", address, "n");
+    await succeed("pub", "-d", "c", address, "n");
     await using third = start(runtime, "resume", address, cursor);
     assert.match(await third.stdout.next() ?? "", /^[bc]$/);
   });
@@ -138,7 +146,7 @@ Deno.test("the commits of each runtime wake the subscribers of all others", asyn
   // Each process leaves in turn, so that others take over any role that it had.
   for (; processes.length > 0; await processes.shift()?.[Symbol.asyncDispose]()) {
     for (let round = 0; round < 3; round++) {
-      await runOllie("pub", "-d", "", address, "ping");
+      await succeed("pub", "-d", "", address, "ping");
       for (const { stdout } of processes) {
         assert.deepEqual(await stdout.take(processes.length), processes.map(() => "pong"));
       }
