@@ -1,7 +1,7 @@
 // A program for Node, Bun and Deno. It answers events through a Spoke and through a HubBus until it receives `stop`. It
 // does not call `exit`, so it ends only if neither leaves a timer or a socket behind.
 import { HubBus } from "../../../../lib/backends/hub/hub_bus.ts";
-import { Spoke } from "../../../../lib/spoke/spoke.ts";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
 
 const [url] = globalThis.Deno?.args ?? process.argv.slice(2);
 const spoke = new Spoke(url);
