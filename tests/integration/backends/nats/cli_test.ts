@@ -305,7 +305,8 @@ Deno.test("ollie checks the server's name when it uses TLS", async () => {
   const hosts = ["localhost", "127.0.0.1"];
   for (const name of hosts) {
     await using server = await NatsServer.start({
-      config: `tls { cert_file: "${path}/${name}.pem", key_file: "${path}/${name}.key" }`,
+      // By default, the server gives a handshake two seconds, which a busy machine can exceed.
+      config: `tls { cert_file: "${path}/${name}.pem", key_file: "${path}/${name}.key", timeout: 120 }`,
     });
     for (const host of hosts) {
       const bus = server.url().replace("nats://127.0.0.1", `tls://${host}`);
