@@ -225,7 +225,7 @@ export class MemoryBus extends AbstractBus {
     if (from !== "now" && from !== "retained") {
       throw new BusError(
         "unsupported",
-        "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use sqlite: or a directory",
+        "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use a directory or a database",
       );
     }
     const subscription = new QueuedSubscription(this.#backlog, options, () => {
@@ -250,7 +250,7 @@ export class MemoryBus extends AbstractBus {
       throw new BusError(
         "unsupported",
         `cannot begin the group ${group} with stored events: a mem: bus keeps none; ` +
-          "begin from now, or use sqlite: or a directory",
+          "begin from now, or use a directory or a database",
       );
     }
     this.#host.ensureGroup({ name: group, filters: filters ?? [">"] });
