@@ -13,17 +13,16 @@ Deno.test("the hub publishes each event that it received before SIGTERM, acknowl
   // On a busy machine, so many syncs would outlast the time that a server has to stop.
   await using hub = await HubProcess.start("--no-sync", directory.path);
   using peer = await RawWebSocket.connect(hub.port);
-  const count = 3000;
-  await peer.say(...Array.from({ length: count }, (_, i) => ({ type: "n", payload: i })));
+  // Long payloads fill several batches with few files, for the same reason.
+  const payloads = Array.from({ length: 300 }, (_, i) => `${i}`.padEnd(1000, "."));
+  await peer.say(...payloads.map((payload) => ({ type: "n", payload })));
   // The hub's answer shows that it has received all events, not that all are on the bus.
   await peer.settled();
   hub.running.signal("SIGTERM");
   assert.equal((await hub.running.status).code, 0);
   await using bus = new DirectoryBus(directory.path);
   await using events = bus.subscribe("n", { from: "start" });
-  for (let i = 0; i < count; i++) {
-    assert.equal(new TextDecoder().decode((await events.next()).value?.payload), String(i));
-  }
+  for (const payload of payloads) assert.equal((await events.next()).value?.value(), payload);
 });
 
 Deno.test("a client that reads nothing cannot keep the hub from exiting", async () => {
