@@ -153,7 +153,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
    * @param filter the events of the group, the same for all its workers; `undefined` stands for those that it has
-   * @param handler Its result, a JSON value, answers a request.
+   * @param handler runs one job, and returns the JSON value that answers a request
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name or an option is invalid, or the port has a worker of that group already.
    *
