@@ -18,7 +18,7 @@ import type { FilterOwner } from "../shared/filter_quota.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import { Outbox } from "./outbox.ts";
 import { PacketStream, type PacketStreamOptions } from "./packet_stream.ts";
-import { ClientPublisher, createWill, RECEIVE_MAXIMUM, toEvent, TOPIC_ALIAS_MAXIMUM } from "./publisher.ts";
+import { createWill, MqttPublisher, RECEIVE_MAXIMUM, toEvent, TOPIC_ALIAS_MAXIMUM } from "./publisher.ts";
 import type { Session, SessionOwner, Sessions, Will } from "./sessions.ts";
 import { ClientSubscriber } from "./subscriber.ts";
 
@@ -79,7 +79,7 @@ const MAX_ID_CHARACTERS = 256;
 /** The session of a client whose CONNECT the server has accepted, and the objects that handle its packets. */
 interface SessionHandlers {
   readonly session: Session;
-  readonly publisher: ClientPublisher;
+  readonly publisher: MqttPublisher;
   readonly subscriber: ClientSubscriber;
   readonly outbox: Outbox;
   /** Whether the CONNECT has asked for a session that outlasts the connection. */
@@ -322,7 +322,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     };
     const outbox = new Outbox(client, packet);
     const subscriber = new ClientSubscriber(client, outbox);
-    const publisher = new ClientPublisher(client, properties.requestProblemInformation);
+    const publisher = new MqttPublisher(client, properties.requestProblemInformation);
     const unwatchAccess = watchAccess(async (changed, reason = "the permissions of the token have changed") => {
       client.access = changed ?? NO_ACCESS;
       if (changed !== undefined && await subscriber.isPermitted()) return;

@@ -83,7 +83,7 @@ export function createWill(
 }
 
 /** Publishes for one client. */
-export class ClientPublisher {
+export class MqttPublisher {
   /** Resolves when the bus has been given the flushed messages. Until then, they wait for their name's window. */
   submitted: Promise<void> = Promise.resolve();
   readonly #client: ConnectedClient;

@@ -7,7 +7,7 @@ import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
 import { type BusFilters, toBusFilters } from "../../protocols/mqtt/topic.ts";
-import { ClientSubscription } from "./client_subscription.ts";
+import { MqttSubscription } from "./subscription.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import { Feed, type FeedOptions } from "./feed.ts";
 import type { Outbox } from "./outbox.ts";
@@ -24,9 +24,9 @@ export class ClientSubscriber {
   readonly #client: ConnectedClient;
   readonly #outbox: Outbox;
   /** The subscriptions of the session that this connection has begun, by topic filter. */
-  readonly #active = new Map<string, ClientSubscription>();
+  readonly #active = new Map<string, MqttSubscription>();
   /** The subscriptions that are queued to search for retained messages. */
-  readonly #retainedQueue = new Set<ClientSubscription>();
+  readonly #retainedQueue = new Set<MqttSubscription>();
   #runningQueries = 0;
   /** Whether the connection has closed. Then another one may use the session, so this object must not change it. */
   #hasEnded = false;
@@ -178,7 +178,7 @@ export class ClientSubscriber {
     await mapInTurns(added, async ([filter, state]) => {
       // Start no subscription after `end`: nothing would cancel it.
       if (this.#hasEnded) return;
-      const subscription = new ClientSubscription(state, this.#client, this.#outbox);
+      const subscription = new MqttSubscription(state, this.#client, this.#outbox);
       this.#active.set(filter, subscription);
       await state.feed.join(subscription);
     });

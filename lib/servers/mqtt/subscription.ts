@@ -20,7 +20,7 @@ import type { SessionSubscription } from "./sessions.ts";
 const CLOCK_TOLERANCE_MS = 2000;
 
 /** A subscription of a session, on one connection. */
-export class ClientSubscription implements FeedReceiver, Sender {
+export class MqttSubscription implements FeedReceiver, Sender {
   /** The part that outlasts the connection. */
   readonly state: SessionSubscription;
   readonly #client: ConnectedClient;
