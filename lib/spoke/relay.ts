@@ -23,7 +23,7 @@ import { BusError, RefusedEventError, toErrorCode } from "../platform/errors/bus
 import { closePort, listenToPort, type Port } from "../platform/network/port.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
 import { appendMembers, type Envelope, isControl } from "../protocols/hub/envelope.ts";
-import { EXTENSIONS_OFFER } from "../protocols/hub/founding.ts";
+import { EXTENSIONS_OFFER } from "../protocols/hub/basic.ts";
 import {
   type ClientMessage,
   type ClientPayload,

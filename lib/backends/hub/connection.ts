@@ -19,7 +19,7 @@ import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { toRecord } from "../../protocols/hub/envelope.ts";
-import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../protocols/hub/founding.ts";
+import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../protocols/hub/basic.ts";
 import { MessageAssembler, MessageBatch, splitMessage } from "../../protocols/hub/framing.ts";
 import { type ClientMessageType, type ClientPayload, formatClientMessage } from "../../protocols/hub/message.ts";
 import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
@@ -28,7 +28,7 @@ import { denoNetwork } from "./deno_network.ts";
 import { type Incoming, parseIncoming } from "./incoming.ts";
 import { PortSocket } from "./port_socket.ts";
 import type { ClientSocket, Transport } from "./transport.ts";
-import { parseFoundingEvent } from "./without_extensions.ts";
+import { parseBasicEvent } from "./without_extensions.ts";
 
 /** Timeouts of a connection, in milliseconds. */
 export interface ConnectionTimeouts {
@@ -87,7 +87,7 @@ export class ClientConnection {
   readonly #batch = new MessageBatch();
   readonly #replyHandlers = new Map<unknown, (reply: Reply) => void>();
   readonly #drainCallbacks: (() => void)[] = [];
-  #state: "connecting" | "founding" | "extended" | "closed" = "connecting";
+  #state: "connecting" | "basic" | "extended" | "closed" = "connecting";
   /** Makes another attempt if the handshake fails. */
   #fallbackConnect: Transport["connectWithoutSubprotocol"];
   #socket: ClientSocket | undefined;
@@ -105,7 +105,7 @@ export class ClientConnection {
    * Starts to connect.
    *
    * @param requiresExtensions whether the server has been a hub before, so that the client must not fall back to the
-   * founding protocol
+   * basic protocol
    */
   constructor(
     transport: Transport,
@@ -124,12 +124,12 @@ export class ClientConnection {
 
   /** Whether it is open to a server that has not agreed to the extensions. */
   get lacksExtensions(): boolean {
-    return this.#state === "founding";
+    return this.#state === "basic";
   }
 
   /** Whether it is open. */
   get isOpen(): boolean {
-    return this.#state === "founding" || this.#state === "extended";
+    return this.#state === "basic" || this.#state === "extended";
   }
 
   get #isClosed(): boolean {
@@ -275,7 +275,7 @@ export class ClientConnection {
 
   /** A server without extensions answers nothing, so it gets no heartbeat, and its handshake counts as an answer. */
   #openWithoutExtensions(): void {
-    this.#state = "founding";
+    this.#state = "basic";
     this.hasAnswered = true;
     this.#handlers.onOpen();
   }
@@ -297,7 +297,7 @@ export class ClientConnection {
     if (this.#state === "closed") return;
     if (data === EXTENSIONS_AGREEMENT) return this.#enableExtensions();
     if (typeof data !== "string") return this.#end("it sent a frame that is not text, so it is not a hub");
-    if (this.lacksExtensions) return this.#dispatch(parseFoundingEvent(data));
+    if (this.lacksExtensions) return this.#dispatch(parseBasicEvent(data));
     this.#lastReceivedAt = performance.now();
     this.#unansweredPings = 0;
     // On a slow link, the hub's own ping waits behind its events. It would take this client for dead.

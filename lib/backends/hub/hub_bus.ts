@@ -72,7 +72,7 @@ export interface HubBusOptions {
  * A subscription resumes after a reconnect, and reports a gap if the hub's bus stores no events (`mem:`). On other
  * buses, a slow subscriber loses no event, has some MiB in memory at most, and delays no other.
  *
- * A server that knows only the founding protocol carries new events of single topics, at most once. After a reconnect,
+ * A server that knows only the basic protocol carries new events of single topics, at most once. After a reconnect,
  * a subscription reports a gap and continues. All that needs an extension fails with a {@linkcode BusError}.
  *
  * @example

@@ -14,7 +14,7 @@ import { REPLY_PREFIX } from "../../core/event/topic.ts";
 import { closePort, listenToPort, type Port } from "../../platform/network/port.ts";
 import { formatEpochMs, type Timer } from "../../platform/time/clock.ts";
 import { type Envelope, isControl } from "../../protocols/hub/envelope.ts";
-import { EXTENSIONS_OFFER } from "../../protocols/hub/founding.ts";
+import { EXTENSIONS_OFFER } from "../../protocols/hub/basic.ts";
 import { formatHubMessage, isClientMessageType, readMembers } from "../../protocols/hub/message.ts";
 import { parseIncoming } from "./incoming.ts";
 

@@ -18,7 +18,7 @@ import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platfo
 import { appendMembers, type Envelope } from "../../protocols/hub/envelope.ts";
 import type { ClientConnection, Reply } from "./connection.ts";
 import { toBusError } from "./incoming.ts";
-import { toFoundingFrame } from "./without_extensions.ts";
+import { toBasicFrame } from "./without_extensions.ts";
 
 /** The default can be large: a caller that waits for the result of `publish` does not get far ahead of the hub. */
 const DEFAULT_MAX_QUEUE_BYTES = 16 * 1024 * 1024;
@@ -213,7 +213,7 @@ export class PublishQueue {
   }
 
   #sendWithoutExtensions(connection: ClientConnection, event: PendingEvent): void {
-    const frame = toFoundingFrame(this.#hubName, event.topic, event.envelope);
+    const frame = toBasicFrame(this.#hubName, event.topic, event.envelope);
     if (typeof frame !== "string") return this.#reject(event, frame);
     connection.sendEnvelope(frame);
     connection.whenDrained(() => {

@@ -20,7 +20,7 @@ import { SubscriptionIndex } from "../../core/filter/subscription_index.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../platform/time/clock.ts";
-import { formatTypeAndId } from "../../protocols/hub/founding.ts";
+import { formatTypeAndId } from "../../protocols/hub/basic.ts";
 import { type ClientPayload, formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
 import type { ClientConnection, Reply } from "./connection.ts";
 import { type Incoming, type ReceivedEvent, toBusError } from "./incoming.ts";

@@ -1,5 +1,5 @@
 /**
- * The events and filters that a client can exchange with a server without extensions, which knows only the founding
+ * The events and filters that a client can exchange with a server without extensions, which knows only the basic
  * protocol. The client refuses all others itself, since such a server would ignore them without an answer.
  *
  * @module
@@ -10,7 +10,7 @@ import { isLiteral } from "../../core/filter/filter.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { type Envelope, isControl, toRecord } from "../../protocols/hub/envelope.ts";
-import { formatFoundingEnvelope } from "../../protocols/hub/founding.ts";
+import { formatBasicEnvelope } from "../../protocols/hub/basic.ts";
 import type { ClientMessageType } from "../../protocols/hub/message.ts";
 import { decodeExactPayload, type Incoming, toReceivedEnvelope, toReceivedEvent } from "./incoming.ts";
 
@@ -65,7 +65,7 @@ export function findFilterRefusal(filter: string, isFromNow: boolean): string | 
  * @param envelope the envelope as a hub would take it
  * @returns the frame, or the error if the server cannot carry the event
  */
-export function toFoundingFrame(server: string, topic: string, envelope: string): string | RefusedEventError {
+export function toBasicFrame(server: string, topic: string, envelope: string): string | RefusedEventError {
   const createRefusal = (extension: string) =>
     new RefusedEventError(
       `cannot publish ${JSON.stringify(topic)} to ${server}: ${formatMissingExtension(extension)}`,
@@ -82,7 +82,7 @@ export function toFoundingFrame(server: string, topic: string, envelope: string)
     if (members[member] !== undefined) return createRefusal(extension);
   }
   const payload = event && tryOrUndefined(() => decodeExactPayload(event));
-  return (payload && formatFoundingEnvelope({ topic, payload, headers })) ??
+  return (payload && formatBasicEnvelope({ topic, payload, headers })) ??
     createRefusal("binary or deeply nested payloads");
 }
 
@@ -92,7 +92,7 @@ export function toFoundingFrame(server: string, topic: string, envelope: string)
  * @param text a frame
  * @returns `undefined` if the frame is not an envelope
  */
-export function parseFoundingEvent(text: string): Incoming | undefined {
+export function parseBasicEvent(text: string): Incoming | undefined {
   return tryOrUndefined(() => {
     const { type, id, payload } = toRecord(JSON.parse(text));
     const envelope = toReceivedEnvelope({ type, id: typeof id === "number" ? String(id) : id, payload });

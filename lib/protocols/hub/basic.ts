@@ -1,5 +1,5 @@
 /**
- * The founding protocol: the part of the protocol that every server and client knows. It has envelopes with `type`,
+ * The basic protocol: the part of the protocol that every server and client knows. It has envelopes with `type`,
  * `id` and `payload` alone, and `__subscribe` and `__unsubscribe` for one `type:id`. It has no answers.
  *
  * All else is an extension. A server need not support any.
@@ -39,7 +39,7 @@ export function formatTypeAndId(topic: string): string {
  *
  * @returns `undefined` if no JSON value stands for the payload
  */
-export function formatFoundingEnvelope(
+export function formatBasicEnvelope(
   { topic, payload, headers }: Pick<BusEvent, "topic" | "payload" | "headers">,
 ): string | undefined {
   const decoded = readPayload(payload, headers);

@@ -71,8 +71,8 @@ export interface Envelope {
   readonly follows?: number | null;
   /** Asks for an answer, which repeats the value. */
   readonly ref?: unknown;
-  /** Whether this is a control message with just `type`, `"id": ""` and `payload`, as in the founding protocol. */
-  readonly isFounding?: true;
+  /** Whether this is a control message with just `type`, `"id": ""` and `payload`, as in the basic protocol. */
+  readonly isBasic?: true;
 }
 
 /** Maximum characters of a `ref`, as JSON. The hub keeps it until it answers. */
@@ -166,7 +166,7 @@ export function parseEnvelope(text: string): Envelope {
   if (ref !== undefined) {
     envelope.ref = Number.isSafeInteger(ref) ? ref : parseRef(keepJsonText(ref, () => extractRawMember(text, "ref")));
   }
-  if (isInterpretedByHub && members.id === "" && Object.keys(members).length === 3) envelope.isFounding = true;
+  if (isInterpretedByHub && members.id === "" && Object.keys(members).length === 3) envelope.isBasic = true;
   return envelope;
 }
 

@@ -25,7 +25,7 @@ const CLIENT_MESSAGES = {
   __inbox: {},
   __ping: {},
 
-  // Subscriptions. The founding protocol has the first two, with `topic` alone.
+  // Subscriptions. The basic protocol has the first two, with `topic` alone.
   __subscribe: {
     topic: "filters",
     replay: "any?",

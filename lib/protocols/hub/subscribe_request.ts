@@ -43,11 +43,11 @@ export interface SubscribeRequest {
  *
  * @param payload a JSON value
  * @param ref the `ref` of the envelope
- * @param isFounding See {@linkcode parseTopic}.
+ * @param isBasic See {@linkcode parseTopic}.
  * @throws {EnvelopeError} If a member is missing or wrong.
  */
-export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = false): SlicedTask<SubscribeRequest> {
-  const filters = yield* parseTopic(payload, isFounding);
+export function* parseSubscribe(payload: unknown, ref: unknown, isBasic = false): SlicedTask<SubscribeRequest> {
+  const filters = yield* parseTopic(payload, isBasic);
   const { topic, after, before, replay, since, until, end, text, via = false } = readMembers<"__subscribe">(payload);
   if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
   // A list may name a filter a hundred thousand times.
@@ -105,11 +105,11 @@ function parsePosition(member: "after" | "before" | "end", value: unknown): Posi
   throw new EnvelopeError(`"${member}" has more than ${MAX_POSITION_CHARACTERS} characters`);
 }
 
-/** Whether a `__subscribe` or an `__unsubscribe` has exactly the form of the founding protocol. */
-export function hasFoundingForm({ isFounding, payload }: Envelope): boolean {
+/** Whether a `__subscribe` or an `__unsubscribe` has exactly the form of the basic protocol. */
+export function hasBasicForm({ isBasic, payload }: Envelope): boolean {
   const members = readMembers<"__subscribe" | "__unsubscribe">(payload);
   const { topic } = members;
-  return isFounding === true && typeof topic === "string" && topic.indexOf(":") > 0 &&
+  return isBasic === true && typeof topic === "string" && topic.indexOf(":") > 0 &&
     Object.keys(members).length === 1;
 }
 
@@ -118,13 +118,13 @@ export function hasFoundingForm({ isFounding, payload }: Envelope): boolean {
  * has a wildcard.
  *
  * @param payload a JSON value
- * @param isFounding whether the request is one of the founding protocol, in which no id is a wildcard
+ * @param isBasic whether the request is one of the basic protocol, in which no id is a wildcard
  * @throws {EnvelopeError} As {@linkcode parseFilters} does.
  * @throws {TopicError} If an id is too long.
  */
-export function parseTopic(payload: unknown, isFounding: boolean): SlicedTask<readonly string[]> {
+export function parseTopic(payload: unknown, isBasic: boolean): SlicedTask<readonly string[]> {
   const { topic } = readMembers<"__subscribe" | "__unsubscribe">(payload);
-  const isEventName = typeof topic === "string" && (isFounding || isLiteral(topic));
+  const isEventName = typeof topic === "string" && (isBasic || isLiteral(topic));
   return parseFilters(isEventName ? eventNameToTopic(topic) : topic);
 }
 

@@ -1,4 +1,4 @@
-/** Ollie's clients at a server that knows only the founding protocol, and how they tell it from a hub. */
+/** Ollie's clients at a server that knows only the basic protocol, and how they tell it from a hub. */
 import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import type { ClientTiming } from "../../../lib/backends/hub/hub_client.ts";
@@ -51,7 +51,7 @@ function embeddedHub() {
 }
 
 for (const [selection, echoes] of [["no subprotocol", false], ["the first subprotocol", true]] as const) {
-  Deno.test(`a client sends only the founding protocol to a server that selects ${selection}`, async () => {
+  Deno.test(`a client sends only the basic protocol to a server that selects ${selection}`, async () => {
     await using server = new BareServer({ echoes });
     await using recorder = record(server.url);
     const { client } = recorder;

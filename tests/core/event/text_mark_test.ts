@@ -88,7 +88,7 @@ for (const [kind, Backend] of [["with", MemoryBus], ["without", HeaderlessBus]] 
     });
   }
 
-  Deno.test(`a founding client receives the envelope of a string as it was sent, on a bus ${kind} headers`, async () => {
+  Deno.test(`a basic client receives the envelope of a string as it was sent, on a bus ${kind} headers`, async () => {
     await using bus = new Backend();
     await using hub = await serveHub(bus, { port: 0, dashboard: false });
     const socket = new WebSocket(hub.url);
@@ -118,7 +118,7 @@ Deno.test("a HubBus and the lines of ollie events copy bytes and headers exactly
   }
 });
 
-Deno.test("a founding server receives a string from a Spoke or a HubBus without the mark", async () => {
+Deno.test("a basic server receives a string from a Spoke or a HubBus without the mark", async () => {
   await using server = new BareServer();
   await using spoke = new Spoke(server.url);
   await using remote = await openBus(server.url);

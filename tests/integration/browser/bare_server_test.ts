@@ -1,4 +1,4 @@
-/** A `Spoke` in a browser, at a server that knows only the founding protocol. */
+/** A `Spoke` in a browser, at a server that knows only the basic protocol. */
 import assert from "node:assert/strict";
 import { bundle } from "../../../tools/release/browser_bundle.ts";
 import { BareServer } from "../../servers/hub/bare_server.ts";

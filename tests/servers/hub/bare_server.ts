@@ -1,4 +1,4 @@
-/** A server that knows only the founding protocol, on `Deno.upgradeWebSocket`. */
+/** A server that knows only the basic protocol, on `Deno.upgradeWebSocket`. */
 import { until } from "../../support/deadline.ts";
 
 /** A bare server. It sends no answers, and selects no subprotocol unless it is told to. */

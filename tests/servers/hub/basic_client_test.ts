@@ -1,4 +1,4 @@
-/** A hub and clients that know only the founding protocol, with the ids of their applications. */
+/** A hub and clients that know only the basic protocol, with the ids of their applications. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Access, Hub, HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
@@ -44,7 +44,7 @@ Deno.test("an id arrives unchanged and matches only itself", async () => {
   }
 });
 
-Deno.test("a string with a wildcard is a filter in any form but the founding one", async () => {
+Deno.test("a string with a wildcard is a filter in any form but the basic one", async () => {
   await using hub = await serve();
   for (
     const [request, protocols] of [

@@ -26,7 +26,7 @@ export const jsonValue: fc.Arbitrary<unknown> = fc.oneof(
 ).map((value) => JSON.parse(JSON.stringify(value)));
 
 /**
- * Sends payloads from a founding client and from a Spoke, and checks what both kinds of client receive.
+ * Sends payloads from a basic client and from a Spoke, and checks what both kinds of client receive.
  *
  * @param source the bus of the publishers' hub
  * @param target the bus of the subscribers' hub, with the same events

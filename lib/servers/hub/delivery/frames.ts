@@ -58,7 +58,7 @@ function addRemainingTime(envelope: string, expires: number | undefined): string
 /**
  * Lets the frame of an expiring event report the time that remains when it is written, or a notice once none does.
  *
- * @param members the details in the frame. A frame of the founding protocol has none, and is dropped without a notice
+ * @param members the details in the frame. A frame of the basic protocol has none, and is dropped without a notice
  */
 function addRefresh(frame: Frame, expires: number | undefined, event: BusEvent, members?: string): Frame {
   if (expires === undefined) return frame;
@@ -100,7 +100,7 @@ class EncodedEvent {
   readonly #time: string | undefined;
   readonly #expires: number | undefined;
   /** Its frame for clients that have asked for no details. */
-  #foundingFrame: Frame | undefined;
+  #basicFrame: Frame | undefined;
   /** The last frame with details. Clients that resume together ask for the same one. */
   #lastMetadataFrame: { readonly members: string; readonly frame: Frame } | undefined;
 
@@ -119,7 +119,7 @@ class EncodedEvent {
    * @param ref `ref` of the request, if a replay has returned the event
    */
   frame(metadataLevel: MetadataLevel, position?: Position, ref?: unknown): Frame {
-    if (metadataLevel === "none") return this.#foundingFrame ??= this.#createStringFrame() ?? this.plain;
+    if (metadataLevel === "none") return this.#basicFrame ??= this.#createStringFrame() ?? this.plain;
     const { id: at, time, via, originalTime: original_time } = this.event;
     const members = stringifyJson(
       metadataLevel === "via" ? { at, time, position, ref, via, original_time } : { at, time, position, ref },
@@ -140,7 +140,7 @@ class EncodedEvent {
   }
 
   /**
-   * Returns the frame of a string that looks like JSON; `undefined` for any other payload. A founding client receives
+   * Returns the frame of a string that looks like JSON; `undefined` for any other payload. A basic client receives
    * the members that its peer sent, without the mark or the `payload_base64` that show how the string is stored.
    */
   #createStringFrame(): Frame | undefined {

@@ -35,12 +35,12 @@ import {
   isControl,
   parseEnvelope,
 } from "../../../protocols/hub/envelope.ts";
-import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../../protocols/hub/founding.ts";
+import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../../protocols/hub/basic.ts";
 import { describeInvalidBatch, MessageAssembler, splitBatch } from "../../../protocols/hub/framing.ts";
 import { isClientMessageType, listClientMessageTypes, readMembers } from "../../../protocols/hub/message.ts";
 import { parsePresenceTopic } from "../../../protocols/hub/presence.ts";
 import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";
-import { hasFoundingForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
+import { hasBasicForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
 import {
   type Access,
   findPriorityRefusal,
@@ -381,9 +381,9 @@ export class ClientRequests implements FilterOwner {
       }
       switch (type) {
         case "__subscribe":
-          return yield* this.#subscribe(payload, ref, this.#isFounding(envelope));
+          return yield* this.#subscribe(payload, ref, this.#isBasic(envelope));
         case "__unsubscribe": {
-          const filters = yield* parseTopic(payload, this.#isFounding(envelope));
+          const filters = yield* parseTopic(payload, this.#isBasic(envelope));
           return yield* this.#subscriptions.cancel(filters, readMembers<typeof type>(payload).request);
         }
         case "__history":
@@ -418,12 +418,12 @@ export class ClientRequests implements FilterOwner {
     }
   }
 
-  #isFounding(request: Envelope): boolean {
-    return !this.session.hasSubprotocol && hasFoundingForm(request);
+  #isBasic(request: Envelope): boolean {
+    return !this.session.hasSubprotocol && hasBasicForm(request);
   }
 
-  *#subscribe(payload: unknown, ref: unknown, isFounding: boolean): SlicedTask {
-    const request = yield* parseSubscribe(payload, ref, isFounding);
+  *#subscribe(payload: unknown, ref: unknown, isBasic: boolean): SlicedTask {
+    const request = yield* parseSubscribe(payload, ref, isBasic);
     this.#isSubscribing = true;
     try {
       for (const filter of request.filters) {

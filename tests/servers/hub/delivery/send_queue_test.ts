@@ -150,8 +150,8 @@ Deno.test("a queue writes no expired event, and a notice in its place only for a
   }
   using _ = secondsLater(2000);
   assert.equal(queue.flush(), true);
-  const [notice, founding, { expires_in_ms: remainingMs }] = socket.frames.map((text) => JSON.parse(text));
+  const [notice, basic, { expires_in_ms: remainingMs }] = socket.frames.map((text) => JSON.parse(text));
   assert.deepEqual(notice, { type: "__expired", id: "short", payload: null, at: "short", time, position: "p" });
-  assert.deepEqual(founding, { type: "long", id: "", payload: "", headers: { "ttl-ms": "3000000" } });
+  assert.deepEqual(basic, { type: "long", id: "", payload: "", headers: { "ttl-ms": "3000000" } });
   assert(remainingMs > 0 && remainingMs <= 1_000_000, `${remainingMs} ms`);
 });

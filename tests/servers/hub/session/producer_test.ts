@@ -90,7 +90,7 @@ Deno.test("a hub schedules a delayed event once when its producer sends it again
   assert.equal((await publish(hub, { producer: FIRST, due: "1h" })).at, at ?? assert.fail("no id"));
 });
 
-Deno.test("a hub ignores a member producer that a founding client has for its own use", async () => {
+Deno.test("a hub ignores a member producer that a basic client has for its own use", async () => {
   await using hub = await LocalHub.start();
   for (const producer of [null, "billing", { id: 5 }]) assert.equal((await publish(hub, { producer })).code, undefined);
 });

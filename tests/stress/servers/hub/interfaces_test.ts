@@ -131,7 +131,7 @@ Deno.test("property: a JSON value that a WebSocket publishes arrives unchanged o
       const expected = JSON.parse(JSON.stringify(value));
       for (const [name, came] of Object.entries(await faces.out())) {
         const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(came);
-        // A founding client gets no text mark, so its string is decoded with quotes if it looks like JSON.
+        // A basic client gets no text mark, so its string is decoded with quotes if it looks like JSON.
         if (typeof expected !== "string") assert.deepEqual(JSON.parse(text), expected, `out by ${name}`);
         else assert.equal(text, name === "WebSocket" ? jsonToPayload(expected) : expected, `out by ${name}`);
       }

@@ -1,4 +1,4 @@
-// A server on npm `ws` that knows only the founding protocol. Prints its port, and then each event.
+// A server on npm `ws` that knows only the basic protocol. Prints its port, and then each event.
 const { WebSocketServer } = require("ws");
 
 const server = new WebSocketServer({ host: "127.0.0.1", port: 0 });
