@@ -3,9 +3,10 @@
  * its server.
  */
 import assert from "node:assert/strict";
-import type { Bus, Published, SubscribeOptions } from "../core/bus/bus.ts";
+import type { Bus, Published, SubscribeOptions, Subscription } from "../core/bus/bus.ts";
 import { readHistoryPage } from "../servers/shared/history.ts";
 import { type Backend, testOn } from "./backend.ts";
+import { within } from "./support/deadline.ts";
 import { awaitReady, REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
 
 /** The events of a case, in their order: the last part of the topic, and the payload. */
@@ -167,6 +168,14 @@ const CASES: Readonly<Record<string, Case>> = {
     using _ = setClockBack(-1);
     const before = new Date(Date.now() + 200).toISOString().replace("Z", "999999Z");
     assert.equal(await readAllTexts(bus, `${topic}.*`, { from: "start", until: { before } }), "1 2 3 4 5");
+  },
+  "a call of onIdle when the subscription has caught up": async (bus, topic) => {
+    await publishHistory(bus, topic);
+    const idle = Promise.withResolvers<void>();
+    const onIdle = (): unknown => events.caughtUp !== false && idle.resolve();
+    await using events: Subscription = bus.subscribe(`${topic}.none`, { from: "start", onIdle });
+    events.next();
+    await within(idle.promise, "the call");
   },
   "the last event of a topic once, for a filter that is given twice": async (bus, topic) => {
     await bus.publish(topic, "1");

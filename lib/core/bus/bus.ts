@@ -101,7 +101,7 @@ export interface Bus extends Publisher {
    * @param options The subscription always begins now.
    * @throws {BusError} If the bus lacks the capability.
    */
-  select(options?: Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable">): Selection;
+  select(options?: Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable" | "onIdle">): Selection;
 
   /**
    * Calls a function for the jobs of a work group. Each event is a job for one worker of each group. A job that fails,
@@ -357,6 +357,11 @@ export interface SubscribeOptions {
    * @default a warning on the console
    */
   readonly onUnreadable?: (error: UnreadableEventError) => void;
+  /**
+   * Is called when a call of `next()` has to wait, and may be called again while it waits. Read
+   * {@linkcode Subscription.caughtUp} in it to learn when all stored events have been returned. It must not throw.
+   */
+  readonly onIdle?: () => void;
   /**
    * Remembers which events have been handled, so that the next subscription with the same cursor resumes where this one
    * stopped. It is the path of a file, or a store of your own. `from` applies only if the cursor is new. Its default is

@@ -368,7 +368,6 @@ export class Hub {
         const subscription = await this.#fanOut.start({
           onGap: (gap) => this.#reportGap(gap),
           onUnreadable: (error) => this.#reportUnreadable(error),
-          includeExpired: true,
         });
         // A bus at another server knows its capabilities only after a ping, and they decide how events are published.
         await this.#context.monitor.start();

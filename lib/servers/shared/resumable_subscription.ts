@@ -30,7 +30,7 @@ export interface ResumableSubscription
   readonly end?: Position;
 }
 
-type Callbacks = Pick<SubscribeOptions, "onGap" | "onUnreadable" | "includeExpired">;
+type Callbacks = Pick<SubscribeOptions, "onGap" | "onUnreadable" | "onIdle" | "includeExpired">;
 
 /** Bytes of retained events that are read between two searches for their changes. */
 const BATCH_BYTES = 1024 * 1024;

@@ -315,7 +315,7 @@ export class DurableSubscription implements Subscription {
     options: DurableOptions,
     subscribe: (options: SubscribeOptions) => Subscription,
   ): Promise<Subscription | undefined> {
-    const { from = "start", signal, until, includeExpired } = options;
+    const { from = "start", signal, until, includeExpired, onIdle } = options;
     checkStartPosition(from);
     const cursor = await openCursor(options.cursor);
     this.#cursor = cursor;
@@ -324,7 +324,7 @@ export class DurableSubscription implements Subscription {
     this.#lastEventNumber = committed?.number ?? 0;
     try {
       const start = committed === undefined ? from : { after: committed.position };
-      const sharedOptions = { signal, includeExpired, resumable: true, ...REJECT_ON_LOSS };
+      const sharedOptions = { signal, includeExpired, onIdle, resumable: true, ...REJECT_ON_LOSS };
       const endsLater = this.#remainingMs > 0;
       const endsNow = until !== undefined && !endsLater;
       const subscription = subscribe({ ...sharedOptions, from: start, until: endsNow ? "now" : undefined });

@@ -35,7 +35,7 @@ interface PendingRead<Event> {
 }
 
 /** Options of a subscription that concern all backends. */
-export type ReaderOptions = Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable" | "until" | "includeExpired">;
+export type ReaderOptions = Omit<SubscribeOptions, "from" | "resumable" | "cursor" | "ack">;
 
 /** Callbacks that make `next()` reject with each gap and each unreadable event. The next call continues after it. */
 export const REJECT_ON_LOSS: Readonly<Record<"onGap" | "onUnreadable", (error: BusError) => never>> = {
@@ -60,6 +60,7 @@ export abstract class PullSubscription<Event extends EventKey = BusEvent> {
   #failure: { readonly error: unknown } | undefined;
   readonly #onGap: (gap: GapError) => void;
   readonly #onUnreadable: (error: UnreadableEventError) => void;
+  readonly #onIdle: (() => void) | undefined;
   readonly #signal: AbortSignal | undefined;
   readonly #onAbort: (() => void) | undefined;
   readonly #until: SubscribeOptions["until"];
@@ -70,11 +71,12 @@ export abstract class PullSubscription<Event extends EventKey = BusEvent> {
    * @param options `signal` cancels the subscription. If it is aborted already, the backend calls {@linkcode end}
    * itself.
    */
-  constructor({ signal, onGap = warn, onUnreadable = warn, until, includeExpired }: ReaderOptions) {
+  constructor({ signal, onGap = warn, onUnreadable = warn, onIdle, until, includeExpired }: ReaderOptions) {
     this.#includeExpired = includeExpired;
     this.#until = until;
     this.#onGap = onGap;
     this.#onUnreadable = onUnreadable;
+    this.#onIdle = onIdle;
     if (signal === undefined) return;
     this.#signal = signal;
     this.#onAbort = () => this.end();
@@ -211,12 +213,13 @@ export abstract class PullSubscription<Event extends EventKey = BusEvent> {
           pendingRead.resolve({ done: true, value: undefined });
         } else {
           this.#pendingReads.unshift(pendingRead);
-          return;
+          break;
         }
       } catch (error) {
         pendingRead.reject(error);
       }
     }
+    if (this.#pendingReads.length > 0) this.#onIdle?.();
   }
 
   /**

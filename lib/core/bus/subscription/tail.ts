@@ -98,6 +98,8 @@ class Tail<Offset> implements TailListener<Offset> {
   readonly readers: SharedReaders<TailReader<Offset>>;
   /** The offset up to which the readers have received all entries. It is set before `started` resolves. */
   reached!: Offset;
+  /** The readers that have read the log beyond that offset. They can catch up without a further entry of theirs. */
+  readonly readersAhead = new Set<TailReader<Offset>>();
   readonly backlog: Backlog;
   readonly started = Promise.withResolvers<void>();
   readonly #stop = new AbortController();
@@ -130,6 +132,10 @@ class Tail<Offset> implements TailListener<Offset> {
       notifyInBatches(readers, (reader, timeSlice) => reader.push(entry, timeSlice));
     }
     this.reached = reached;
+    if (this.readersAhead.size === 0) return;
+    notifyInBatches(this.readersAhead, (reader, timeSlice) => {
+      if (!reader.isAhead && this.readersAhead.delete(reader)) reader.subscriber.scheduleWake(timeSlice);
+    });
   }
 
   reportInterruption(): void {
@@ -137,6 +143,7 @@ class Tail<Offset> implements TailListener<Offset> {
   }
 
   leave(reader: TailReader<Offset>, filters: readonly string[]): void {
+    this.readersAhead.delete(reader);
     if (!this.readers.delete(reader, filters) || !this.readers.isEmpty) return;
     this.#onStop();
     this.#stop.abort();
@@ -200,9 +207,13 @@ export class TailReader<Offset> implements BudgetedQueue {
 
   /** Whether the subscription has taken exactly the entries that the tail has; `undefined` if the tail is filtered. */
   get isCaughtUp(): boolean | undefined {
-    const { readers, reached } = this.#tail;
-    if (!readers.hasAllEvents) return undefined;
-    return this.state === "following" && this.#queue.size === 0 && !this.#isAfter(reached);
+    if (!this.#tail.readers.hasAllEvents) return undefined;
+    return this.state === "following" && this.#queue.size === 0 && !this.isAhead;
+  }
+
+  /** Whether the subscription has read the log beyond the tail. */
+  get isAhead(): boolean {
+    return this.#isAfter(this.#tail.reached);
   }
 
   /** Resolves with the end of the log, once no later entry can be missed. */
@@ -224,8 +235,9 @@ export class TailReader<Offset> implements BudgetedQueue {
     if (this.state === "detached") return;
     this.state = "following";
     while (this.#queue.first !== undefined && this.#hasRead(this.#queue.first)) this.shift();
+    if (this.isAhead) this.#tail.readersAhead.add(this);
     // The tail may move back to scan skipped entries again. A subscription that is level with it moves along.
-    if (this.#queue.size === 0 && !this.#isAfter(this.#tail.reached)) this.#ownOffset = undefined;
+    else if (this.#queue.size === 0) this.#ownOffset = undefined;
   }
 
   /** Queues an entry of the tail. */
@@ -255,7 +267,7 @@ export class TailReader<Offset> implements BudgetedQueue {
   /** The tail verifies only its own offset. So a subscription that is ahead detaches, and looks up its own in the log. */
   verifyOffset(): void {
     if (this.state !== "following") return;
-    if (this.#isAfter(this.#tail.reached)) this.#detach(this.#ownOffset, true);
+    if (this.isAhead) this.#detach(this.#ownOffset, true);
     else this.#ownOffset = undefined;
   }
 

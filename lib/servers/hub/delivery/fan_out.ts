@@ -12,10 +12,9 @@ import type { BatchEvent, BatchOptions, PublishResult } from "../../../core/bus/
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { SubscriptionIndex } from "../../../core/filter/subscription_index.ts";
-import { isTimeSliceOver, queueMacrotask } from "../../../platform/async/event_loop.ts";
+import { isTimeSliceOver } from "../../../platform/async/event_loop.ts";
 import { FairQueue, getClient, LARGE_MESSAGE_BYTES } from "../../../platform/async/fair_share.ts";
 import { runGuarded } from "../../../platform/runtime/callbacks.ts";
-import type { Timer } from "../../../platform/time/clock.ts";
 import type { HubContext } from "../context.ts";
 import type { ClientSession } from "../session/session.ts";
 import { DeliveryGroup } from "./frames.ts";
@@ -38,12 +37,6 @@ const MAX_IN_FLIGHT_BYTES = 1024 * 1024;
 /** Bytes in flight, counted likewise, beyond which encoding the events takes much longer than a yield. */
 const MANY_EVENTS_BYTES = 4096;
 
-/**
- * Time between two checks whether a subscription has caught up, in milliseconds. It can do so without a further event,
- * and does not report that.
- */
-const CATCH_UP_POLL_INTERVAL_MS = 100;
-
 /** Maximum bytes of the recent events, counted likewise. A replay that joins queues them all at once. */
 const MAX_RECENT_BYTES = 256 * 1024;
 
@@ -59,8 +52,8 @@ export class FanOut {
   #subscription: Subscription | undefined;
   /** The subscription as a selection, if the hub reads only the events that match its clients' filters. */
   #selection: Selection | undefined;
-  /** The call of `next()` that waits for the bus, if there is one. */
-  #pendingRead: Promise<unknown> | undefined;
+  /** Whether the subscription has no event at hand. */
+  #isIdle = false;
   /** Events that have yet to be delivered, and to whom. */
   #pendingGroup: DeliveryGroup | undefined;
   #receivers: readonly ClientSession[] = [];
@@ -73,8 +66,7 @@ export class FanOut {
   /** Bytes published through the hub that the bus has yet to accept. */
   #inFlightBytes = 0;
   readonly #waitingPublishers = new FairQueue();
-  /** Exists while a call of {@linkcode catchUp} waits. */
-  #catchingUp: (PromiseWithResolvers<void> & { readonly pollTimer: Timer }) | undefined;
+  readonly #catchUpListeners = new Set<() => void>();
 
   /** @param context state that all sessions use */
   constructor(context: HubContext) {
@@ -87,15 +79,23 @@ export class FanOut {
     return this.#subscription?.caughtUp;
   }
 
+  /** Whether the hub has yet to receive events. Of a bus in another process, it knows only those that have arrived. */
+  get isBehind(): boolean {
+    return this.#subscription !== undefined && !(this.caughtUp ?? this.#isIdle);
+  }
+
   /**
-   * Waits until the hub has received every event that the bus holds. While clients publish without a pause, that is so
-   * only for an instant now and then.
+   * Calls a function once, when the hub is no longer behind. While clients publish without a pause, that is so only for
+   * an instant now and then.
    */
-  async catchUp(): Promise<void> {
-    if (this.caughtUp !== false) return;
-    const poll = () => this.caughtUp !== false && this.#reportCaughtUp();
-    this.#catchingUp ??= { ...Promise.withResolvers<void>(), pollTimer: setInterval(poll, CATCH_UP_POLL_INTERVAL_MS) };
-    await this.#catchingUp.promise;
+  onceCaughtUp(listener: () => void): void {
+    if (this.isBehind) this.#catchUpListeners.add(listener);
+    else listener();
+  }
+
+  /** Resolves when the hub is no longer behind. */
+  catchUp(): Promise<void> {
+    return new Promise((resolve) => this.onceCaughtUp(resolve));
   }
 
   /** The position after all events that the hub has received; `undefined` if the bus keeps no events. */
@@ -104,9 +104,16 @@ export class FanOut {
     return this.#selection?.caughtUp ? this.#selection.position : this.recent.head;
   }
 
-  /** Whether the hub reads only some events, so that the recent ones may lack those of a new filter. */
-  get isSelective(): boolean {
-    return this.#selection !== undefined;
+  /**
+   * Returns the index of the first recent event that may stand in for the events of a subscription that has just become
+   * ready. The bus may have removed earlier ones.
+   */
+  async findFirstRecentIndex(): Promise<number> {
+    if (this.#selection === undefined) return this.recent.count;
+    // The selection has the filters of that subscription by now, but not in the events that it has queued. And it may
+    // have passed wanted events before its next one.
+    await this.catchUp();
+    return this.recent.count + 1;
   }
 
   /**
@@ -137,10 +144,11 @@ export class FanOut {
    * @returns the subscription
    * @throws {BusError} If it could not begin.
    */
-  async start(options: SubscribeOptions): Promise<Subscription> {
+  async start(callbacks: Pick<SubscribeOptions, "onGap" | "onUnreadable">): Promise<Subscription> {
     const { bus } = this.#context;
     // A closed session may cancel the filters of the last selection only later. That must not affect the new selection.
     this.#index = new SubscriptionIndex(MAX_CACHED_RECEIVERS);
+    const options = { ...callbacks, includeExpired: true, onIdle: () => this.#recordIdle() };
     this.#selection = bus.capabilities.select ? bus.select(options) : undefined;
     const subscription = this.#subscription = this.#selection ?? bus.subscribe(">", { ...options, resumable: true });
     await subscription.ready;
@@ -155,11 +163,10 @@ export class FanOut {
    */
   async run(subscription: Subscription): Promise<never> {
     for (;;) {
-      const next = this.#pendingRead = subscription.next();
+      const next = subscription.next();
       const { caughtUp } = subscription;
-      if (caughtUp) this.#reportCaughtUp();
       const { value, done } = await next;
-      this.#pendingRead = undefined;
+      this.#isIdle = false;
       if (done) throw new Error("the bus has closed");
       // A socket sends only after a yield. With their answers, publishers can go on while the hub encodes the events.
       const answersComeFirst = caughtUp && this.#inFlightBytes > MANY_EVENTS_BYTES;
@@ -174,16 +181,12 @@ export class FanOut {
     }
   }
 
-  /** Adopts a position that the subscription has reached without an event. Resolves in the next time slice. */
-  async updatePosition(): Promise<void> {
-    const read = this.#pendingRead;
+  #recordIdle(): void {
+    this.#isIdle = true;
+    // A subscription can reach a position without an event.
     const position = this.#subscription?.position;
-    await new Promise<void>(queueMacrotask);
-    // The position may be that of an event in flight, unless the same read still waits a time slice later.
-    const isIdle = read !== undefined && read === this.#pendingRead;
-    if (isIdle && position === this.#subscription?.position && position !== this.recent.head) {
-      this.recent.reset(position);
-    }
+    if (position !== this.recent.head) this.recent.reset(position);
+    if (!this.isBehind) this.#reportCaughtUp();
   }
 
   /** Adds an event to those that are to be delivered. Returns its length in bytes; 0 if no client wants it. */
@@ -245,10 +248,10 @@ export class FanOut {
 
   #reportCaughtUp(): void {
     this.resetLag();
-    if (this.#catchingUp === undefined) return;
-    clearInterval(this.#catchingUp.pollTimer);
-    this.#catchingUp.resolve();
-    this.#catchingUp = undefined;
+    for (const listener of this.#catchUpListeners) {
+      this.#catchUpListeners.delete(listener);
+      listener();
+    }
   }
 
   // To the bus.
@@ -256,12 +259,13 @@ export class FanOut {
   /** Whether publishers must await {@linkcode waitForCapacity}, and check again. The last batch may exceed the limits. */
   get isCongested(): boolean {
     // A bus in another process cannot report that the hub is behind. It has a limit of its own.
-    return (!this.#isClosing && this.#exceedsLag(getClient()?.account.isLimited) && this.caughtUp === false) ||
+    return (!this.#isClosing && this.#exceedsLag && this.caughtUp === false) ||
       this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES;
   }
 
-  #exceedsLag(isLimited: boolean | undefined): boolean {
-    return this.#lagBytes >= MAX_LAG_BYTES || (isLimited === true && this.#limitedLagBytes >= MAX_LIMITED_LAG_BYTES);
+  get #exceedsLag(): boolean {
+    return this.#lagBytes >= MAX_LAG_BYTES ||
+      (this.#limitedLagBytes >= MAX_LIMITED_LAG_BYTES && getClient()?.account.isLimited === true);
   }
 
   /** Resolves when the bus may have capacity again. The accounts of the waiting publishers take turns. */
@@ -286,8 +290,8 @@ export class FanOut {
     this.#inFlightBytes -= bytes;
     // Wake the publishers only once there is capacity for many events.
     if (this.#inFlightBytes <= MAX_IN_FLIGHT_BYTES / 2) this.#wakePublishers();
-    // All other publishers may wait for the hub, which can catch up without a further event.
-    if (this.#inFlightBytes === 0 && this.#exceedsLag(true)) this.catchUp().then(() => this.resetLag());
+    // The events may not reach the hub, as if no client wants them. Other publishers must not wait for them.
+    if (this.#inFlightBytes === 0 && !this.isBehind) this.resetLag();
     return results;
   }
 

@@ -1,13 +1,9 @@
 /**
- * The stored events of one request: a subscription of its own to the bus. It is read no faster than the client reads,
- * so a slow client costs a position on the bus and no memory.
+ * Sends a client the stored events of one request, then hands its filters over to the fan-out.
  *
- * The replay joins the fan-out once the hub has every event after its position. Its filters are then live, and its
- * subscription is cancelled. It tries that at three moments:
- *
- * - Before each read, since a replay on a busy bus may never catch up.
- * - When a read finds no stored event. A subscription reports `caughtUp` only while a read waits.
- * - Periodically while a read waits. The subscription or the hub can advance without an event, and neither reports it.
+ * A replay has a subscription of its own to the bus. It reads that no faster than the client reads, so a slow client
+ * costs a position and no memory. One loop does the work: replay towards the fan-out's position, join if the fan-out's
+ * recent events reach back to the replay, and otherwise repeat. After the join, the filters are live.
  *
  * A request with an `until` never joins: it ends when the bus ends its subscription.
  *
@@ -19,7 +15,6 @@ import { FilterTree } from "../../../core/filter/filter.ts";
 import { getClient, isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../../platform/async/fair_share.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
-import type { Timer } from "../../../platform/time/clock.ts";
 import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";
 import { type ResumableSubscription, subscribeResumably } from "../../shared/resumable_subscription.ts";
 import type { HubContext } from "../context.ts";
@@ -30,11 +25,6 @@ import type { ClientSession } from "./session.ts";
 /** Number of events that a replay sends in a row, in one write. It must be faster than the live events to catch up. */
 const EVENTS_PER_TURN = 32;
 
-/** Milliseconds between two polls. They double up to a limit, which is low while the client awaits an answer. */
-const MIN_POLL_INTERVAL_MS = 4;
-const MAX_UNCONFIRMED_POLL_INTERVAL_MS = 100;
-const MAX_POLL_INTERVAL_MS = 5000;
-
 /** The replay of one request. */
 export class Replay {
   /** The request. Some of its filters may have been cancelled since. */
@@ -44,30 +34,32 @@ export class Replay {
   readonly #session: ClientSession;
   readonly #fanOut: FanOut;
   readonly #context: HubContext;
+  readonly #search: ReplaySearch | undefined;
   readonly #confirmed = Promise.withResolvers<void>();
   /** The filters as a tree. Most replays never need it. */
   #filterTree: FilterTree<string> | undefined;
   #subscription: ResumableSubscription | undefined;
   /** Number of events that the client had been sent when the replay began. */
   #sentCountAtStart = 0;
-  /** Index of the first of the hub's recent events by which the replay may join. */
-  #firstRecentIndex: number | undefined;
-  #pollTimer: Timer | undefined;
-  /** The call of `next()` that waits for the bus, if there is one. */
-  #pendingRead: Promise<unknown> | undefined;
+  /** The position after all that the client has been sent. That of the subscription may include an event in flight. */
+  #position: Position | undefined;
+  /** The call of `next()` whose result has yet to be handled. */
+  #pendingRead: Promise<IteratorResult<BusEvent, undefined>> | undefined;
+  /** Ends the wait for that call, so that the loop tries to join again. */
+  #idle: PromiseWithResolvers<"idle"> | undefined;
+  readonly #wake = () => this.#idle?.resolve("idle");
   #isConfirmed = false;
   #hasEnded = false;
 
-  /**
-   * @param fanOut source of live events
-   * @param context state that all sessions use
-   */
   constructor(request: SubscribeRequest, session: ClientSession, fanOut: FanOut, context: HubContext) {
     this.request = request;
     this.filters = new Set(request.filters);
     this.#session = session;
     this.#fanOut = fanOut;
     this.#context = context;
+    const { texts, topic, ref } = request;
+    const reportProgress = (time: string) => session.sendControl("__searched", { topic, ref, time });
+    this.#search = texts && new ReplaySearch(texts, context.frameCache, reportProgress);
   }
 
   /** Resolves when the client has all stored events, as far as the bus can report that, or the replay has ended. */
@@ -84,7 +76,7 @@ export class Replay {
   async run(): Promise<void> {
     const { topic, ref } = this.request;
     try {
-      await this.#sendAll(this.#subscribe());
+      await this.#replay(this.#subscribe());
     } catch (error) {
       // A bus that throws at once stores no events, or not the requested ones.
       const isRefusal = this.#subscription === undefined && error instanceof BusError;
@@ -104,7 +96,6 @@ export class Replay {
   end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    clearTimeout(this.#pollTimer);
     this.#subscription?.return();
     this.#confirmed.resolve();
   }
@@ -114,20 +105,25 @@ export class Replay {
     const { topic, ref } = this.request;
     this.#context.scheduler.distribute();
     this.#sentCountAtStart = session.sentEvents?.count ?? 0;
-    // Events from before the replay come from the bus alone, since it may have removed them.
-    if (!this.#fanOut.isSelective) this.#firstRecentIndex = this.#fanOut.recent.count;
     const request = { ...this.request, filters: [...this.filters] };
     const subscription: ResumableSubscription = subscribeResumably(this.#context.bus, request, {
       // A client that goes on with live events may keep a view of state.
       includeExpired: request.until === undefined,
       onGap: (gap) => {
+        const position = this.#position = subscription.position;
         const topics = gap.topics?.filter((topic) => !this.#isCancelled({ topic }));
-        session.sendGap(gap, topics, { position: subscription.position, topic, ref });
+        session.sendGap(gap, topics, { position, topic, ref });
       },
       onUnreadable: (error) => {
+        const position = this.#position = subscription.position;
         if (error.event !== undefined && this.#isCancelled(error.event)) return;
         const isNew = error.event === undefined || this.#isNew(error.event.id);
-        if (isNew) session.sendUnreadable(error, subscription.position, ref);
+        if (isNew) session.sendUnreadable(error, position, ref);
+      },
+      onIdle: () => {
+        this.#position = subscription.position;
+        if (subscription.caughtUp) this.#confirmSubscription();
+        this.#wake();
       },
     });
     this.#subscription = subscription;
@@ -140,79 +136,58 @@ export class Replay {
     return subscription;
   }
 
-  async #sendAll(subscription: ResumableSubscription): Promise<void> {
-    const { topic, ref, texts } = this.request;
-    const report = (time: string) => this.#session.sendControl("__searched", { topic, ref, time });
-    const search = texts && new ReplaySearch(texts, this.#context.frameCache, report);
+  async #replay(subscription: ResumableSubscription): Promise<void> {
+    const { ref, until } = this.request;
     await subscription.ready;
     if (this.#hasEnded) return;
-    this.#session.sendControl("__position", { ref, position: subscription.position, end: subscription.end });
+    this.#position = subscription.position;
+    this.#session.sendControl("__position", { ref, position: this.#position, end: subscription.end });
     // A bus in another process cannot report that it has caught up. The answer then means that no event will be missed.
     if (subscription.caughtUp === undefined) this.#confirmSubscription();
-    this.#pollToJoin(subscription);
-    for (let count = 1; !this.#hasEnded; count++) {
+    let firstRecentIndex = Infinity;
+    if (until === undefined) this.#fanOut.findFirstRecentIndex().then((index) => firstRecentIndex = index);
+
+    for (let count = 1;; count++) {
       await this.#session.waitForCapacity();
-      if (!this.#hasEnded) this.#tryToJoin(subscription.position);
-      if (!this.#hasEnded) await this.#sendNext(subscription, search, count);
+      if (this.#hasEnded) return;
+      // If both have caught up, no event lies between the two, whatever their positions.
+      const isLevel = until === undefined && subscription.caughtUp && this.#fanOut.caughtUp;
+      const remainingEvents = isLevel ? [] : this.#fanOut.recent.listAfter(this.#position, firstRecentIndex);
+      if (remainingEvents !== undefined) return this.#joinFanOut(remainingEvents);
+      await this.#sendNext(subscription, count);
     }
   }
 
-  /** This is a function of its own so that the event does not stay in memory while the loop waits. */
-  async #sendNext(subscription: ResumableSubscription, search: ReplaySearch | undefined, count: number): Promise<void> {
-    const next = this.#pendingRead = subscription.next();
-    if (subscription.caughtUp) this.#onCaughtUp(subscription.position);
-    const { value: event } = await next;
-    this.#pendingRead = undefined;
+  /** Sends the next event, if there is one. This is a function of its own so that the loop does not hold the event. */
+  async #sendNext(subscription: ResumableSubscription, count: number): Promise<void> {
+    const read = await (this.request.until === undefined ? this.#readUnlessIdle(subscription) : subscription.next());
     // One event can wake thousands of replays, so that of a limited account checks each time.
-    const mayYield = count % EVENTS_PER_TURN === 0 || getClient()?.account.isLimited;
+    const mayYield = read === "idle" || count % EVENTS_PER_TURN === 0 || getClient()?.account.isLimited;
     if (mayYield && isTurnOver()) await waitForTurn();
-    if (this.#hasEnded) return;
-    if (event === undefined) return this.#finish();
+    if (read === "idle" || this.#hasEnded) return;
+    if (read.done) return this.#finish();
+    this.#pendingRead = undefined;
+    const event = read.value;
+    this.#position = subscription.position;
     if (this.#isCancelled(event)) return;
-    if (search !== undefined && !(this.#session.mayReceive(event) && await search.matches(event))) return;
+    if (this.#search !== undefined && !(this.#session.mayReceive(event) && await this.#search.matches(event))) return;
     // A client can have a hundred replays, and all of them may have found capacity for their next event.
     for (
       let wait;
       (wait = this.#session.waitForCapacity() ?? yieldBeforeEncoding(event.payload.length)) !== undefined;
     ) await wait;
-    if (!this.#hasEnded && !this.#isCancelled(event)) this.#send(event, subscription.position);
+    if (!this.#hasEnded && !this.#isCancelled(event)) this.#send(event, this.#position);
   }
 
-  /** Tries to join while a read waits, with exponential backoff. */
-  async #pollToJoin(subscription: ResumableSubscription): Promise<void> {
-    let delayMs = MIN_POLL_INTERVAL_MS;
-    while (!this.#hasEnded) {
-      await new Promise((resolve) => this.#pollTimer = setTimeout(resolve, delayMs));
-      const read = this.#pendingRead;
-      const { position } = subscription;
-      await this.#fanOut.updatePosition();
-      if (isTurnOver()) await waitForTurn();
-      // The position may be that of an event in flight, unless the same read still waits a time slice later.
-      const isIdle = read !== undefined && read === this.#pendingRead && !this.#hasEnded;
-      if (isIdle && subscription.caughtUp) this.#onCaughtUp(position);
-      else if (isIdle) this.#tryToJoin(position);
-      delayMs = Math.min(2 * delayMs, this.#isConfirmed ? MAX_POLL_INTERVAL_MS : MAX_UNCONFIRMED_POLL_INTERVAL_MS);
-    }
-  }
-
-  /** Answers the request. If the hub has caught up too, no event lies between the two, whatever their positions. */
-  #onCaughtUp(position: Position | undefined): void {
-    this.#confirmSubscription();
-    if (this.request.until === undefined && this.#fanOut.caughtUp) this.#joinFanOut([]);
-    else this.#tryToJoin(position);
-  }
-
-  /** Joins the fan-out, if the hub has every event after a position. */
-  #tryToJoin(position: Position | undefined): void {
-    if (this.request.until !== undefined || position === undefined) return;
-    if (this.#firstRecentIndex === undefined) {
-      // The selection has the replay's filters by now, but not in the events that it has queued. And it may have passed
-      // wanted events before its next one.
-      this.#firstRecentIndex = Infinity;
-      this.#fanOut.catchUp().then(() => this.#firstRecentIndex = this.#fanOut.recent.count + 1);
-    }
-    const remainingEvents = this.#fanOut.recent.listAfter(position, this.#firstRecentIndex);
-    if (remainingEvents !== undefined) this.#joinFanOut(remainingEvents);
+  /**
+   * Reads the next event. Returns `"idle"` in its place if the replay may be able to join without one: the subscription
+   * has run out of events, or the fan-out has caught up. The next call then goes on waiting for the same event.
+   */
+  #readUnlessIdle(subscription: ResumableSubscription): Promise<IteratorResult<BusEvent, undefined> | "idle"> {
+    this.#idle = Promise.withResolvers();
+    if (this.#pendingRead !== undefined && this.#fanOut.isBehind) this.#fanOut.onceCaughtUp(this.#wake);
+    this.#pendingRead ??= subscription.next();
+    return Promise.race([this.#pendingRead, this.#idle.promise]);
   }
 
   #joinFanOut(remainingEvents: readonly RecentEvent[]): void {

@@ -1,8 +1,12 @@
 /** How the replays of a connection take turns, and join the live events. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import type { LogQuery } from "../../../../lib/core/bus/subscription/log.ts";
+import { LogSubscription } from "../../../../lib/core/bus/subscription/log_subscription.ts";
+import { type TailListener, Tails } from "../../../../lib/core/bus/subscription/tail.ts";
+import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { Hub, HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
-import type { SubscribeOptions, Subscription } from "../../../../mod.ts";
+import { BusEvent, MemoryBus, type SubscribeOptions, type Subscription } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { ManualSocket } from "../manual_socket.ts";
@@ -137,16 +141,20 @@ Deno.test("a client that cancels one request keeps its other subscriptions to th
   assert.deepEqual(heard().filter((line) => !line.startsWith("__")), ["1 live", "0 second", "1 second"]);
 });
 
-/** A directory bus whose replays return an event at the moment when the hub reads the position after it. */
+/** A directory bus whose replays report that they wait, and return an event a moment after their position has passed it. */
 class RacingBus extends DirectoryBus {
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
     const subscription = super.subscribeTo(filters, options);
     if (options.from === undefined) return subscription;
     const next = subscription.next.bind(subscription);
-    let release = () => {};
-    return Object.defineProperties(subscription, {
-      next: { value: () => next().then((result) => new Promise((resolve) => release = () => resolve(result))) },
-      position: { get: () => (release(), Reflect.get(Object.getPrototypeOf(subscription), "position", subscription)) },
+    return Object.assign(subscription, {
+      async next() {
+        await yieldToEventLoop();
+        options.onIdle?.();
+        const result = await next();
+        await yieldToEventLoop();
+        return result;
+      },
     });
   }
 }
@@ -160,6 +168,52 @@ Deno.test("a replay does not join at the position of an event that it has yet to
   await peer.say({ type: "__subscribe", payload: { topic: "n", replay: "all" } });
   assert.equal((await peer.hear()).payload, 0);
 });
+
+/** A log with one event, of another topic. Its tail learns of that event only when the test lets it. */
+class LateTailBus extends MemoryBus {
+  #listener: TailListener<number> | undefined;
+  readonly #tails = new Tails<number>((listener) => {
+    this.#listener = listener;
+    listener.start(0);
+    return new Promise(() => {});
+  });
+
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const open = ({ from }: LogQuery) => ({
+      name: "late",
+      tails: this.#tails,
+      compare: (a: number, b: number) => a - b,
+      format: String,
+      head: () => Promise.resolve(1),
+      locate: (head: number) => Promise.resolve({ after: from === "now" ? head : 1 }),
+      async *scan() {},
+    });
+    return new LogSubscription({ filters, options, open, onEnd() {} });
+  }
+
+  advanceTail(content: BusEvent | undefined): void {
+    this.#listener?.append({ entries: [{ offset: 1, content }], reached: 1 });
+  }
+}
+
+for (const topic of ["other", undefined]) {
+  Deno.test(`a client that resumes ahead of the hub joins once the hub has read ${topic ? "an" : "no"} event`, async () => {
+    await using bus = new LateTailBus();
+    const hub = new Hub(bus);
+    await using _closing = { [Symbol.asyncDispose]: () => hub.close() };
+    await hub.ready;
+    const socket = new ManualSocket();
+    hub.addConnection(socket);
+    const listTypes = () => socket.frames.map((frame) => JSON.parse(frame).type);
+    hub.receive(socket, '{"type":"__subscribe","payload":{"topic":"n","after":"1"},"ref":1}');
+    await until("the replay", () => socket.frames.length > 0);
+    assert.deepEqual(listTypes(), ["__position"]);
+    const parts = { id: "1", time: new Date().toISOString(), payload: new Uint8Array() };
+    bus.advanceTail(topic === undefined ? undefined : new BusEvent({ ...parts, topic }));
+    await until("the join", () => listTypes().includes("__live"));
+    assert.deepEqual(listTypes(), ["__position", "__subscribed", "__live"]);
+  });
+}
 
 Deno.test("an EventSource gets the retained events anew when it reconnects to a hub in front of a hub", async () => {
   await using upstream = await ServedDirectory.start();

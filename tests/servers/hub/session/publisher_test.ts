@@ -99,10 +99,17 @@ Deno.test("a client that publishes faster than the bus takes events does not hol
 
 /** A bus whose subscriptions catch up only when the test lets them. */
 class BusyBus extends MemoryBus {
-  isBusy = true;
+  #isBusy = true;
+  #onIdle: (() => void) | undefined;
 
   override subscribe(...args: Parameters<MemoryBus["subscribe"]>): Subscription {
-    return Object.defineProperty(super.subscribe(...args), "caughtUp", { get: () => !this.isBusy });
+    this.#onIdle = args[1]?.onIdle;
+    return Object.defineProperty(super.subscribe(...args), "caughtUp", { get: () => !this.#isBusy });
+  }
+
+  catchUp(): void {
+    this.#isBusy = false;
+    this.#onIdle?.();
   }
 }
 
@@ -118,7 +125,7 @@ Deno.test("publishers that wait for the hub go on when it catches up, even if no
   const publishing = Promise.all(Array.from({ length: 50 }, publish));
   await until("the events before the limit", () => ids.length > 40 && hub.stats.delivered === ids.length);
   assert(ids.length < 50);
-  bus.isBusy = false;
+  bus.catchUp();
   await within(publishing, "the other events");
   await hub.close();
   await yieldToEventLoop();

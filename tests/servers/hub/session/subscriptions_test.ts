@@ -107,39 +107,6 @@ Deno.test("a hub that is behind does not send the events of a finished subscript
   await yieldToEventLoop();
 });
 
-/** A directory bus whose subscriptions to `m` catch up only when the test lets them. */
-class BusyBus extends DirectoryBus {
-  isBusy = true;
-
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-    const subscription = super.subscribeTo(filters, options);
-    return filters[0] === "m"
-      ? Object.defineProperty(subscription, "caughtUp", { get: () => !this.isBusy })
-      : subscription;
-  }
-}
-
-Deno.test("a replay that catches up late is answered, even if no event follows", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new BusyBus(directory.path);
-  const hub = new Hub(bus);
-  await hub.ready;
-  const socket = new ManualSocket();
-  hub.addConnection(socket);
-  for (const end of ["2100-01-01", undefined]) {
-    bus.isBusy = true;
-    const { length } = heardBy(socket);
-    hub.receive(socket, JSON.stringify({ type: "__subscribe", payload: { topic: "m", replay: "all", until: end } }));
-    await using other = bus.subscribe("m", { from: "start" });
-    await other.ready;
-    bus.isBusy = false;
-    await until("the answer", () => heardBy(socket).length > length);
-    assert.equal(heardBy(socket)[length], "__subscribed");
-  }
-  await hub.close();
-  await yieldToEventLoop();
-});
-
 Deno.test("a replay does not report the lost events of a filter that was revoked", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path, { sync: false });

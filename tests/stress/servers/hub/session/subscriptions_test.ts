@@ -26,7 +26,6 @@ Deno.test("replays that are behind cost the hub no work at each live event", asy
   await using bus = new SlowBus(directory.path, { sync: false });
   const hub = new Hub(bus);
   await hub.ready;
-  const began = performance.now();
   for (let i = 0; i < 50; i++) {
     const socket = new ManualSocket();
     hub.addConnection(socket);
@@ -37,8 +36,8 @@ Deno.test("replays that are behind cost the hub no work at each live event", asy
     await hub.publish("n", "");
     while (hub.position === position) await yieldToEventLoop();
   }
-  // The hub looks at each of them ten times a second, and a few times more when it begins.
-  const most = 50 * (10 + (performance.now() - began) / 100);
+  // The hub looks at each of them a few times when it begins.
+  const most = 50 * 20;
   assert(looks <= most, `the hub looked ${looks} times at 50 replays, and ${most} times are enough`);
   await hub.close();
 });
