@@ -17,6 +17,7 @@ import { chainVerifiers, type TokenVerifier } from "../../servers/auth/access.ts
 import { ClientLimiter, type ClientLimiterOptions } from "../../servers/auth/limiter.ts";
 import type { RemoteKeys } from "../../servers/auth/remote_keys.ts";
 import { parseTokenLines, Tokens, TokensError } from "../../servers/auth/tokens.ts";
+import type { Hub } from "../../servers/hub/hub.ts";
 import type { ServeHubOptions } from "../../servers/hub/serve.ts";
 import { listen, type NinepListener } from "../../servers/ninep/server/listen.ts";
 import type { NinepServerOptions } from "../../servers/ninep/server/server.ts";
@@ -66,6 +67,9 @@ export interface ReadyReport extends Pick<Bus, "capabilities"> {
 
 /** The topic of the probe subscription. It works with or without events. */
 const PROBE_TOPIC = "ollie";
+
+/** Time between two reports that a stopped server still stores events, in milliseconds. */
+const STOP_REPORT_INTERVAL_MS = 1000;
 
 /** The keys at the URL of `--jwks`. They outlive a reload, which may happen while the URL is down. */
 let remoteKeys: RemoteKeys | undefined;
@@ -200,6 +204,8 @@ serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
   // Exit with an error, so that a service manager starts the server again.
   const failure = await Promise.race([supervisor.stopped, supervisor.failed]);
   if (failure !== undefined) throw failure;
+  // The supervisor ends this worker, and with it the timer.
+  setInterval(() => interfaces.hub?.isPublishing && supervisor.extendShutdown(), STOP_REPORT_INTERVAL_MS);
 });
 
 /**
@@ -220,6 +226,7 @@ async function connect(bus: Bus): Promise<void> {
 class Interfaces implements AsyncDisposable {
   /** The interfaces whose tokens and certificate can be replaced. */
   readonly reloadable: Served[] = [];
+  hub: Hub | undefined;
   readonly #started: AsyncDisposable[] = [];
   readonly #commandName: string;
   readonly #bus: Bus;
@@ -269,6 +276,7 @@ class Interfaces implements AsyncDisposable {
     const { verbose, clients } = this.#settings;
     const { serveHub } = await import("../../servers/hub/serve.ts");
     const hub = await serveHub(this.#bus, { ...options, ...verbose && createVerboseCallbacks(this.#commandName) });
+    this.hub = hub.hub;
     if (clients !== undefined) {
       clients.onmessage = ({ data, ports: [port] }) => hub.accept(new RemoteStream(port, data));
     }

@@ -25,8 +25,8 @@ import type { SandboxReport, ServedBus } from "./worker.ts";
 import { hasExposedFile, listWrittenFiles } from "./written_files.ts";
 
 /**
- * Maximum time for the worker to stop, in milliseconds. It is longer than the time that the worker gives its
- * connections.
+ * Maximum time for the worker to stop, or to report that it still stores events, in milliseconds. It is longer than the
+ * time that the worker gives its connections.
  */
 const SHUTDOWN_TIMEOUT_MS = 10_000;
 
@@ -96,8 +96,16 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
       logLine(commandName, `internal error: ${event.message}`, { level: "error" });
       ended.resolve(1);
     });
+    const restartKillTimer = () => {
+      clearTimeout(killTimer);
+      killTimer = setTimeout(() => {
+        const message = `the server did not stop within ${SHUTDOWN_TIMEOUT_MS / 1000} seconds and was killed`;
+        ended.resolve(reportFailure(commandName, new CommandError(message)));
+      }, SHUTDOWN_TIMEOUT_MS);
+    };
     let isStarting = true;
     port.onmessage = async ({ data }: MessageEvent<SandboxReport<Ready>>) => {
+      if (data === "stopping") return killTimer && restartKillTimer();
       if ("ended" in data) return ended.resolve(data.ended);
       // Accept only one report that the worker is ready, since an attacker may control the worker. Accept none while
       // it is stopping, since it may have closed its listener.
@@ -113,12 +121,7 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
     if (typeof signalOrStatus === "number") return signalOrStatus;
     isStarting = false;
     port.postMessage("stop");
-    killTimer = setTimeout(() => {
-      const error = new CommandError(
-        `the server did not stop within ${SHUTDOWN_TIMEOUT_MS / 1000} seconds and was killed`,
-      );
-      ended.resolve(reportFailure(commandName, error));
-    }, SHUTDOWN_TIMEOUT_MS);
+    restartKillTimer();
     return await ended.promise || toServiceStatus(signalOrStatus);
   } finally {
     clearTimeout(killTimer);

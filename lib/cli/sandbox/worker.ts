@@ -18,8 +18,8 @@ import { delegateSocketCalls } from "../../platform/network/socket_calls.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import { type LogFormat, setLogFormat } from "../output/log.ts";
 
-/** The reports of the worker: that it is ready, and in the end its exit status. */
-export type SandboxReport<Ready> = { readonly ready: Ready } | { readonly ended: number };
+/** The reports of the worker: that it is ready, that it needs more time to stop, and in the end its exit status. */
+export type SandboxReport<Ready> = { readonly ready: Ready } | "stopping" | { readonly ended: number };
 
 /** The first message to the worker. */
 export interface StartMessage<Settings> {
@@ -69,6 +69,9 @@ export interface Supervisor<Ready> {
 
   /** Reports that the worker is ready for its clients. */
   ready(report: Ready): void;
+
+  /** Restarts the time after which a stopped worker is killed. */
+  extendShutdown(): void;
 }
 
 /**
@@ -109,6 +112,7 @@ export function serveSandboxed<Settings, Ready = void>(
         failed: failed.promise,
         openBus: () => openServedBus(served, resources, log, failed.resolve),
         ready: (ready) => report({ ready }),
+        extendShutdown: () => report("stopping"),
       });
     } catch (error) {
       return fail(error);

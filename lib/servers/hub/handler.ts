@@ -5,7 +5,6 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Bus } from "../../core/bus/bus.ts";
-import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import type { ByteStream } from "../../platform/network/byte_stream.ts";
@@ -98,7 +97,8 @@ export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}
   };
   let upgraded: WsConnections | undefined;
   let closed: Promise<void> | undefined;
-  const close = () => closed ??= waitAtMost(DRAIN_TIMEOUT_MS, server.close().then(() => upgraded?.shutdown()));
+  const close = () =>
+    closed ??= server.waitUntilClosed(server.close().then(() => upgraded?.shutdown()), DRAIN_TIMEOUT_MS);
   const members: Pick<HubHandler, keyof HubHandler> = {
     hub: server.hub,
     handleRequest: async (request, response) => await (await loadWs()).respondOnNode(request, response, handle),

@@ -301,6 +301,11 @@ export class Hub {
     return Array.from(this.#clients.values(), ({ status }) => status);
   }
 
+  /** Whether the hub has received events over a connection that the bus has yet to store. */
+  get isPublishing(): boolean {
+    return [...this.#clients.values(), ...this.#drainingClients].some((client) => client.isPublishing);
+  }
+
   /** Why the hub cannot use its bus now, as `GET /readyz` reports it; `undefined` if it can. It names no address. */
   get outage(): string | undefined {
     return this.#context.monitor.outage;

@@ -4,7 +4,6 @@
  * @module
  */
 import type { Bus } from "../../core/bus/bus.ts";
-import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
@@ -86,8 +85,8 @@ export interface ServedHub extends HubControls {
    */
   changeCertificate(certificate: Certificate): void;
   /**
-   * Closes the connections. If a client does not read, that takes up to 4 s. With `reusePort`, another hub has 3 s
-   * before that to take over the clients. The bus stays open.
+   * Stores the events that the hub has received, and closes the connections. A client that does not read delays that by
+   * up to 4 s. With `reusePort`, another hub has 3 s before that to take over the clients. The bus stays open.
    */
   close(): Promise<void>;
 }
@@ -157,16 +156,20 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
   let externalConnections: Promise<WsConnections> | undefined;
   let closed: Promise<void> | undefined;
   const shutdown = async () => {
+    const timeoutMs = DRAIN_TIMEOUT_MS + (reusePort ? HANDOVER_MS : 0);
+    const deadline = performance.now() + timeoutMs;
     // The transport `deno` closes its WebSockets when it stops listening. So it listens until the hub has closed them.
     const httpShutdown = transport === "ws" ? http.shutdown() : undefined;
-    await (reusePort ? server.drain(HANDOVER_MS) : waitAtMost(DRAIN_TIMEOUT_MS - FINAL_RESPONSES_MS, server.close()));
-    await Promise.all([
+    const clientsClosed = reusePort ? server.drain(HANDOVER_MS) : server.close();
+    await server.waitUntilClosed(clientsClosed, timeoutMs - FINAL_RESPONSES_MS);
+    const allClosed = Promise.all([
       httpShutdown ?? http.shutdown(),
       externalConnections?.then((others) => others.shutdown()),
       server.close(),
     ]);
+    await server.waitUntilClosed(allClosed, Math.max(FINAL_RESPONSES_MS, deadline - performance.now()));
   };
-  const close = () => closed ??= waitAtMost(DRAIN_TIMEOUT_MS + (reusePort ? HANDOVER_MS : 0), shutdown());
+  const close = () => closed ??= shutdown();
   return {
     url: `${tls === undefined ? "http" : "https"}://${joinHostPort(http.addr.hostname, http.addr.port)}`,
     transport,

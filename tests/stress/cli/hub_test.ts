@@ -1,20 +1,20 @@
 /** `ollie hub` while it, or the server of its bus, stops under load. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { waitAtMost } from "../../../lib/platform/async/timers.ts";
 import { writeAll } from "../../servers/hub/bytes_reader.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { OLLIE, Running, shell, startServer, succeed } from "../../support/ollie.ts";
+import { SyncGate } from "../../support/sync_gate.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("the hub publishes each event that it received before SIGTERM, acknowledged or not", async () => {
   using directory = temporaryDirectory();
-  // On a busy machine, so many syncs would outlast the time that a server has to stop.
-  await using hub = await HubProcess.start("--no-sync", directory.path);
+  await using hub = await HubProcess.start(directory.path);
   using peer = await RawWebSocket.connect(hub.port);
-  // Long payloads fill several batches with few files, for the same reason.
-  const payloads = Array.from({ length: 300 }, (_, i) => `${i}`.padEnd(1000, "."));
+  const payloads = Array.from({ length: 3000 }, (_, i) => `event ${i}`);
   await peer.say(...payloads.map((payload) => ({ type: "n", payload })));
   // The hub's answer shows that it has received all events, not that all are on the bus.
   await peer.settled();
@@ -23,6 +23,31 @@ Deno.test("the hub publishes each event that it received before SIGTERM, acknowl
   await using bus = new DirectoryBus(directory.path);
   await using events = bus.subscribe("n", { from: "start" });
   for (const payload of payloads) assert.equal((await events.next()).value?.value(), payload);
+});
+
+Deno.test("a hub on a slow disk exits after SIGTERM only when it has stored each event that it received", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { path } = stack.use(temporaryDirectory());
+  const gate = stack.use(new SyncGate("*/tmp/*_slow"));
+  const hub = stack.use(new Running([...gate.under, ...OLLIE, "hub", "--listen", "127.0.0.1:0", path]));
+  const port = Number(new URL(await hub.listening()).port);
+  gate.hold();
+  // Together the clients send more than the hub gives its bus at once.
+  const payloads = Array.from({ length: 4 * 8 }, (_, i) => `${i}`.padEnd(100_000, "."));
+  for (let first = 0; first < payloads.length; first += 8) {
+    using peer = await RawWebSocket.connect(port);
+    await peer.say(...payloads.slice(first, first + 8).map((payload) => ({ type: "slow", payload })));
+    await peer.settled();
+  }
+  await gate.awaitSync(hub.pid);
+  hub.signal("SIGTERM");
+  // This outlasts the time for slow clients, and that after which a blocked server is killed.
+  await waitAtMost(11_000, hub.status);
+  gate.open();
+  assert.deepEqual([(await hub.status).code, await hub.stderr.rest()], [0, []]);
+  const events = stack.use(new DirectoryBus(path)).subscribe("slow", { from: "start", until: "now" });
+  const stored = await Array.fromAsync(events, (event) => parseInt(event.text()));
+  assert.deepEqual(stored.toSorted((a, b) => a - b), [...payloads.keys()]);
 });
 
 Deno.test("a client that reads nothing cannot keep the hub from exiting", async () => {

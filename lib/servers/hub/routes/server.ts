@@ -10,7 +10,7 @@ import { adaptTextMark } from "../../../core/event/event.ts";
 import { REPLY_PREFIX } from "../../../core/event/topic.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
-import { sleep } from "../../../platform/async/timers.ts";
+import { sleep, waitAtMost } from "../../../platform/async/timers.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { AddressRange } from "../../../platform/network/address.ts";
@@ -217,6 +217,16 @@ export class HubServer {
    */
   close(): Promise<void> {
     return this.#closed ??= this.#closeAll();
+  }
+
+  /**
+   * Waits for a step of closing. The timeout is for slow clients, so it begins anew while the hub still stores their
+   * events. A bus that cannot be reached gets no further time.
+   */
+  async waitUntilClosed(step: Promise<unknown>, timeoutMs: number): Promise<void> {
+    let isDone = false;
+    const done = step.then(() => isDone = true);
+    do await waitAtMost(timeoutMs, done); while (!isDone && this.hub.isPublishing && this.hub.outage === undefined);
   }
 
   async #closeAll(): Promise<void> {

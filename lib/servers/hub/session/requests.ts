@@ -197,6 +197,11 @@ export class ClientRequests implements FilterOwner {
     return this.#context.limiter.findUser(this.session.access);
   }
 
+  /** Whether events of the client wait for the bus. */
+  get isPublishing(): boolean {
+    return this.#publisher.bytes > 0;
+  }
+
   /** Bytes of its messages that wait for the hub or the bus. */
   get pendingBytes(): number {
     return this.#assembler.length + this.#queuedBytes + this.#publisher.bytes;
