@@ -1,21 +1,12 @@
-/** The parts of Deno 2.9 that the smoke test needs, for the base of Deno 2.4. */
+/** The parts of Deno 2.9 that the smoke test needs, for the base of Deno 2.4. docs/guides/install.md lists each. */
 
 Uint8Array.fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 Uint8Array.prototype.toHex = function () {
   return Array.from(this, (byte) => byte.toString(16).padStart(2, "0")).join("");
 };
 
-// In the smoke test, only the shared locks of a database are held for long. So this blocks, but never takes those
-// exclusively.
-const databaseLocks = new WeakSet();
-const { openSync } = Deno;
-Deno.openSync = (path, options) => {
-  const file = openSync(path, options);
-  if (/-run(\/lock)?$/.test(String(path))) databaseLocks.add(file);
-  return file;
-};
+// This blocks, but the smoke test holds no such lock for long.
 Deno.FsFile.prototype.tryLockSync = function (exclusive) {
-  if (exclusive && databaseLocks.has(this)) return false;
   this.lockSync(exclusive);
   return true;
 };
