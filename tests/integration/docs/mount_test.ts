@@ -24,7 +24,7 @@ Deno.test("the mounts of README.md and docs/guides/mount.md show what the pages 
     assert(examples.length > 0);
     for (const [i, { prints = "" }] of examples.entries()) expected[`${page} ${i}`] = prints;
     const commands = examples.map(({ code }, i) => `echo "== ${page} ${i}"\n${code}`).join("").replaceAll("sudo ", "")
-      .replace("trans=unix", `trans=tcp,port=${port}`).replace("/tmp/a.9p", "10.0.2.2");
+      .replaceAll("trans=unix", `trans=tcp,port=${port}`).replaceAll("/tmp/a.9p", "10.0.2.2");
     // In a shell of its own, since the examples leave files open.
     script += `(\n${commands})\n`;
   }
