@@ -30,7 +30,7 @@ Deno.test("the loop in docs/reference/http.md handles each order once, though it
   const path = `${directory.path}/bus`;
   await using bus = new DirectoryBus(path);
   await using hub = await startHub(path);
-  const [loop] = readExamples("docs/reference/http.md", "**Polling.**", "sh");
+  const [loop] = readExamples("docs/reference/http.md", "\n### Long polling\n", "sh");
   // The test's loop exits after a second without an order, not after half a minute.
   const script = `hub=http://127.0.0.1:${hub.port}\n${loop.replace("wait=30", "wait=1")}`
     .replace("; do\n", '; do\n  [ -n "$order" ] || break\n');
@@ -55,7 +55,7 @@ Deno.test("the commands for tokens in docs/reference/access.md make, list and re
 Deno.test("the trace of docs/reference/http.md reaches a subscriber from a shell and from curl", async () => {
   using directory = temporaryDirectory();
   await using hub = await startHub(directory.path);
-  const [commands] = readExamples("docs/reference/http.md", "**Traces.**", "sh");
+  const [commands] = readExamples("docs/reference/http.md", "\n### Tracing\n", "sh");
   const script = `hub=http://127.0.0.1:${hub.port}\n${commands.replaceAll("127.0.0.1:8080", `127.0.0.1:${hub.port}`)}`;
   const { stdout } = await shell(script);
   const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
