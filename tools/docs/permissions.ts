@@ -24,12 +24,12 @@ export const PERMISSION_CASES: readonly PermissionCase[] = [
   },
   {
     args: "sub /tmp/a",
-    retained: "the same",
+    retained: "read and write files",
     flags: { read: "lib,/tmp/a" },
   },
   {
     args: "sub --cursor /home/me/seen /tmp/a",
-    retained: "the same",
+    retained: "read and write files",
     flags: { read: "lib,/tmp/a,/home/me", write: "/home/me" },
   },
   {
@@ -44,17 +44,17 @@ export const PERMISSION_CASES: readonly PermissionCase[] = [
   },
   {
     args: "sub -H ws://HOST:8080",
-    retained: "the same",
+    retained: "use the network",
     flags: { read: "lib", net: "HOST:8080" },
   },
   {
     args: "sub -H nats://HOST:4222/app",
-    retained: "the same",
+    retained: "use the network",
     flags: { read: "lib", net: "HOST:4222" },
   },
   {
     args: "sub -H redis://HOST:6379/app",
-    retained: "the same",
+    retained: "use the network",
     flags: { read: "lib", net: "HOST:6379" },
   },
   {
@@ -85,7 +85,8 @@ export const PERMISSION_CASES: readonly PermissionCase[] = [
   },
   {
     args: "hub --listen 8080 --tokens /home/me/tokens /tmp/a",
-    retained: "read files, to notice a change of the tokens; its worker: as above",
+    retained:
+      "read files, to notice a change of the tokens; its worker: read and write `/tmp/a`, and use `127.0.0.1:8080`",
     flags: { read: "lib,/tmp/a,/home/me", write: "/tmp/a", net: "127.0.0.1:8080" },
   },
   {
@@ -96,7 +97,7 @@ export const PERMISSION_CASES: readonly PermissionCase[] = [
   {
     args: "hub --iroh --listen 8080 /tmp/a",
     retained:
-      "nothing; its worker: as without `--iroh`; the library of Iroh, outside the worker, uses the network all the same",
+      "nothing; its worker: as without `--iroh`; the native library of Iroh, outside the worker, still uses the network",
     flags: {
       read: "lib,/tmp/a,/usr/bin/ldd",
       write: "/tmp/a",
@@ -162,7 +163,7 @@ export function formatPermissionTable(): string {
     `| \`ollie ${args}\` | ${retained} | \`${formatFlags(flags).join(" ")}\` |`
   );
   return [
-    "| command | once it has begun, it may | from source, as a user other than root, it needs |",
+    "| command | after startup, it may | flags that it needs from source, as a user other than root |",
     "| --- | --- | --- |",
     ...rows,
   ].join("\n");
