@@ -105,7 +105,10 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
     };
     let isStarting = true;
     port.onmessage = async ({ data }: MessageEvent<SandboxReport<Ready>>) => {
-      if (data === "stopping") return killTimer && restartKillTimer();
+      if (data === "stopping") {
+        if (killTimer !== undefined) restartKillTimer();
+        return;
+      }
       if ("ended" in data) return ended.resolve(data.ended);
       // Accept only one report that the worker is ready, since an attacker may control the worker. Accept none while
       // it is stopping, since it may have closed its listener.

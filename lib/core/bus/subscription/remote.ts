@@ -57,7 +57,6 @@ export abstract class RemoteSubscription<Event extends EventKey = BusEvent> exte
   protected enqueuePosition(position: Position): void {
     if (this.#buffer.last === undefined) this.#position = position;
     else this.#buffer.last.position = position;
-    this.wake();
   }
 
   /** Records that the server has sent the last event of the subscription. */

@@ -169,6 +169,34 @@ Deno.test("a replay does not join at the position of an event that it has yet to
   assert.equal((await peer.hear()).payload, 0);
 });
 
+/** A directory bus whose hub reads only when the test lets it. */
+class HeldHubBus extends DirectoryBus {
+  readonly held = Promise.withResolvers<void>();
+
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = super.subscribeTo(filters, options);
+    if (options.from !== undefined) return subscription;
+    const next = subscription.next.bind(subscription);
+    return Object.assign(subscription, { next: () => this.held.promise.then(next) });
+  }
+}
+
+Deno.test("a replay that has overtaken the hub joins when the hub catches up, and repeats no event", async () => {
+  await using stack = new AsyncDisposableStack();
+  const bus = stack.use(new HeldHubBus(stack.use(temporaryDirectory()).path));
+  const hub = stack.adopt(new Hub(bus), (hub) => hub.close());
+  await hub.ready;
+  await bus.publish("n", "0");
+  const socket = new ManualSocket();
+  hub.addConnection(socket);
+  const listTypes = () => socket.frames.map((frame) => JSON.parse(frame).type);
+  hub.receive(socket, '{"type":"__subscribe","payload":{"topic":"n","replay":"all"},"ref":1}');
+  await until("the stored event", () => listTypes().includes("n") && listTypes().includes("__subscribed"));
+  bus.held.resolve();
+  await until("the join", () => listTypes().includes("__live"));
+  assert.deepEqual(listTypes().filter((type) => type === "n"), ["n"]);
+});
+
 /** A log with one event, of another topic. Its tail learns of that event only when the test lets it. */
 class LateTailBus extends MemoryBus {
   #listener: TailListener<number> | undefined;
