@@ -11,7 +11,7 @@ import { parseEpochMs } from "../platform/time/clock.ts";
 import type { Bar } from "./activity.ts";
 import { navigate, view } from "./events/view.ts";
 import { formatCount, formatDuration, formatLocalTime, pluralize } from "./format.ts";
-import { activity, canReadHistory, currentTime, liveRate, showsHistory } from "./state.ts";
+import { activity, canReadHistory, currentTime, showsHistory } from "./state.ts";
 import { DescriptionList, RadioGroup } from "./widgets/controls.tsx";
 import { bindColor, Plot, type PlotOptions } from "./widgets/plot.tsx";
 
@@ -31,7 +31,8 @@ export function Chart() {
   const summary = `${pluralize(total, "event")} since ${formatLocalTime(since)}, in bars of ${barDuration}`;
   const limit = activity.storedLimit;
   const peak = Math.max(...bars.value.map(({ count }) => count));
-  const rate = liveRate.getRate(Math.floor(currentTime.value.getTime() / 1000));
+  const [{ counts }] = activity.listRecentSeconds(currentTime.value.getTime()).slice(-1);
+  const rate = [...counts.values()].reduce((sum, count) => sum + count, 0);
   return (
     <section class="activity" aria-label="Activity">
       <div class="figures">
@@ -49,9 +50,9 @@ export function Chart() {
           <p id="chart-note" class="note">
             {summary}
             {limit !== undefined && `. Only the last ${pluralize(limit, "stored event")} and new ones are counted`}
-            {canReadHistory.value && <span class="with-mouse">. Drag to list a time</span>}
+            {canReadHistory.value && <span class="with-mouse">. Drag over the bars to list their events</span>}
           </p>
-          <RadioGroup legend="Range of the chart" options={TIME_SPANS} selected={span} />
+          <RadioGroup legend="Time range of the chart" options={TIME_SPANS} selected={span} />
         </div>
         <Plot
           id="chart"
@@ -73,7 +74,7 @@ function Tooltip({ bars, pointer }: { bars: readonly Bar[]; pointer: Signal<Poin
   if (pointer.value === undefined || bar === undefined) return null;
   const { index, left } = pointer.value;
   const count = pluralize(bar.count, "event");
-  // It moves from the right of the pointer to its left, and so stays within the chart.
+  // The tooltip moves from the right of the pointer to its left, and so stays within the chart.
   return (
     <p id="chart-value" style={{ left: `${left}px`, translate: `${-100 * index / bars.length}%` }}>
       <b>{!bar.isPartial ? count : bar.count === 0 ? "Not counted" : `At least ${count}`}</b>{" "}
@@ -111,7 +112,7 @@ function createPlotOptions(bars: () => readonly Bar[], pointer: Signal<Pointer>)
     series: [{}, series("mark", "--raised", 1), series("mark", "--selected", 1), series("y", "--bar", 0.75)],
     scales: {
       x: { range: () => [bars()[0].since, bars()[bars().length - 1].until] },
-      // A single event does not fill the chart.
+      // The minimum keeps a single event from filling the chart.
       y: { range: (_plot, _min, max) => [0, Math.max(4, max)] },
       mark: { range: [0, 1] },
     },

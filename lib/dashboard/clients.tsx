@@ -11,7 +11,7 @@ import { formatAge, formatCount, formatElapsed, pluralize } from "./format.ts";
 import { usePoll } from "./poll.ts";
 import { loadCount } from "./state.ts";
 import { Button, Panel, TruncatedName } from "./widgets/controls.tsx";
-import { Scroller } from "./widgets/scroller.tsx";
+import { Scroller, useStableOrder } from "./widgets/scroller.tsx";
 
 /** Time between two requests for the clients, in milliseconds: while the list is open, and while it is closed. */
 const OPEN_POLL_INTERVAL_MS = 2000;
@@ -20,15 +20,13 @@ const CLOSED_POLL_INTERVAL_MS = 5000;
 /** Maximum number of clients in the list. */
 const MAX_ROWS = 200;
 
-/** Delay from which on a client is slow, in milliseconds. */
+/** Lag at which a client counts as slow, in milliseconds. */
 const SLOW_THRESHOLD_MS = 1000;
 
 /** Polls the number of clients and the state of the hub, more often while the list is open. */
 export function useAccessInfo(isOpen: boolean): AccessInfo | undefined {
-  return usePoll(fetchAccessInfo, () => isOpen ? OPEN_POLL_INTERVAL_MS : CLOSED_POLL_INTERVAL_MS, [
-    isOpen,
-    loadCount.value,
-  ]).value;
+  const intervalMs = isOpen ? OPEN_POLL_INTERVAL_MS : CLOSED_POLL_INTERVAL_MS;
+  return usePoll(fetchAccessInfo, () => intervalMs, [isOpen, loadCount.value]).value;
 }
 
 /** The button that opens and closes the list. */
@@ -44,8 +42,9 @@ export function ClientsButton({ count, isOpen }: { count: number; isOpen: Signal
 export function Clients() {
   const { value: clients = [] } = usePoll(listClients, () => OPEN_POLL_INTERVAL_MS);
   const isSlow = ({ behindMs }: ConnectionStatus) => Number(behindMs >= SLOW_THRESHOLD_MS);
-  const visibleClients = clients.toSorted((a, b) => isSlow(b) - isSlow(a)).slice(0, MAX_ROWS);
-  const note = clients.length > MAX_ROWS && <span class="note">{formatCount(clients.length)}; {MAX_ROWS} shown</span>;
+  const sorted = clients.toSorted((a, b) => isSlow(b) - isSlow(a));
+  const visibleClients = useStableOrder("clients", sorted, "id").slice(0, MAX_ROWS);
+  const note = clients.length > MAX_ROWS && <span class="note">{MAX_ROWS} of {formatCount(clients.length)}</span>;
   return (
     <Panel id="clients" title="Clients" toolbar={note}>
       <Scroller id="clients" label="List of clients">
@@ -54,9 +53,11 @@ export function Clients() {
             <tr>
               <th>Name</th>
               <th class="kind minor">Kind</th>
-              <th title="its filters and work groups">Receives</th>
-              <th class="number minor">Since</th>
-              <th class="number" title="age of the oldest event that the hub has not sent it yet">Behind</th>
+              <th title="Topic filters and work groups">Subscriptions</th>
+              <th class="number minor" title="Time since the client connected">Since</th>
+              <th class="number" title="Lag: age of the oldest event that the hub has not yet sent to this client">
+                Behind
+              </th>
             </tr>
           </thead>
           <tbody id="clients">{visibleClients.map((client) => <Row key={client.id} client={client} />)}</tbody>
@@ -67,7 +68,7 @@ export function Clients() {
 }
 
 function Row({ client }: { client: ConnectionStatus }) {
-  const { id, name = id, kind, filters, groups, behindMs, since } = client;
+  const { id, name = `connection ${id}`, kind, filters, groups, behindMs, since } = client;
   const subscriptions = [...filters, ...groups.map((group) => `work:${group}`)].join(" ");
   return (
     <tr>

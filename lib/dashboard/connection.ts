@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type HubAddress, parseHubAddress } from "../backends/hub/address.ts";
+import { parseHubAddress } from "../backends/hub/address.ts";
 import { sendHubRequest } from "../backends/hub/http_request.ts";
 import { HubDelayedEvents, HubGroups } from "../backends/hub/hub_api.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
@@ -28,8 +28,8 @@ const DEDUPLICATION_WINDOW_EVENTS = 10_000;
 
 const MATCH_ALL: readonly string[] = [">"];
 
-/** The browser adds the cookie with the token. */
-const HUB_ADDRESS = resolveHubAddress();
+/** The hub that serves this page, which a proxy may serve under a path. The browser sends the token in a cookie. */
+const HUB_ADDRESS = parseHubAddress("./");
 
 /** State of the connection. */
 export type ConnectionState =
@@ -39,7 +39,7 @@ export type ConnectionState =
   | { readonly is: "connected" }
   /** Not connected until the next attempt, at a time in milliseconds since 1970. */
   | { readonly is: "waiting"; readonly until: number; readonly outage?: string }
-  /** The hub wants a token, or another one. */
+  /** The hub requires a token, or has refused the one that the page sent. */
   | { readonly is: "refused"; readonly hadToken: boolean };
 
 /** Callbacks of the connection. */
@@ -67,13 +67,17 @@ const CLOSE_TRY_AGAIN_LATER = 1013;
 
 /** A connection that reconnects, and then resumes. */
 export class Connection {
+  /** The delayed and the recurring events that the user may see. */
+  readonly later: HubDelayedEvents = new HubDelayedEvents(createUrlTransport(HUB_ADDRESS));
+  /** The work groups that the user may see. */
+  readonly groups: HubGroups = new HubGroups(createUrlTransport(HUB_ADDRESS));
   readonly #listener: ConnectionListener;
   /** Filters for every event that the user may read. */
   #filters: readonly string[] = MATCH_ALL;
   #client: HubClient;
   /** Whether the last attempt to connect failed, or the connection has closed. */
   #isDisconnected = false;
-  /** Settles when the page has subscribed, or may not. */
+  /** Settles when the hub has confirmed or refused the page's subscription. */
   #subscribing: Promise<void> = Promise.resolve();
   /** Ids of the latest events: a new client may replay events that an earlier one has delivered. */
   #recentIds: string[] = [];
@@ -98,7 +102,7 @@ export class Connection {
    * @throws {TypeError} If the hub does not answer.
    */
   async logIn(token: string): Promise<void> {
-    const { status, text } = await sendHubRequest(resolveHubAddress(token), "POST", "login", undefined);
+    const { status, text } = await sendHubRequest(parseHubAddress("./", token), "POST", "login", undefined);
     if (status === 400) throw new BusError("invalid", text.trimEnd());
     if (status === 401) return this.#listener.onStateChange({ is: "refused", hadToken: true });
     this.#listener.onStateChange({ is: "connecting" });
@@ -117,20 +121,10 @@ export class Connection {
     return readStored(HUB_ADDRESS, { ...request, filters }, onEvent, signal);
   };
 
-  /** The delayed and the recurring events that the user may see. */
-  get later(): HubDelayedEvents {
-    return new HubDelayedEvents(createUrlTransport(HUB_ADDRESS));
-  }
-
-  /** The work groups that the user may see. */
-  get groups(): HubGroups {
-    return new HubGroups(createUrlTransport(HUB_ADDRESS));
-  }
-
   /**
    * Publishes an event.
    *
-   * @param json The value of its payload, on one line.
+   * @param json the payload as JSON, on one line
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {BusError} If there is no connection, or the hub refuses the event.
    */
@@ -167,7 +161,7 @@ export class Connection {
     return client;
   }
 
-  /** Subscribes to as much as the user may read, and the bus can replay. */
+  /** Subscribes to all topics that the user may read, with a replay if the bus stores events. */
   async #subscribe(client: HubClient, from: SubscribeOptions["from"]): Promise<void> {
     try {
       await this.#follow(client, from).ready;
@@ -204,7 +198,7 @@ export class Connection {
       includeExpired: true,
       onEvent: ({ topic, envelope: { at = "", time = "", deadline }, text }) => {
         if (delivered.has(at)) return;
-        // Removes many at once, since the others have to be copied.
+        // Trims many ids at once, since each trim copies the list.
         if (this.#recentIds.push(at) === 2 * DEDUPLICATION_WINDOW_EVENTS) {
           this.#recentIds = this.#recentIds.slice(DEDUPLICATION_WINDOW_EVENTS);
         }
@@ -245,9 +239,4 @@ export interface AccessInfo {
  */
 export async function fetchAccessInfo(): Promise<AccessInfo> {
   return await (await fetch("access")).json();
-}
-
-/** Returns the address of the hub that serves this page, which a proxy may serve under a path of its own. */
-function resolveHubAddress(token?: string): HubAddress {
-  return parseHubAddress("./", token);
 }

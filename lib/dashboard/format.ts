@@ -12,11 +12,7 @@ export function formatCount(count: number): string {
   return numberFormat.format(count);
 }
 
-/**
- * Formats a count with its noun, such as `1,000 events`.
- *
- * @param noun the noun, in the singular
- */
+/** Formats a count with a singular noun, such as `1,000 events` for `event`. */
 export function pluralize(count: number, noun: string): string {
   return `${numberFormat.format(count)} ${noun}${count === 1 ? "" : "s"}`;
 }

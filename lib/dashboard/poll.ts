@@ -21,10 +21,10 @@ export interface PollResult<Value> {
 }
 
 /** Returns a text once the user has stopped typing it. A search is too much work for the hub to do at each key. */
-export function useDebounced(text: string): string {
+export function useDebounced(text: string, delayMs = SEARCH_DEBOUNCE_MS): string {
   const [settled, setSettled] = useState(text);
   useEffect(() => {
-    const timer = setTimeout(() => setSettled(text), SEARCH_DEBOUNCE_MS);
+    const timer = setTimeout(() => setSettled(text), delayMs);
     return () => clearTimeout(timer);
   }, [text]);
   return settled;

@@ -5,11 +5,12 @@
  * @module
  */
 import { useComputed } from "@preact/signals";
-import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { parseEpochMs } from "../platform/time/clock.ts";
-import { findSearchError, isFiltered, LIVE_PERIOD, navigate, searchText, setSearch, view } from "./events/view.ts";
+import { findSearchError, isFiltered, LIVE_PERIOD, navigate, replaceView, searchText, view } from "./events/view.ts";
 import type { Period } from "./events/view_hash.ts";
 import { formatEventTime, pluralize } from "./format.ts";
+import { useDebounced } from "./poll.ts";
 import { canReadHistory, historyPager, matchingTopics, showsHistory, storesEvents, tail } from "./state.ts";
 import { Button, NO_AUTOCORRECT } from "./widgets/controls.tsx";
 
@@ -33,20 +34,17 @@ const PERIODS: Readonly<Record<string, () => Partial<Period>>> = {
 /** The bar. A search applies as soon as it is valid. An error appears when the user has stopped typing. */
 export function SearchBar() {
   const [query, setQuery] = useState(view.value.search);
-  const [reason, setReason] = useState("");
   useLayoutEffect(() => {
     if (query.trim() !== view.value.search) setQuery(view.value.search);
   }, [view.value.search]);
-  useEffect(() => {
-    const error = findSearchError(query);
-    if (error === undefined) return setReason("");
-    const text = `${error[0].toUpperCase()}${error.slice(1)}. Still showing ${searchText.value || "every event"}.`;
-    const timer = setTimeout(() => setReason(text), ERROR_DEBOUNCE_MS);
-    return () => clearTimeout(timer);
-  }, [query]);
+  const settledQuery = useDebounced(query, ERROR_DEBOUNCE_MS);
+  const error = findSearchError(query) && findSearchError(settledQuery);
+  const reason = error
+    ? `${error[0].toUpperCase()}${error.slice(1)}. Still showing ${searchText.value || "every event"}.`
+    : "";
   const type = (text: string) => {
     setQuery(text);
-    if (findSearchError(text) === undefined) setSearch(text.trim());
+    if (findSearchError(text) === undefined) replaceView({ search: text.trim() });
   };
   return (
     <div class="view bar" role="search">
@@ -56,7 +54,7 @@ export function SearchBar() {
         type="text"
         value={query}
         maxlength={1000}
-        placeholder="Search topics and payloads; session.*.state is a filter"
+        placeholder="Search topics and payloads, or enter a topic filter such as session.*.state"
         aria-label="Search"
         aria-describedby="search-reason"
         aria-invalid={reason !== ""}
@@ -65,11 +63,11 @@ export function SearchBar() {
       />
       <MatchCount />
       {canReadHistory.value && !showsHistory.value && isFiltered.value && (
-        <Button onClick={() => navigate({ until: minutesAgo(0) })}>Search the past</Button>
+        <Button onClick={() => navigate({ until: minutesAgo(0) })}>Search all stored events</Button>
       )}
       {storesEvents.value
         ? <PeriodPicker />
-        : <p class="note">The hub’s bus keeps no events. The page has those since it was opened.</p>}
+        : <p class="note">This bus stores no events. The page shows only those published since you opened it.</p>}
       <p id="search-reason" class="row bad" role="status">{reason}</p>
     </div>
   );
@@ -107,8 +105,8 @@ function PeriodPicker() {
       >
         {Object.keys(PERIODS).map((name) => <option key={name} value={name}>{name}</option>)}
       </select>
-      {since && <TimeField bound="since" time={since} label="Time of the first event" />}
-      {until && <TimeField bound="until" time={until} label="Time at which the events end" />}
+      {since && <TimeField bound="since" time={since} label="Start time" />}
+      {until && <TimeField bound="until" time={until} label="End time" />}
     </span>
   );
 }

@@ -22,7 +22,7 @@ const findElement = (selector: string) => document.querySelector<HTMLInputElemen
 
 const SHORTCUTS = [
   { key: "/", text: "Search", run: () => findElement("#search")?.select() },
-  { key: "p", text: "Pause or resume the events", run: () => findElement("#pause")?.click() },
+  { key: "p", text: "Pause or resume the list of events", run: () => findElement("#pause")?.click() },
   { key: "t", text: "Go to the topics", run: () => findElement("#topics-scroller")?.focus() },
   { key: "e", text: "Go to the events", run: () => findElement(".events .scroller")?.focus() },
   { key: "n", text: "Publish a new event", run: () => findElement("#publish-topic")?.select() },
@@ -50,10 +50,10 @@ export function Shortcuts() {
       {isOpen.value && (
         <Dialog id="help" title="Keyboard shortcuts" onClose={() => isOpen.value = false}>
           <DescriptionList facts={SHORTCUTS.map(({ key, text }) => [<kbd key={key}>{key}</kbd>, text])} />
-          <p>In a list, the arrow keys, Home and End walk through the rows, and Enter opens one.</p>
+          <p>In a list, move with the arrow keys, Home and End. Enter opens the row.</p>
           <label>
             <input type="checkbox" checked={areEnabled.value} onChange={toggle} />
-            Use the letters and signs above as shortcuts
+            Enable these single-key shortcuts
           </label>
         </Dialog>
       )}

@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /**
  * The state of the dashboard, which the components render. Thousands of events may come in a second, so an event
- * changes no signal at once. The clock does, and so does the tail a few times a second.
+ * does not update a signal. The clock updates signals once a second, and the list of events a few times a second.
  *
  * @module
  */
@@ -14,9 +14,8 @@ import { Connection, type ConnectionState } from "./connection.ts";
 import { HistoryPager } from "./events/history_pager.ts";
 import type { PageEvent } from "./events/ring.ts";
 import { Tail } from "./events/tail.ts";
-import { isFiltered, search, selection, view } from "./events/view.ts";
+import { isFiltered, period, search, selection, view } from "./events/view.ts";
 import { formatEventTime, formatLocalTime } from "./format.ts";
-import { LiveRate } from "./rates.ts";
 import { throttleRender } from "./throttle_render.ts";
 import { Topics } from "./topics.ts";
 
@@ -33,7 +32,7 @@ export const status = signal<ConnectionState>({ is: "connecting" });
 export const isConnected = computed(() => status.value.is === "connected");
 /** Whether the bus keeps events; `true` until the hub has refused to replay them. */
 export const storesEvents = signal(true);
-/** Number of subscriptions so far: each token has one. */
+/** Number of times that the page has subscribed: once at first, and again for each new token. */
 const loginCount = signal(0);
 /**
  * Number of times that the page has read the stored events. Each read opens connections that inflate the client count.
@@ -41,7 +40,7 @@ const loginCount = signal(0);
 export const loadCount = signal(0);
 /** Whether stored events can be read. */
 export const canReadHistory = computed(() => storesEvents.value && loginCount.value > 0);
-/** Whether the list has events of the past instead of the latest. */
+/** Whether the list shows the stored events of a period instead of live events. */
 export const showsHistory = computed(() =>
   canReadHistory.value && (view.value.since ?? view.value.until) !== undefined
 );
@@ -49,15 +48,15 @@ export const showsHistory = computed(() =>
 export const notice = signal("");
 /** The time, set once a second. */
 export const currentTime = signal(new Date());
-/** The time for the table of topics, which is drawn in another frame. */
+/** A second clock for the table of topics, so that the table and the chart are drawn in different frames. */
 const topicsClock = signal(new Date());
 
-/** The counts for the chart. */
+/** The counts of events, for the chart, the sparklines and the rates. */
 export const activity = new Activity(Date.now());
-/** The counts for the rate beside the chart. */
-export const liveRate = new LiveRate();
-/** The last event and the rate of each topic. */
-export const topics = new Topics(MAX_TOPICS, toEpochSecond(Date.now()));
+/** The events of each second of the last minute, by topic. */
+export const recentSeconds = computed(() => activity.listRecentSeconds(topicsClock.value.getTime()));
+/** The last event of each topic. */
+export const topics = new Topics(MAX_TOPICS);
 /** The topics that match the search, as of the last second. */
 export const matchingTopics = computed(() => {
   topicsClock.value;
@@ -77,27 +76,24 @@ export const connection: Connection = new Connection({
   },
   onSubscribed: () => loginCount.value++,
   onEvent(event, isLive) {
-    const second = toEpochSecond(Date.now());
-    topics.advance(second);
-    topics.add(event, isLive);
+    topics.add(event);
     if (isExpired(event)) return;
-    if (isLive) liveRate.add(second);
-    activity.add(event);
+    activity.add(event, isLive);
     tail.add(event);
   },
   onNoStorage: () => storesEvents.value = false,
   onResumeFailure() {
     activity.addGap(disconnectedAt, Date.now());
     const lost = formatLocalTime(disconnectedAt);
-    notice.value = `Events may have been missed: the connection was lost at ${lost}, and the hub's bus keeps none.`;
+    notice.value = `Events may have been missed: the connection was lost at ${lost}, and this bus stores no events.`;
   },
   onGap(until) {
     activity.addGap(disconnectedAt, parseEpochMs(until));
     const last = formatEventTime(until);
-    notice.value = `Events are missing, the last from ${last}: they were removed before this page could have them.`;
+    notice.value = `Some events up to ${last} are missing: they were removed before this page received them.`;
   },
-  onForbidden: (reason) => notice.value = `The hub refuses: ${reason}.`,
-  onError: (reason) => notice.value = `The hub says: ${reason}`,
+  onForbidden: (reason) => notice.value = `Cannot subscribe to events: ${reason}.`,
+  onError: (reason) => notice.value = `The hub reports an error: ${reason}`,
 });
 
 /** The latest events. */
@@ -108,37 +104,34 @@ export const historyPager = new HistoryPager(connection.read);
 const drawChart = throttleRender(() => currentTime.value = new Date());
 const drawTopics = throttleRender(() => topicsClock.value = new Date());
 
-// Each token may read other events.
+// Loads the stored events again for each token, since tokens differ in the topics that they may read.
 effect(() => {
   if (loginCount.value === 0 || !storesEvents.value) return;
   const readController = new AbortController();
-  const activityLoaded = activity.readStored(connection.read, readController.signal).then(drawChart, (error) => {
-    notice.value = `The chart has only new events, because the hub cannot replay the others: ${errorMessage(error)}.`;
+  const { signal } = readController;
+  const activityLoaded = activity.readStored(connection.read, signal).then(draw, (error) => {
+    notice.value = `Cannot load stored events: ${errorMessage(error)}. The chart counts only new events.`;
   });
-  // It may take long until a topic has a new event.
+  // Without its last stored event, a quiet topic would be missing from the table.
   const add = (event: PageEvent) => {
-    topics.add(event, false);
+    topics.add(event);
     return true;
   };
-  const topicsLoaded = connection.read({ filters: [">"], from: "latest" }, add, readController.signal).then(
-    drawTopics,
-    (error) => {
-      const reason = errorMessage(error);
-      notice.value = `Topics appear with their next event, because the hub cannot report their last one: ${reason}.`;
-    },
-  );
+  const topicsLoaded = connection.read({ filters: [">"], from: "latest" }, add, signal).then(draw, (error) => {
+    notice.value = `Cannot load the list of topics: ${errorMessage(error)}. Each topic appears with its next event.`;
+  });
   Promise.all([activityLoaded, topicsLoaded]).then(() => loadCount.value++);
   return () => readController.abort();
 });
 
-// The lists follow the view.
+// Updates the lists of events when the search, the topic or the period changes.
 effect(() => {
-  const [selected, period, isHistory] = [selection.value, view.value, showsHistory.value];
+  const [selected, selectedPeriod, isHistory] = [selection.value, period.value, showsHistory.value];
   const addsStored = canReadHistory.value && !isHistory && isFiltered.value;
   untracked(() => tail.filter(selected.matches, addsStored));
   const readController = new AbortController();
   const timer = setTimeout(() => {
-    if (isHistory) historyPager.show(period, selected);
+    if (isHistory) historyPager.show(selectedPeriod, selected);
     else if (addsStored) tail.readStored(selected, listCandidateFilters(), search.value.hasText, readController.signal);
   }, SEARCH_DEBOUNCE_MS);
   return () => {
@@ -150,7 +143,7 @@ effect(() => {
 
 tick();
 
-/** Returns the filters of the view. For a text, they name the latest topics whose name or last event contains it. */
+/** Returns the view's filters. A search for text has none: this then returns the latest topics that match the text. */
 function listCandidateFilters(): readonly string[] {
   const hasFilters = view.value.topic !== undefined || search.value.filters.length > 0;
   return hasFilters
@@ -158,15 +151,14 @@ function listCandidateFilters(): readonly string[] {
     : matchingTopics.value.slice(-MAX_CANDIDATE_TOPICS).map(({ name }) => name);
 }
 
-/** Draws the parts that change with time, at the start of every second. */
-function tick(): void {
-  const now = Date.now();
-  topics.advance(toEpochSecond(now));
+function draw(): void {
   drawChart();
   drawTopics();
-  setTimeout(tick, 1010 - now % 1000);
 }
 
-function toEpochSecond(milliseconds: number): number {
-  return Math.floor(milliseconds / 1000);
+/** Draws the parts that change with time, at the start of every second. */
+function tick(): void {
+  topics.dropExpired();
+  draw();
+  setTimeout(tick, 1010 - Date.now() % 1000);
 }

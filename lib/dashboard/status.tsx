@@ -39,7 +39,11 @@ export function Login() {
   useLayoutEffect(() => {
     if (state.is === "connected") setReason("");
     if (state.is !== "refused") return;
-    setReason(state.hadToken ? "The hub does not take this token." : "This hub asks for a token.");
+    setReason(
+      state.hadToken
+        ? "Authentication failed: the token is invalid, expired or revoked."
+        : "This hub requires authentication. Enter your token.",
+    );
     inputRef.current?.select();
   }, [state]);
   useLayoutEffect(() => {
@@ -60,7 +64,7 @@ export function Login() {
   );
 }
 
-/** Why the hub cannot serve the page: as it reports while the page is connected, or when it closed the connection. */
+/** A banner for an outage. The hub gives the reason in `/access`, or when it closes the page's connection. */
 export function Outage({ reported }: { reported: string | undefined }) {
   const state = status.value;
   const outage = state.is === "waiting" ? state.outage : reported;

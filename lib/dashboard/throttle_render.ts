@@ -5,7 +5,7 @@
  * @module
  */
 
-/** The frame in which a part of the page was drawn last. All callbacks before a frame get the same time. */
+/** Time of the last frame in which a component was drawn. All callbacks of one frame receive the same time. */
 let lastFrameTime = -Infinity;
 
 /**

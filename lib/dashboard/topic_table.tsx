@@ -5,62 +5,58 @@
  *
  * @module
  */
-import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { computed } from "@preact/signals";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { formatPayloadPreview } from "./events/payload.ts";
 import { navigate, search, selectedTopic } from "./events/view.ts";
 import { formatAge, formatCount, formatEventTime, formatRate } from "./format.ts";
-import { matchingTopics, topics } from "./state.ts";
-import {
-  formatSparklinePath,
-  selectTopTopics,
-  SORT_ORDERS,
-  SPARKLINE_HEIGHT,
-  SPARKLINE_SECONDS,
-  type Topic,
-} from "./topics.ts";
-import { Button, Panel, TruncatedName } from "./widgets/controls.tsx";
-import { Scroller, useViewport } from "./widgets/scroller.tsx";
+import { computeTopicRates, formatSparklinePath, SPARKLINE_HEIGHT, SPARKLINE_SECONDS } from "./rates.ts";
+import { matchingTopics, recentSeconds, topics } from "./state.ts";
+import { createTopicOrder, selectTopTopics, type SortColumn, type Topic } from "./topics.ts";
+import { Button, NameCell, Panel } from "./widgets/controls.tsx";
+import { Scroller, useStableOrder, useViewport } from "./widgets/scroller.tsx";
 
 /** Number of topics that are sorted, at least. */
 const MIN_SORTED_TOPICS = 128;
 
-const LABEL = "Topics. Arrow keys walk through them, Enter shows the events of one.";
-const RATE_TITLE = "events a second, over the last ten seconds; the bars are the last minute";
+const LABEL = "Topics. Use the arrow keys to move; Enter lists a topic's events.";
+const RATE_TITLE = "Events per second, averaged over 10 seconds. The bars show the last minute; grey was not counted.";
+
+const rates = computed(() => computeTopicRates(recentSeconds.value));
+/** The SVG path that covers the seconds of a sparkline in which the page may have missed events. */
+const uncountedPath = computed(() =>
+  formatSparklinePath(recentSeconds.value.map(({ coverage }) => Number(coverage < 1)), 1)
+);
 
 /**
- * The table. It has the rows in view, and margins in place of the others. A row's key is its position: busy topics
- * change places each second, and a browser takes less time for new texts than for new rows.
+ * The table. It has the rows in view, and margins in place of the others. A row's key is its position: sorted by rate
+ * or age, topics change places each second, and a browser takes less time for new texts than for new rows.
  */
 export function TopicTable() {
-  const [order, setOrder] = useState("rate");
+  const [order, setOrder] = useState<SortColumn>("topic");
   const viewport = useViewport();
   const { start, end, rowHeight } = viewport;
-  const body = useRef<HTMLTableSectionElement>(null);
   const matching = matchingTopics.value;
   useLayoutEffect(() => viewport.ref.current?.scrollTo(0, 0), [order, search.value]);
 
   // Twice as many are sorted each time, so that a user who scrolls through them does not wait at each row.
   const length = Math.max(MIN_SORTED_TOPICS, 2 ** Math.ceil(Math.log2(end)));
-  const topTopics = useMemo(() => selectTopTopics(matching, length, SORT_ORDERS[order]), [matching, length, order]);
-  // A row must not move away under the pointer or the focus.
-  const rendered = useMemo(() => ({ topics: topTopics }), [order, search.value]);
-  rendered.topics = body.current?.matches(":hover, :focus-within")
-    ? [...new Set([...rendered.topics, ...topTopics])]
-    : topTopics;
-  const visibleTopics = rendered.topics.slice(start, end);
+  const topTopics = useMemo(
+    () => selectTopTopics(matching, length, createTopicOrder(order, rates.value)),
+    [matching, length, order],
+  );
+  // A topic that is no longer among the first still exists, so it keeps its row.
+  const rows = useStableOrder("topics", topTopics, "name", { resetOn: [order, search.value], keepsMissing: true });
+  const visibleTopics = rows.slice(start, end);
   const rowsBelow = Math.max(0, matching.length - start - visibleTopics.length);
 
-  const renderSortHeader = (sortKey: string, text: string, className: string, title?: string) => (
+  const renderSortHeader = (sortKey: SortColumn, text: string, className: string, title?: string) => (
     <th
       class={className}
       title={title}
       aria-sort={sortKey !== order ? "none" : sortKey === "topic" ? "ascending" : "descending"}
     >
-      <Button
-        onClick={() => setOrder(sortKey)}
-      >
-        {text}
-      </Button>
+      <Button onClick={() => setOrder(sortKey)}>{text}</Button>
     </th>
   );
   return (
@@ -80,18 +76,11 @@ export function TopicTable() {
               <th class="payload">Last event</th>
               {renderSortHeader("rate", "Rate/s", "number rate", RATE_TITLE)}
               <th class="number time">Time</th>
-              {renderSortHeader("seen", "Age", "number")}
+              {renderSortHeader("age", "Age", "number", "Time since the last event")}
             </tr>
           </thead>
-          <tbody id="topics" ref={body}>
-            {visibleTopics.map((topic, offset) => (
-              <Row
-                key={start + offset}
-                topic={topic}
-                index={start + offset}
-                isSelected={topic.name === selectedTopic.value}
-              />
-            ))}
+          <tbody id="topics">
+            {visibleTopics.map((topic, offset) => <Row key={start + offset} topic={topic} index={start + offset} />)}
           </tbody>
         </table>
         {matching.length === 0 && (
@@ -102,23 +91,22 @@ export function TopicTable() {
   );
 }
 
-function Row({ topic, index, isSelected }: { topic: Topic; index: number; isSelected: boolean }) {
-  const { name, line, time, recent } = topic;
+function Row({ topic, index }: { topic: Topic; index: number }) {
+  const { name, line, time } = topic;
+  const rate = rates.value.get(name) ?? 0;
+  const isSelected = name === selectedTopic.value;
   const toggleSelection = () => navigate({ topic: isSelected ? undefined : name });
   // Rows count from 1, and the head of the table is the first.
   return (
-    <tr aria-rowindex={index + 2} class={recent === 0 ? "quiet" : ""} onClick={toggleSelection}>
-      <th scope="row">
-        <button type="button" tabindex={-1} aria-label={name} aria-pressed={isSelected}>
-          <TruncatedName name={name} shared={topics.getSharedLength(name)} />
-        </button>
-      </th>
+    <tr aria-rowindex={index + 2} class={rate === 0 ? "quiet" : ""} onClick={toggleSelection}>
+      <NameCell name={name} shared={topics.getSharedLength(name)} aria-pressed={isSelected} />
       <td class="payload code cut">{useMemo(() => formatPayloadPreview(line), [line])}</td>
       <td class="number rate">
         <svg viewBox={`0 0 ${SPARKLINE_SECONDS} ${SPARKLINE_HEIGHT}`} aria-hidden="true">
-          <path d={formatSparklinePath(topics.getCountHistory(topic))} />
+          <path class="uncounted" d={uncountedPath.value} />
+          <path d={formatSparklinePath(recentSeconds.value.map(({ counts }) => counts.get(name) ?? 0))} />
         </svg>
-        {formatRate(recent / topics.windowSeconds)}
+        {formatRate(rate)}
       </td>
       <td class="number time">{formatEventTime(time).replace(/\.\d+$/, "")}</td>
       <td class="number">{formatAge(time)}</td>
@@ -129,6 +117,6 @@ function Row({ topic, index, isSelected }: { topic: Topic; index: number; isSele
 function formatTopicCount(matching: number): string {
   const { size, overflowed } = topics;
   if (size === 0) return "";
-  const all = overflowed ? `the ${formatCount(size)} seen last` : formatCount(size);
+  const all = overflowed ? `the ${formatCount(size)} most recently active` : formatCount(size);
   return search.value.filters.length === 0 && !search.value.hasText ? all : `${formatCount(matching)} of ${all}`;
 }

@@ -1,6 +1,5 @@
 /**
- * The state of each topic: its last event, and its rate. The number of topics is unbounded, so the page keeps the
- * latest.
+ * The last event of each topic. The number of topics is unbounded, so the page keeps those that were active last.
  *
  * @module
  */
@@ -11,12 +10,9 @@ import type { PageEvent } from "./events/ring.ts";
 import type { Search } from "./events/search.ts";
 import { splitName } from "./format.ts";
 
-/** Number of seconds over which a rate is taken. */
-const RATE_WINDOW_SECONDS = 10;
-
 /**
- * Maximum length of a topic's envelope. Of a longer one, the start of the payload is kept, so that 20,000 of them fit
- * in a tab.
+ * Maximum length of a topic's envelope. A longer one is cut to the start of its payload, so that 20,000 topics fit in
+ * the memory of a tab.
  */
 const MAX_ENVELOPE_CHARACTERS = 4000;
 const TRUNCATED_PAYLOAD_CHARACTERS = 2000;
@@ -24,14 +20,12 @@ const TRUNCATED_PAYLOAD_CHARACTERS = 2000;
 /** The state of one topic. */
 export interface Topic {
   readonly name: string;
-  /** The envelope of its last event. */
+  /** Envelope of the topic's last event. */
   line: string;
-  /** When that was published: ISO 8601, UTC. */
+  /** When the last event was published: ISO 8601, UTC. */
   time: string;
-  /** When that expires, on the clock of `performance.now()`. The topic is then dropped. */
+  /** When the last event expires, on the clock of `performance.now()`. The topic is then dropped. */
   deadline?: number;
-  /** Number of events in the last {@linkcode RATE_WINDOW_SECONDS} seconds, without the present one. */
-  recent: number;
 }
 
 /** The topics of the latest events. */
@@ -40,24 +34,12 @@ export class Topics {
   readonly #topics = new Map<string, Topic>();
   /** The start that similar topics share, by {@linkcode toSimilarityKey}. */
   readonly #sharedStarts = new Map<string, string>();
-  /** Counts of the present second. */
-  #currentCounts = new Map<Topic, number>();
-  /** Counts of the {@linkcode SPARKLINE_SECONDS} before, the oldest first. */
-  readonly #countHistory: Map<Topic, number>[] = [];
-  #now: number;
-  readonly #start: number;
   readonly #maxTopics: number;
-  /** Whether there have been more topics than it keeps. */
+  /** Whether topics have been dropped because there were too many. */
   overflowed = false;
 
-  /**
-   * @param max maximum number of topics
-   * @param now the present second, since 1970
-   */
-  constructor(max: number, now: number) {
-    this.#maxTopics = max;
-    this.#now = now;
-    this.#start = now;
+  constructor(maxTopics: number) {
+    this.#maxTopics = maxTopics;
   }
 
   /** Number of topics. */
@@ -65,21 +47,11 @@ export class Topics {
     return this.#topics.size;
   }
 
-  /** Number of seconds that the rates cover by now. */
-  get windowSeconds(): number {
-    return Math.max(1, Math.min(RATE_WINDOW_SECONDS, this.#now - this.#start));
-  }
-
-  /**
-   * Records an event.
-   *
-   * @param event its topic, time and envelope
-   * @param isLive whether it was received when it was published, so that it counts for the rate
-   */
-  add({ topic: name, time, line, deadline }: PageEvent, isLive: boolean): void {
+  /** Records an event as the last one of its topic, unless the topic has a later one. */
+  add({ topic: name, time, line, deadline }: PageEvent): void {
     let topic = this.#topics.get(name);
     if (topic === undefined) this.#addName(name);
-    if (topic === undefined) topic = { name, line: "", time: "", recent: 0 };
+    if (topic === undefined) topic = { name, line: "", time: "" };
     else this.#topics.delete(name);
     this.#topics.set(name, topic);
     if (time >= topic.time || isInFuture(topic.time)) {
@@ -88,7 +60,6 @@ export class Topics {
       topic.time = time;
       topic.deadline = deadline;
     }
-    if (isLive) this.#currentCounts.set(topic, (this.#currentCounts.get(topic) ?? 0) + 1);
     if (this.#topics.size <= this.#maxTopics) return;
     this.overflowed = true;
     // Drops a tenth at once: to find the oldest topic, a `Map` iterator skips over all deleted entries.
@@ -111,34 +82,17 @@ export class Topics {
     this.#sharedStarts.set(key, shared.slice(0, length));
   }
 
-  /** Returns the length of the start that a topic shares with similar ones, less the word in which they differ. */
+  /** Returns the length of the prefix that a topic shares with similar topics, up to the word in which they differ. */
   getSharedLength(name: string): number {
     const shared = this.#sharedStarts.get(toSimilarityKey(name)) ?? name;
     return shared === name ? 0 : shared.search(/[.:/]?[^.:/]{0,6}$/u);
   }
 
-  /**
-   * Records that time has passed.
-   *
-   * @param now the present second
-   */
-  advance(now: number): void {
-    for (const topic of now > this.#now ? this.#topics.values() : []) {
-      if (topic.deadline !== undefined && topic.deadline <= performance.now()) this.#delete(topic.name);
+  /** Drops the topics whose last event has expired. */
+  dropExpired(): void {
+    for (const { name, deadline } of this.#topics.values()) {
+      if (deadline !== undefined && deadline <= performance.now()) this.#delete(name);
     }
-    for (let elapsed = Math.min(now - this.#now, SPARKLINE_SECONDS + 1); elapsed > 0; elapsed--) {
-      for (const [topic, count] of this.#currentCounts) topic.recent += count;
-      this.#countHistory.push(this.#currentCounts);
-      this.#currentCounts = new Map();
-      for (const [topic, count] of this.#countHistory.at(-1 - RATE_WINDOW_SECONDS) ?? []) topic.recent -= count;
-      if (this.#countHistory.length > SPARKLINE_SECONDS) this.#countHistory.shift();
-    }
-    this.#now = Math.max(now, this.#now);
-  }
-
-  /** Returns the number of live events of a topic in each of the last seconds, the oldest first. */
-  getCountHistory(topic: Topic): number[] {
-    return this.#countHistory.map((counts) => counts.get(topic) ?? 0);
   }
 
   /** Returns the topics that match a search. */
@@ -152,12 +106,7 @@ function toSimilarityKey(name: string): string {
   return `${name.slice(0, 8)} ${splitName(name)[1]}`;
 }
 
-/**
- * Returns the first few of some topics, in a given order.
- *
- * @param length maximum number of topics
- * @param order one of {@linkcode SORT_ORDERS}
- */
+/** Returns the first `length` topics in an order. For thousands of topics, this is faster than sorting them all. */
 export function selectTopTopics(topics: readonly Topic[], length: number, order: TopicOrder): Topic[] {
   let found: Topic[] = [];
   /** The last of the first `length` topics so far. A topic after it cannot be one of them. */
@@ -187,32 +136,11 @@ export type TopicOrder = (a: Topic, b: Topic) => number;
 const byName: TopicOrder = (a, b) => a.name < b.name ? -1 : 1;
 const byTime: TopicOrder = (a, b) => a.time === b.time ? byName(a, b) : a.time < b.time ? 1 : -1;
 
-/** The orders in which topics can be shown. */
-export const SORT_ORDERS: Readonly<Record<string, TopicOrder>> = {
-  rate: (a, b) => b.recent - a.recent || byTime(a, b),
-  seen: byTime,
-  topic: byName,
-};
+/** A column by which the table of topics can be sorted. */
+export type SortColumn = "topic" | "rate" | "age";
 
-/** Number of seconds in a sparkline: its width in its own units. */
-export const SPARKLINE_SECONDS = 60;
-/** Its height, in its own units. */
-export const SPARKLINE_HEIGHT = 16;
-/** Minimum number of events for a bar of full height, so that a single event is a low bar. */
-const MIN_SPARKLINE_SCALE = 4;
-
-/**
- * Draws a sparkline, with a bar for each second.
- *
- * @param counts events in each of the last seconds, the oldest first
- * @returns the path, which is empty if there were no events
- */
-export function formatSparklinePath(counts: readonly number[]): string {
-  const highest = Math.max(MIN_SPARKLINE_SCALE, ...counts);
-  const begin = SPARKLINE_SECONDS - counts.length;
-  return counts.map((count, at) => {
-    if (count === 0) return "";
-    const height = Math.max(1.5, count / highest * SPARKLINE_HEIGHT).toFixed(1);
-    return `M${begin + at} ${SPARKLINE_HEIGHT}v-${height}h1v${height}z`;
-  }).join("");
+/** Returns the order of a column: the first name, the highest rate or the newest event comes first. */
+export function createTopicOrder(column: SortColumn, rates: ReadonlyMap<string, number>): TopicOrder {
+  const byRate: TopicOrder = (a, b) => (rates.get(b.name) ?? 0) - (rates.get(a.name) ?? 0) || byName(a, b);
+  return { topic: byName, rate: byRate, age: byTime }[column];
 }

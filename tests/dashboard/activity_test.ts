@@ -59,3 +59,11 @@ Deno.test("bars are partial before the page was opened, in a gap, and without a 
   const partial = activity.bars(NOW, Infinity).filter(({ isPartial }) => isPartial);
   assert.deepEqual(partial.map(({ since }) => (NOW - since) / 1000), [120, 51, 50, 1, 0]);
 });
+
+Deno.test("a live event counts for its topic when it arrives, even if the hub's clock is years behind", () => {
+  const activity = new Activity(0);
+  activity.add(createEvent("live", 0), true);
+  activity.add(createEvent("stored", 0));
+  const seconds = activity.listRecentSeconds(Date.now() + 1000);
+  assert.deepEqual(seconds.flatMap(({ counts }) => [...counts]), [["a", 1]]);
+});

@@ -1,13 +1,16 @@
 import assert from "node:assert/strict";
 import { formatViewHash, parseViewHash } from "../../lib/dashboard/events/view_hash.ts";
 
-Deno.test("a link keeps the search, the topic and the time", () => {
+Deno.test("a link keeps the search, the topic, the time and the open dialog", () => {
   const views = [
     { search: "", topic: undefined, since: undefined, until: undefined },
     { search: 'a+b & "c"=#%', topic: "session.1:é", since: "2026-12-01T08:00:00.123456789Z", until: undefined },
     { search: "red", topic: undefined, since: undefined, until: "2026-12-01T08:00:00.123456789Z" },
   ];
-  for (const view of views) assert.deepEqual(parseViewHash(formatViewHash(view)), view);
+  const dialogs = { group: "resize", state: "dead", job: "2026-12-01T08:00:00,1+00:00_a", scheduled: "key-1" } as const;
+  for (const view of views) {
+    assert.deepEqual(parseViewHash(formatViewHash({ ...view, ...dialogs })), { ...view, ...dialogs });
+  }
 });
 
 Deno.test("a link can be written by hand", () => {

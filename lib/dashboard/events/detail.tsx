@@ -6,14 +6,15 @@
  */
 import { useState } from "preact/hooks";
 import { formatCount, formatSize, pluralize } from "../format.ts";
+import { canReadHistory } from "../state.ts";
 import { Button, DescriptionList } from "../widgets/controls.tsx";
 import { formatFullPayload, type FullPayload } from "./payload.ts";
 import type { PageEvent } from "./ring.ts";
-import { navigate } from "./view.ts";
+import { formatLink, navigate } from "./view.ts";
 
 /** Number of members that a branch shows at first, and that each click adds. */
 const MEMBERS_PER_PAGE = 100;
-/** Number of members in branches that are open at first. Most payloads have fewer. */
+/** Maximum number of members that a tree shows before the user expands a branch. Most payloads have fewer. */
 const MAX_EXPANDED_MEMBERS = 200;
 /** Maximum length of a text in the tree. */
 const MAX_CHARACTERS = 10_000;
@@ -32,13 +33,15 @@ export function EventDetail({ event: { id, topic, time, line } }: { event: PageE
         <Button onClick={() => navigate({ topic })}>Only this topic</Button>
         <CopyButton label="Copy payload" text={payload.fullText} />
         <CopyButton label="Copy topic" text={topic} />
+        {canReadHistory.value && <CopyButton label="Copy link" text={formatLink({ topic, since: time })} />}
       </p>
       <Payload payload={payload} />
     </div>
   );
 }
 
-function CopyButton({ label, text }: { label: string; text: string }) {
+/** A button that copies a text to the clipboard, and then shows whether that worked. */
+export function CopyButton({ label, text }: { label: string; text: string }) {
   const [displayText, setDisplayText] = useState(label);
   return (
     <Button onClick={async () => setDisplayText(await copyToClipboard(text) ? "Copied" : "Not copied")}>
@@ -49,7 +52,7 @@ function CopyButton({ label, text }: { label: string; text: string }) {
 
 /** Copies a text. Returns whether the browser allowed it. */
 async function copyToClipboard(text: string): Promise<boolean> {
-  // Browsers offer this only to pages from HTTPS or from this machine.
+  // Browsers offer `navigator.clipboard` only to pages from HTTPS or from this machine.
   if (navigator.clipboard) return await navigator.clipboard.writeText(text).then(() => true, () => false);
   const handleCopy = (event: ClipboardEvent) => {
     event.clipboardData?.setData("text/plain", text);
@@ -82,7 +85,7 @@ declare global {
 interface BranchProps {
   /** An object or an array with members. */
   readonly branch: Readonly<Record<string, unknown>>;
-  /** Number of further members that can be in branches that are open at first. */
+  /** Number of members that may still be expanded when the tree is first drawn. All branches share it. */
   readonly expandBudget: { remaining: number };
 }
 
@@ -95,7 +98,7 @@ function Members({ branch, expandBudget }: BranchProps) {
   const names = Object.keys(branch);
   const remaining = names.length - count;
   const showMore = (button: HTMLElement) => {
-    // The focus would start at the top of the page if it went with the button.
+    // The button is about to be removed, and the focus would be lost with it.
     if (remaining <= MEMBERS_PER_PAGE) button.closest("details")?.querySelector("summary")?.focus();
     setCount(count + MEMBERS_PER_PAGE);
   };
@@ -134,7 +137,7 @@ function Branch({ name, branch, expandBudget }: BranchProps & { name: string }) 
       <details open={isOpen} onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
         <summary>
           <span class="key">{name}</span>{" "}
-          <span class="note">{pluralize(count, Array.isArray(branch) ? "item" : "member")}</span>
+          <span class="note">{pluralize(count, Array.isArray(branch) ? "item" : "field")}</span>
         </summary>
         {isOpen && <Members branch={branch} expandBudget={expandBudget} />}
       </details>

@@ -37,7 +37,7 @@ export interface EventPage {
   readonly searchedTo: string | undefined;
 }
 
-/** Some events of the past, and a position among them. */
+/** Pages through the stored events that a selection matches. */
 export class History {
   readonly #readStored: ReadStored;
   readonly #selection: Selection;
@@ -49,8 +49,7 @@ export class History {
   #nextPageStart: SubscribeOptions["from"];
 
   /**
-   * @param readStored source of the events
-   * @param period the first page begins at its start, or else ends at its end. If it has both, all pages are within it
+   * @param period the first page begins at `since`, or else ends at `until`. With both, all pages lie between them
    */
   constructor(readStored: ReadStored, selection: Selection, { since, until }: Period) {
     const [from, to] = this.#bounds = since && until
@@ -67,8 +66,8 @@ export class History {
   }
 
   /**
-   * Reads the next page. That can take long if the events are far apart. So it shows the found ones before the page is
-   * complete.
+   * Reads the next page. That can take long if matches are far apart, so this reports the events found so far before
+   * the page is complete.
    *
    * @param signal ends the reading. The next page then begins after what has been shown
    * @param onPage called with the page, the last time when it is complete
@@ -140,7 +139,7 @@ export class History {
       if (last !== undefined) this.#nextPageStart = { after: last };
       isComplete = isFull || isEnd;
       onPage({ events, isEnd, searchedTo: isComplete ? undefined : this.#pageStart });
-      // For each request, the hub has to find its first event. That must take a third of the time at most.
+      // The hub seeks the first event of each request. Larger requests keep that below a third of the time.
       if (performance.now() - firstResponseAt < 2 * (firstResponseAt - requestedAt)) count *= 2;
     }
   }

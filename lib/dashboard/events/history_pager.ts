@@ -26,12 +26,11 @@ export class HistoryPager {
   readonly text = signal("");
   readonly #read: ReadStored;
   #history: History | undefined;
-  /** Words for that description: the noun for an event, and the bounds of the search. */
+  /** Parts of the page's description: the noun for an event, and words for the bounds of the search. */
   #eventNoun = "";
   #periodSuffix = "";
   #readController = new AbortController();
 
-  /** @param read source of the events */
   constructor(read: ReadStored) {
     this.#read = read;
   }
@@ -39,8 +38,8 @@ export class HistoryPager {
   /** Shows the first page of a period, or the last one if the period has no start. */
   show(period: Period, selection: Selection): void {
     this.#history = new History(this.#read, selection, period);
-    this.#eventNoun = selection.filters.includes(">") && selection.texts.length === 0 ? "event" : "event that matches";
-    this.#periodSuffix = period.since !== undefined && period.until !== undefined ? " in this time" : "";
+    this.#eventNoun = selection.filters.includes(">") && selection.texts.length === 0 ? "event" : "matching event";
+    this.#periodSuffix = period.since !== undefined && period.until !== undefined ? " in this period" : "";
     this.loadPage(period.since === undefined ? "earlier" : "later");
   }
 
@@ -51,7 +50,7 @@ export class HistoryPager {
     this.events.value = [];
   }
 
-  /** Stops the search. The next one continues there. */
+  /** Stops the search. The next search continues where this one stopped. */
   stop(): void {
     this.#readController.abort();
   }
@@ -63,7 +62,7 @@ export class HistoryPager {
     let size = 0;
     try {
       await this.#history?.[direction](readController.signal, (page) => {
-        // Until there are events, the page before stays. While more are found, the user may scroll.
+        // The old page stays until the first match. Only that match resets the scroll position.
         if (page.events.length > size) this.events.value = [...page.events];
         if (page.events.length > 0 && size === 0) this.pageChange.value = { direction };
         size = page.events.length;
@@ -71,14 +70,14 @@ export class HistoryPager {
         this.text.value = `${text}…`;
       });
     } catch (error) {
-      text = `The hub cannot show them: ${errorMessage(error)}.`;
+      text = `Cannot load stored events: ${errorMessage(error)}.`;
     }
     if (readController !== this.#readController) return;
     this.text.value = text;
     this.isReading.value = false;
   }
 
-  /** Ends the present reading, so that another one can begin. */
+  /** Aborts the running search, and returns the controller for the next one. */
   #restartRead(): AbortController {
     this.stop();
     this.text.value = "Reading…";
@@ -93,7 +92,7 @@ export class HistoryPager {
       ? "No event so far"
       : `${pluralize(events.length, "event")}, from ${formatEventTime(first.time)} to ${formatEventTime(last.time)}`;
     if (searchedTo !== undefined) {
-      return `${found}; searched ${direction === "earlier" ? "back" : "on"} to ${formatEventTime(searchedTo)}`;
+      return `${found}; searched ${direction === "earlier" ? "back" : "forward"} to ${formatEventTime(searchedTo)}`;
     }
     return isEnd ? `${found}. There is no ${direction} one${this.#periodSuffix}.` : found;
   }

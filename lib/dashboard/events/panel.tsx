@@ -17,9 +17,9 @@ import type { PageEvent } from "./ring.ts";
 import { MAX_ROWS } from "./tail.ts";
 import { LIVE_PERIOD, navigate, selectedTopic } from "./view.ts";
 
-const KEYBOARD_HINT = "Arrow keys walk through them, Enter opens one.";
+const KEYBOARD_HINT = "Use the arrow keys to move; Enter opens an event.";
 
-/** The panel. */
+/** The panel that lists events. */
 export function EventsPanel() {
   const topic = selectedTopic.value;
   const bar = (
@@ -27,7 +27,7 @@ export function EventsPanel() {
       {topic !== undefined && (
         <Button
           id="chosen"
-          aria-description="Shows the events of all topics"
+          aria-description="Clears the topic, and shows the events of all topics"
           onClick={() => navigate({ topic: undefined })}
         >
           <TruncatedName name={topic} shared={topics.getSharedLength(topic)} />
@@ -48,8 +48,8 @@ function TailToolbar() {
   const isPaused = tail.isPaused.value;
   const dropped = tail.droppedCount.value;
   const limit = dropped === 0
-    ? `Up to ${formatCount(MAX_ROWS)} are kept`
-    : `Dropped before them: ${formatCount(dropped)}`;
+    ? `The newest ${formatCount(MAX_ROWS)} are kept`
+    : `Older ones dropped: ${formatCount(dropped)}`;
   return (
     <>
       <span class="tools">
@@ -57,7 +57,7 @@ function TailToolbar() {
         <Button onClick={() => tail.clear()}>Clear</Button>
       </span>
       <p id="tail-state" class="row note">
-        {isPaused && `Paused; ${formatCount(tail.queuedCount.value)} waiting. ${limit}.`}
+        {isPaused && `Paused; ${pluralize(tail.queuedCount.value, "new event")}. ${limit}.`}
       </p>
       <span class="unseen" role="status">{isPaused ? "Paused" : "Live"}</span>
     </>
@@ -65,8 +65,8 @@ function TailToolbar() {
 }
 
 /**
- * New events come in at the top. They would move the rows that the user reads, so scrolling or opening a row pauses the
- * tail.
+ * The list of live events. New ones come in at the top and would move the rows that the user reads, so scrolling or
+ * opening a row pauses the tail.
  */
 function TailList() {
   const viewport = useViewport();
@@ -111,13 +111,13 @@ function HistoryList() {
     scroller?.scrollTo(0, pageChange?.direction === "earlier" ? scroller.scrollHeight : 0);
   }, [pageChange]);
   return (
-    <Scroller id="past" label={`Events of the past, oldest first. ${KEYBOARD_HINT}`} viewport={viewport}>
+    <Scroller id="past" label={`Stored events, oldest first. ${KEYBOARD_HINT}`} viewport={viewport}>
       <ol id="past">{historyPager.events.value.map((event) => <Row key={event.id} event={event} />)}</ol>
     </Scroller>
   );
 }
 
-/** A row of the tail gets another event when the list moves, and closes then. New rows take a browser far more time. */
+/** One event. The tail reuses its rows, which is far faster than creating them; a row closes when its event changes. */
 function Row({ event, onOpen }: { event: PageEvent; onOpen?: () => void }) {
   const [opened, setOpened] = useState<PageEvent>();
   const isOpen = opened === event;

@@ -7,10 +7,10 @@ import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { JsonText, parseExactJson, parseJson } from "../../platform/encoding/json.ts";
 import { decodeEnvelopePayload, parseEnvelope } from "../../protocols/hub/envelope.ts";
 
-/** Usual maximum of characters of a payload on its line. */
+/** Default for the maximum length of a one-line preview. */
 const MAX_PREVIEW_CHARACTERS = 300;
 /**
- * Maximum characters of JSON that is shown with spaces on its line. With spaces, deeply nested JSON would grow to many
+ * Maximum length of JSON that a preview formats with spaces. With spaces, deeply nested JSON would grow to many
  * times its size.
  */
 const MAX_SPACED_JSON_CHARACTERS = 4000;
@@ -23,15 +23,15 @@ const MAX_NUMBER_ENVELOPE_CHARACTERS = 4000;
 interface DecodedPayload {
   /** The payload as text; `undefined` if it is not UTF-8. */
   readonly text?: string;
-  /** Its bytes, where the envelope has them. */
+  /** The payload's bytes, if the envelope holds it as bytes. */
   readonly bytes?: Uint8Array;
-  /** Its JSON value, or a `JsonText`; `undefined` if it is not JSON. */
+  /** The payload's JSON value, or a `JsonText`; `undefined` if it is not JSON. */
   readonly value?: unknown;
 }
 
 /** A payload as the page shows it in full. */
 export interface FullPayload {
-  /** Its JSON value; `undefined` if it is not JSON. */
+  /** The payload's JSON value; `undefined` if it is not JSON. */
   readonly value?: unknown;
   /** The text to show, shortened if it is long. */
   readonly displayText: string;
@@ -79,8 +79,8 @@ export function formatFullPayload(line: string): FullPayload {
 }
 
 /**
- * Returns the value of a payload that is a decimal number of up to 15 digits before its point. A longer one is rather
- * an id, and the ticks of an axis could not be counted exactly.
+ * Returns the value of a payload that is a decimal number of up to 15 digits before its point. A longer number is
+ * probably an id, and the ticks of an axis could not be counted exactly.
  *
  * @param line the event's envelope
  */

@@ -11,15 +11,15 @@ export interface PageEvent {
   readonly topic: string;
   /** Time of publication: ISO 8601, UTC. */
   readonly time: string;
-  /** Its envelope, as the hub sent it. */
+  /** The event's envelope, as the hub sent it. */
   readonly line: string;
-  /** When it expires, on the clock of `performance.now()`. */
+  /** When the event expires, on the clock of `performance.now()`. */
   readonly deadline?: number;
 }
 
 /** An event that has been received. */
 export interface SequencedEvent extends PageEvent {
-  /** Number of events received before it. */
+  /** Number of events that the page received before this one. */
   readonly order: number;
 }
 
@@ -31,7 +31,6 @@ export class EventRing<Item extends PageEvent = SequencedEvent> {
   readonly #maxCharacters: number;
 
   /**
-   * @param maxItems maximum number of events
    * @param maxCharacters maximum length of all envelopes; a longer one is kept alone
    */
   constructor(maxItems: number, maxCharacters: number) {
@@ -49,7 +48,7 @@ export class EventRing<Item extends PageEvent = SequencedEvent> {
     return this.#add(event, this.#items.length);
   }
 
-  /** Does the same, but puts the event before those with a later date. */
+  /** Adds an event before those with a later date. Returns how many events it dropped to make room. */
   insertByDate(event: Item): number {
     return this.#add(event, this.#items.findLastIndex(({ time }) => time <= event.time) + 1);
   }

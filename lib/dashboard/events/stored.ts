@@ -9,14 +9,14 @@ import { createUrlTransport } from "../../backends/hub/transport.ts";
 import type { SubscribeOptions } from "../../core/bus/bus.ts";
 import type { PageEvent } from "./ring.ts";
 
-/** Some events of a bus. */
+/** A request for stored events. */
 export interface StoredRequest {
   /** Filters, of which an event must match one. */
   readonly filters: readonly string[];
-  /** Where they begin. */
+  /** Position of the first event. */
   readonly from: SubscribeOptions["from"];
   /**
-   * The time at which they end.
+   * Only events before this time are read.
    *
    * @default now
    */
@@ -28,7 +28,7 @@ export interface StoredRequest {
    */
   readonly texts?: readonly string[];
   /**
-   * Called during such a search with the time that it has reached: first that of the first event, then once a second.
+   * Called during a search for `texts` with the time that the hub has reached: at the first event, then once a second.
    */
   readonly onProgress?: (time: string) => void;
 }
@@ -43,10 +43,8 @@ export type ReadStored = (
 /**
  * Reads events in the order of the bus. If the connection closes, it connects again and goes on.
  *
- * @param request which events
  * @param onEvent called with each event; returns whether it wants more
- * @param signal ends the reading
- * @returns whether `onEvent` has had the last of them
+ * @returns whether `onEvent` has received all requested events
  * @throws {BusError} If the hub refuses: the bus keeps no events, or the user may not read them.
  */
 export async function readStored(

@@ -13,7 +13,7 @@ import type { ReadStored } from "./stored.ts";
 export const MAX_ROWS = 1000;
 /** Maximum number of received events that a new search is applied to. */
 const MAX_RECENT_EVENTS = 3000;
-/** Maximum length of their envelopes. */
+/** Maximum total length of the envelopes in the queue, and of those kept for a new search. */
 const MAX_CHARACTERS = 8_000_000;
 /** Number of stored events that a search adds. */
 const MAX_STORED_MATCHES = 100;
@@ -21,7 +21,7 @@ const MAX_STORED_MATCHES = 100;
 const MAX_SEARCHED_EVENTS = 5000;
 /** Time between two frames that change the list, in milliseconds. */
 const RENDER_INTERVAL_MS = 200;
-/** The same in a burst, which replaces all rows in view each time. A busy browser would drop frames. */
+/** Time between two updates of the list in a burst, in milliseconds. Each update then replaces all visible rows. */
 const BURST_RENDER_INTERVAL_MS = 500;
 /** Number of new events in one frame that count as a burst. */
 const BURST_THRESHOLD_EVENTS = 25;
@@ -47,7 +47,7 @@ export class Tail {
   /** Ids of the stored events in the list. If the page receives one of them as well, the tail skips it. */
   readonly #storedIds = new Set<string | undefined>();
   #matches: Selection["matches"] = () => true;
-  /** Number of events received: so far, and before the pause. */
+  /** Number of events received so far. `#pausedAt` is that number at the start of the pause. */
   #count = 0;
   #pausedAt = Infinity;
   #dropped = 0;
@@ -57,12 +57,11 @@ export class Tail {
     () => this.#isBurst ? BURST_RENDER_INTERVAL_MS : RENDER_INTERVAL_MS,
   );
 
-  /** @param read source of the stored events */
   constructor(read: ReadStored) {
     this.#read = read;
   }
 
-  /** Number of events that are shown, or wait. */
+  /** Number of events in the list and in the queue. */
   get size(): number {
     return this.events.value.length + this.queuedCount.value;
   }
@@ -79,7 +78,6 @@ export class Tail {
   /**
    * Shows only the events that match, among the latest and from now on.
    *
-   * @param matches selects them
    * @param willRead whether {@linkcode readStored} follows
    */
   filter(matches: Selection["matches"], willRead: boolean): void {
@@ -100,9 +98,8 @@ export class Tail {
   /**
    * Adds the last stored events that match. If the hub refuses, the list stays as it is.
    *
-   * @param candidateFilters filters of the topics that probably have some, however long ago
+   * @param candidateFilters filters of the topics that probably have matching events, however old
    * @param hasText whether to search the last events of the other topics, too
-   * @param signal ends the reading
    */
   async readStored(selection: Selection, candidateFilters: readonly string[], hasText: boolean, signal: AbortSignal) {
     const reads = [this.#readLast({ ...selection, filters: candidateFilters }, MAX_STORED_MATCHES, signal)];

@@ -1,7 +1,6 @@
 /// <reference lib="dom" />
 /**
- * Which events the page shows: those that match a search, of one topic or all, the latest or those of the past. The URL
- * has this choice, too.
+ * The view of the page: which events it lists, and which dialog is open. The URL holds the view, for sharing.
  *
  * @module
  */
@@ -18,11 +17,16 @@ export const LIVE_PERIOD: Period = { since: undefined, until: undefined };
 export const view = signal(parseViewHash(location.hash));
 addEventListener("popstate", () => view.value = parseViewHash(location.hash));
 
+const since = computed(() => view.value.since);
+const until = computed(() => view.value.until);
+/** The period of the listed events. It stays the same object when a dialog opens, so the list is not read again. */
+export const period = computed((): Period => ({ since: since.value, until: until.value }));
+
 /** The only topic whose events are listed, if there is one. */
 export const selectedTopic = computed(() => view.value.topic);
-/** The text of the search active. A link may have an invalid one. */
+/** The text of the active search; empty if the URL holds an invalid search. */
 export const searchText = computed(() => findSearchError(view.value.search) === undefined ? view.value.search : "");
-/** The search active. */
+/** The active search. */
 export const search = computed(() => parseSearch(searchText.value));
 /** Whether a search or a topic is chosen. */
 export const isFiltered = computed(() => searchText.value !== "" || selectedTopic.value !== undefined);
@@ -37,17 +41,23 @@ export const selection = computed((): Selection => {
   };
 });
 
-/** Changes the view. The browser can go back to the one before. */
+/** Changes the view, with a new entry in the browser's history, so that Back undoes the change. */
 export function navigate(change: Partial<View>): void {
   history.pushState(null, "", formatViewHash({ ...view.value, ...change }));
   view.value = parseViewHash(location.hash);
 }
 
-/** Changes the search. The browser's history has no entry for each key that the user types. */
-export function setSearch(text: string): void {
-  if (text === view.value.search) return;
-  view.value = { ...view.value, search: text };
-  history.replaceState(null, "", formatViewHash(view.value));
+/** Changes the view without a new entry in the browser's history, as for each key that the user types. */
+export function replaceView(change: Partial<View>): void {
+  const changed = { ...view.value, ...change };
+  if (formatViewHash(changed) === formatViewHash(view.value)) return;
+  view.value = changed;
+  history.replaceState(null, "", formatViewHash(changed));
+}
+
+/** Returns the URL of a view. It leaves out the query and the credentials of the page's URL, which may hold a token. */
+export function formatLink(view: Partial<View>): string {
+  return location.origin + location.pathname + formatViewHash(view);
 }
 
 /** Returns why a text is not a search; `undefined` if it is one. */

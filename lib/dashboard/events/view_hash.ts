@@ -1,16 +1,17 @@
 /**
- * The view of the page as the end of its URL, so that a link shows the same view:
- * `#search=red&topic=color.wall&since=2026-12-01T08:00:00.000Z`.
+ * The view of the page as the hash of its URL, so that a link shows the same view:
+ * `#search=red&topic=color.wall&since=2026-12-01T08:00:00.000Z`, or `#group=resize&job=ID`.
  *
  * @module
  */
+import { JOB_STATES, type JobState } from "../../core/work/work.ts";
 import { parseTime } from "../../platform/time/parse.ts";
 
-/** The time of the listed events: ISO 8601, UTC. The latest events, as they are published, have neither member. */
+/** The period of the listed events: ISO 8601, UTC. For live events, both times are `undefined`. */
 export interface Period {
-  /** The time from which on the page shows events. */
+  /** Start of the period, inclusive. */
   readonly since: string | undefined;
-  /** The time before which they end. */
+  /** End of the period, exclusive. */
   readonly until: string | undefined;
 }
 
@@ -18,15 +19,19 @@ export interface Period {
 export interface View extends Period {
   /** The text of the search field. */
   readonly search: string;
-  /** The only topic of which it shows events, if there is one. */
+  /** The only topic whose events are listed, if the user has chosen one. */
   readonly topic: string | undefined;
+  /** The work group whose dialog is open. */
+  readonly group: string | undefined;
+  /** The state of the jobs that the group's dialog lists; `undefined` for the recent jobs. */
+  readonly state: JobState | undefined;
+  /** Id of the job that the group's dialog shows. */
+  readonly job: string | undefined;
+  /** Id of the scheduled event whose dialog is open. */
+  readonly scheduled: string | undefined;
 }
 
-/**
- * Reads the end of a URL. A time that cannot be read counts as none. `10m` stands for ten minutes ago.
- *
- * @param hash the end, from its # on
- */
+/** Parses the hash of a URL, with its `#`. An invalid time or state is ignored. `10m` stands for ten minutes ago. */
 export function parseViewHash(hash: string): View {
   const parameters = new URLSearchParams(hash.slice(1));
   return {
@@ -34,12 +39,16 @@ export function parseViewHash(hash: string): View {
     topic: parameters.get("topic") || undefined,
     since: parseTime(parameters.get("since") ?? ""),
     until: parseTime(parameters.get("until") ?? ""),
+    group: parameters.get("group") || undefined,
+    state: JOB_STATES.find((state) => state === parameters.get("state")),
+    job: parameters.get("job") || undefined,
+    scheduled: parameters.get("scheduled") || undefined,
   };
 }
 
-/** Formats the end of a URL: the inverse of {@linkcode parseViewHash}. */
-export function formatViewHash({ search, topic, since, until }: View): string {
+/** Formats the hash of a URL: the inverse of {@linkcode parseViewHash}. */
+export function formatViewHash(view: Partial<View>): string {
   const parameters = new URLSearchParams();
-  for (const [name, value] of Object.entries({ search, topic, since, until })) if (value) parameters.set(name, value);
+  for (const [name, value] of Object.entries(view)) if (value) parameters.set(name, value);
   return `#${parameters}`;
 }

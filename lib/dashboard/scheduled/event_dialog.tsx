@@ -9,6 +9,7 @@ import type { DelayedSummary } from "../../protocols/hub/delayed_page.ts";
 import { formatEnvelope } from "../../protocols/hub/envelope.ts";
 import { Payload } from "../events/detail.tsx";
 import { formatFullPayload } from "../events/payload.ts";
+import { navigate } from "../events/view.ts";
 import { formatFullTime, formatRelativeTime } from "../format.ts";
 import { usePoll } from "../poll.ts";
 import { connection, currentTime } from "../state.ts";
@@ -17,30 +18,36 @@ import { Button, DescriptionList, Dialog } from "../widgets/controls.tsx";
 /** Time between two requests for the event, in milliseconds. It may be published or replaced meanwhile. */
 const POLL_INTERVAL_MS = 3000;
 
-/** The dialog. It closes once the user has cancelled the event. */
-export function EventDialog({ summary, onClose }: { summary: DelayedSummary; onClose(): void }) {
-  const { id, topic, cron, tz } = summary;
-  const { value, error } = usePoll(() => readEvent(id), (event) => event === "gone" ? Infinity : POLL_INTERVAL_MS);
+/** Number of recurring events in one request, when the dialog looks for the schedule of its event. */
+const PAGE_SIZE = 100;
+
+const GONE = "This event has been published or cancelled, or your token may not see it.";
+
+/** The dialog. `summary` is the event's row in the panel, which an event that a link names may not have. */
+export function EventDialog({ id, summary }: { id: string; summary: DelayedSummary | undefined }) {
+  const getIntervalMs = (event: unknown) => event === "gone" ? Infinity : POLL_INTERVAL_MS;
+  const { value, error } = usePoll(() => readEvent(id, summary), getIntervalMs);
+  const close = () => navigate({ scheduled: undefined });
   const [cancelError, setCancelError] = useState<string>();
   const cancel = async () => {
     try {
-      if (await connection.later.cancel(id)) onClose();
-      else setCancelError("Too late: the event is due, or was cancelled before.");
+      if (await connection.later.cancel(id)) close();
+      else setCancelError("Cannot cancel the event: it has already been published or cancelled.");
     } catch (error) {
       setCancelError(errorMessage(error));
     }
   };
   const event = value === "gone" ? undefined : value;
-  const problem = cancelError ?? (value === "gone" ? "The event has been published or cancelled." : error);
-  const { time } = event ?? summary;
-  const due = `${formatFullTime(time)} (${formatRelativeTime(time, currentTime.value)})`;
-  const facts = cron === undefined ? { due, id } : { schedule: `${cron} (${tz})`, "next run": due, id };
+  const problem = cancelError ?? (value === "gone" ? GONE : error);
+  const { topic = "Scheduled event", time, cron, tz } = event ?? summary ?? {};
+  const due = time && `${formatFullTime(time)} (${formatRelativeTime(time, currentTime.value)})`;
+  const facts = cron === undefined ? { ...due && { due }, id } : { schedule: `${cron} (${tz})`, "next run": due, id };
   return (
-    <Dialog id="scheduled-event" title={topic} onClose={onClose}>
+    <Dialog id="scheduled-event" title={topic} onClose={close}>
       <div class="detail">
         <DescriptionList facts={[...Object.entries(facts), ...Object.entries(event?.headers ?? {})]} />
         <p class="line">
-          {value !== "gone" && (
+          {event && (
             <Button class="bad" onClick={cancel}>
               {cron === undefined ? "Cancel event" : "Cancel all future runs"}
             </Button>
@@ -53,9 +60,19 @@ export function EventDialog({ summary, onClose }: { summary: DelayedSummary; onC
   );
 }
 
-async function readEvent(id: string) {
+async function readEvent(id: string, summary: DelayedSummary | undefined) {
   const event = await connection.later.read(id);
   if (event === undefined) return "gone";
-  const { topic, payload, time, headers } = event;
-  return { time, headers, payload: formatFullPayload(formatEnvelope({ topic, payload, headers })) };
+  const { topic, time, payload, headers } = event;
+  const { cron, tz } = summary ?? await findRecurringEvent(id, topic) ?? {};
+  return { topic, time, cron, tz, headers, payload: formatFullPayload(formatEnvelope({ topic, payload, headers })) };
+}
+
+/** Looks an event up in the hub's list, since only the list has schedules. */
+async function findRecurringEvent(id: string, topic: string): Promise<DelayedSummary | undefined> {
+  for (let offset = 0;; offset += PAGE_SIZE) {
+    const { events } = await connection.later.listPage({ kind: "recurring", topic, offset, limit: PAGE_SIZE });
+    const found = events.find((event) => event.id === id);
+    if (found !== undefined || events.length < PAGE_SIZE) return found;
+  }
 }

@@ -7,11 +7,12 @@ import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { DelayedPageQuery, DelayedSummary } from "../../protocols/hub/delayed_page.ts";
 import { toSingleLine } from "../events/payload.ts";
+import { navigate, view } from "../events/view.ts";
 import { formatCount, formatFullTime, formatRelativeTime, formatSize } from "../format.ts";
 import { useDebounced, usePoll } from "../poll.ts";
 import { connection, currentTime } from "../state.ts";
-import { Button, NO_AUTOCORRECT, Panel, RadioGroup, TruncatedName } from "../widgets/controls.tsx";
-import { Scroller } from "../widgets/scroller.tsx";
+import { Button, NameCell, NO_AUTOCORRECT, Panel, RadioGroup } from "../widgets/controls.tsx";
+import { Scroller, useStableOrder } from "../widgets/scroller.tsx";
 import { EventDialog } from "./event_dialog.tsx";
 
 /** Time between two requests for the page, in milliseconds. */
@@ -26,18 +27,21 @@ export function Scheduled() {
   const [typedText, setTypedText] = useState("");
   const topic = useDebounced(typedText.trim());
   const [offset, setOffset] = useState(0);
-  const [openEvent, setOpenEvent] = useState<DelayedSummary>();
+  const openId = view.value.scheduled;
   const { value: page, error } = usePoll(
     () => connection.later.listPage({ kind: kind.value, topic, offset, limit: PAGE_SIZE }),
     () => POLL_INTERVAL_MS,
-    [kind.value, topic, offset, openEvent],
+    [kind.value, topic, offset, openId],
   );
   const { delayed = 0, recurring = 0, matching = 0, events = [] } = page ?? {};
   const lastOffset = Math.max(0, Math.ceil(matching / PAGE_SIZE) - 1) * PAGE_SIZE;
   useLayoutEffect(() => setOffset(0), [kind.value, topic]);
   // The last page disappears when enough events have been published.
   useLayoutEffect(() => setOffset((offset) => Math.min(offset, lastOffset)), [lastOffset]);
-  if (delayed + recurring === 0 && openEvent === undefined) return null;
+  const rows = useStableOrder("scheduled", events, "id");
+  // Before the first response, the user may have to enter a token, which a modal dialog would prevent.
+  const isOpen = openId !== undefined && (page ?? error) !== undefined;
+  if (delayed + recurring === 0 && !isOpen) return null;
 
   const kinds = [
     ["all", "All"],
@@ -50,7 +54,7 @@ export function Scheduled() {
       <input
         type="text"
         aria-label="Find scheduled events"
-        placeholder="Topic or filter"
+        placeholder="Search by topic or topic filter"
         value={typedText}
         onInput={({ currentTarget }) => setTypedText(currentTarget.value)}
         {...NO_AUTOCORRECT}
@@ -61,7 +65,7 @@ export function Scheduled() {
   return (
     <Panel id="scheduled" title="Scheduled" toolbar={toolbar}>
       {error && <p class="bar bad" role="status">{error}</p>}
-      <Scroller key={offset} id="scheduled" label="Scheduled events. Arrow keys walk through them, Enter opens one.">
+      <Scroller key={offset} id="scheduled" label="Scheduled events. Use the arrow keys to move; Enter opens an event.">
         <table>
           <thead>
             <tr>
@@ -71,13 +75,11 @@ export function Scheduled() {
               <th class="number due">Due</th>
             </tr>
           </thead>
-          <tbody id="scheduled">
-            {events.map((event) => <Row key={event.id} event={event} onOpen={() => setOpenEvent(event)} />)}
-          </tbody>
+          <tbody id="scheduled">{rows.map((event) => <Row key={event.id} event={event} />)}</tbody>
         </table>
         <p class="empty">{matching === 0 && "No scheduled event matches."}</p>
       </Scroller>
-      {openEvent && <EventDialog summary={openEvent} onClose={() => setOpenEvent(undefined)} />}
+      {isOpen && <EventDialog key={openId} id={openId} summary={events.find(({ id }) => id === openId)} />}
     </Panel>
   );
 }
@@ -91,26 +93,22 @@ function Pager({ offset, count, onMove }: { offset: number; count: number; onMov
         {formatCount(offset + 1)}–{formatCount(end)} of {formatCount(count)}
       </span>
       <Button
-        aria-label="Due sooner"
+        aria-label="Previous page"
         aria-disabled={!hasPrevious}
         onClick={() => hasPrevious && onMove(offset - PAGE_SIZE)}
       >
         ‹
       </Button>
-      <Button aria-label="Due later" aria-disabled={!hasNext} onClick={() => hasNext && onMove(end)}>›</Button>
+      <Button aria-label="Next page" aria-disabled={!hasNext} onClick={() => hasNext && onMove(end)}>›</Button>
     </span>
   );
 }
 
-function Row({ event, onOpen }: { event: DelayedSummary; onOpen(): void }) {
-  const { topic, time, cron, tz } = event;
+function Row({ event }: { event: DelayedSummary }) {
+  const { id, topic, time, cron, tz } = event;
   return (
-    <tr onClick={onOpen}>
-      <th scope="row">
-        <button type="button" tabindex={-1} aria-label={topic} aria-haspopup="dialog">
-          <TruncatedName name={topic} />
-        </button>
-      </th>
+    <tr onClick={() => navigate({ scheduled: id })}>
+      <NameCell name={topic} aria-haspopup="dialog" />
       <td class="code cut minor">{formatPreview(event)}</td>
       {cron === undefined ? <td class="note">once</td> : <td class="code cut" title={`${cron} (${tz})`}>{cron}</td>}
       <td class="number" title={formatFullTime(time)}>

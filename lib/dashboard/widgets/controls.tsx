@@ -4,8 +4,7 @@
  *
  * @module
  */
-import type { Signal } from "@preact/signals";
-import type { ComponentChildren, ComponentProps } from "preact";
+import type { AriaAttributes, ComponentChildren, ComponentProps } from "preact";
 import { useId, useLayoutEffect, useRef } from "preact/hooks";
 import { splitName } from "../format.ts";
 
@@ -39,6 +38,17 @@ export function TruncatedName({ name, shared = 0, class: className = "" }: Trunc
   );
 }
 
+/** The first cell of a row that the user can choose. The arrow keys of a scroller move the focus to its button. */
+export function NameCell({ name, shared, ...button }: TruncatedNameProps & AriaAttributes) {
+  return (
+    <th scope="row">
+      <Button tabindex={-1} aria-label={name} {...button}>
+        <TruncatedName name={name} shared={shared} />
+      </Button>
+    </th>
+  );
+}
+
 /** A list of names and their values. */
 export function DescriptionList({ facts }: { facts: readonly (readonly [ComponentChildren, ComponentChildren])[] }) {
   return (
@@ -57,7 +67,8 @@ interface RadioGroupProps<Value> {
   readonly id?: string;
   readonly legend: string;
   readonly options: readonly (readonly [Value, label: string])[];
-  readonly selected: Signal<Value>;
+  /** Holds the selected value, as a signal does. */
+  readonly selected: { value: Value };
 }
 
 /** A row of radio buttons. */

@@ -23,7 +23,7 @@ interface PlotProps {
   readonly id: string;
   readonly label: string;
   readonly data: uPlot.AlignedData;
-  /** Called once. */
+  /** Returns the options of the plot. It is called once, when the plot is created. */
   createOptions(): PlotOptions;
 }
 

@@ -6,18 +6,18 @@
  * @module
  */
 import type { ComponentChildren, RefObject } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
 /** Selects the button of each row. */
 const ROW_SELECTOR = 'button[tabindex="-1"]';
-/** Height of a row until there is one, in pixels. */
+/** Assumed height of a row while the list is empty, in pixels. */
 const DEFAULT_ROW_HEIGHT_PX = 24;
 /** Number of rows above and below those in view, for the arrow keys. */
 const OVERSCAN_ROWS = 3;
 
 /** The rows that a long list has to draw, since a frame has no time for thousands. */
 export interface Viewport {
-  /** For the {@linkcode Scroller}. */
+  /** The element that scrolls, which the {@linkcode Scroller} sets. */
   readonly ref: RefObject<HTMLDivElement | null>;
   /** Index of the first row, and of the row after the last. */
   readonly start: number;
@@ -49,6 +49,36 @@ export function useViewport(): Viewport {
     return () => observer.disconnect();
   }, []);
   return { ref, start, end, rowHeight, measure };
+}
+
+/** Options of {@linkcode useStableOrder}. */
+interface StableOrderOptions {
+  /** Values that the user chooses, such as the sort column. A change of one applies the new order at once. */
+  readonly resetOn?: readonly unknown[];
+  /** Whether a row also stays in place if it is no longer among the given ones. */
+  readonly keepsMissing?: boolean;
+}
+
+/**
+ * Returns the rows to draw in a {@linkcode Scroller}. While the pointer or the keyboard's focus is in it, the rows keep
+ * their order and new ones are added at the end, so that a click hits the row that the user aimed at.
+ *
+ * @param id the `id` of the scroller
+ * @param key the property that identifies a row
+ */
+export function useStableOrder<Row>(
+  id: string,
+  rows: readonly Row[],
+  key: keyof Row,
+  { resetOn = [], keepsMissing = false }: StableOrderOptions = {},
+): Row[] {
+  const drawn = useMemo(() => new Map<unknown, Row>(), resetOn);
+  const scroller = document.getElementById(`${id}-scroller`);
+  if (!scroller?.matches(":hover") && !scroller?.querySelector(":focus-visible")) drawn.clear();
+  const currentKeys = new Set<unknown>(rows.map((row) => row[key]));
+  for (const drawnKey of drawn.keys()) if (!keepsMissing && !currentKeys.has(drawnKey)) drawn.delete(drawnKey);
+  for (const row of rows) drawn.set(row[key], row);
+  return [...drawn.values()];
 }
 
 interface ScrollerProps {
@@ -88,16 +118,10 @@ export function Scroller({ id, label, viewport, onMove, children }: ScrollerProp
     // Preact draws the rows in a microtask.
     await Promise.resolve();
     const rows = [...scroller.querySelectorAll<HTMLElement>(ROW_SELECTOR)];
-    const focusedIndex = rows.findIndex((row) => row === focused);
-    const targetIndex = key === "Home"
-      ? 0
-      : key === "End"
-      ? Infinity
-      : key === "ArrowDown"
-      ? focusedIndex + 1
-      : focusedIndex - 1;
-    if (targetIndex >= 0) onMove?.();
-    (rows[Math.min(targetIndex, rows.length - 1)] ?? scroller).focus();
+    const index = rows.findIndex((row) => row === focused);
+    const targets: Record<string, number> = { Home: 0, End: Infinity, ArrowDown: index + 1, ArrowUp: index - 1 };
+    if (targets[key] >= 0) onMove?.();
+    (rows[Math.min(targets[key], rows.length - 1)] ?? scroller).focus();
   };
 
   const region = { id: `${id}-scroller`, role: "region", "aria-label": label, tabindex: 0 } as const;

@@ -10,18 +10,18 @@ import { pluralize } from "../format.ts";
 import { connection } from "../state.ts";
 
 /** The actions on jobs, with the words that report them. */
-const ACTION_LABELS = { cancel: "cancelled", retry: "to be tried again", drop: "dropped" } as const;
+const ACTION_LABELS = { cancel: "cancelled", retry: "queued for retry", drop: "dropped" } as const;
 
 /** An action on jobs. */
 export type OperatorAction = keyof typeof ACTION_LABELS;
 
-/** Number of actions so far. After each, the page asks for the groups and jobs at once. */
+/** Number of actions so far. Each change makes the page request the groups and jobs without waiting. */
 export const actionCount = signal(0);
 
 /** Pauses or resumes a group. Returns the outcome or the error, as a text. */
 export function togglePause({ name, paused }: GroupStatus): Promise<string> {
   const request = paused ? connection.groups.resume(name) : connection.groups.pause(name);
-  return awaitOutcome(request.then(() => paused ? "Resumed" : "Paused: running jobs go on"));
+  return awaitOutcome(request.then(() => paused ? "Resumed" : "Paused. Running jobs continue, and no new job starts."));
 }
 
 /** Changes some jobs, or all dead ones. Returns the outcome or the error, as a text. */

@@ -4,54 +4,79 @@
  *
  * @module
  */
-import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { formatGroupLimits, RECENT_STATES } from "../../core/work/format.ts";
 import { type GroupStatus, JOB_STATES, type JobState, type ListedJob } from "../../core/work/work.ts";
 import { MAX_SEARCH_TERM_LENGTH } from "../../protocols/hub/envelope.ts";
 import { toSingleLine } from "../events/payload.ts";
+import { replaceView, view } from "../events/view.ts";
 import { formatCount, formatEventTime, pluralize } from "../format.ts";
 import { useDebounced, usePoll } from "../poll.ts";
 import { connection } from "../state.ts";
 import { Button, Dialog, NO_AUTOCORRECT, RadioGroup, TruncatedName } from "../widgets/controls.tsx";
-import { Scroller } from "../widgets/scroller.tsx";
+import { Scroller, useStableOrder } from "../widgets/scroller.tsx";
 import { actionCount, changeJobs, type OperatorAction, togglePause } from "./actions.ts";
-import { Job } from "./job.tsx";
-import { Workers } from "./workers.tsx";
+import { Job, useJob } from "./job.tsx";
+import { mergeRunningJobs, Workers } from "./workers.tsx";
 
 /** Maximum number of jobs in the list. */
 const MAX_JOBS = 100;
 
-/** Time between two requests for the jobs, in milliseconds. */
+/** Time between two requests for the workers and the jobs, in milliseconds. */
 const POLL_INTERVAL_MS = 1000;
 
-/** A state of jobs. The recent ones are all that are not waiting; a search covers those, too. */
-type StateFilter = JobState | "recent";
+/** The state of the listed jobs, for the radio buttons. Another state has another first job to select. */
+const listedState = {
+  get value() {
+    return view.value.state;
+  },
+  set value(state) {
+    replaceView({ state, job: undefined });
+  },
+};
 
-/** The dialog. */
+/** The dialog. The URL holds the state of the listed jobs, and the selected job: at first the newest. */
 export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose(): void }) {
-  const { name, filters, workers, paused, jobs } = group;
-  const state = useSignal<StateFilter>("recent");
+  const { name, filters, paused, jobs: counts } = group;
+  const { state, job: selectedId } = view.value;
   const [outcome, setOutcome] = useState("");
   const [typedText, setTypedText] = useState("");
   const search = useDebounced(typedText.trim());
+  const { value: response, error } = usePoll(
+    () => fetchWorkersAndJobs(name, state, search),
+    () => POLL_INTERVAL_MS,
+    [state, search, actionCount.value],
+  );
+  const jobs = response?.search === search && response.state === state ? response.jobs : undefined;
+  const selected = useJob(name, selectedId, jobs?.find(({ id }) => id === selectedId)?.state);
+  const workers = response &&
+    mergeRunningJobs(response.workers, [...jobs ?? [], ...selected.value ? [selected.value] : []]);
+  useLayoutEffect(() => {
+    if (selectedId === undefined && search === typedText.trim()) replaceView({ job: jobs?.at(0)?.id });
+  }, [jobs]);
+
   const applyAction = async (action: OperatorAction, ids?: readonly string[]) => {
     // The button is about to be removed, and the focus would be lost with it.
     document.getElementById("jobs-scroller")?.focus();
     setOutcome(await changeJobs(name, action, ids));
+    if (action === "drop") replaceView({ job: undefined });
+  };
+  const changeSearch = (text: string) => {
+    setTypedText(text);
+    replaceView({ job: undefined });
   };
   const formatLabel = (label: string, count: number) => count === 0 ? label : `${label} ${formatCount(count)}`;
-  const states: [StateFilter, string][] = [
-    ["recent", search === "" ? "Recent" : "All"],
-    ["waiting", formatLabel("Waiting", jobs.waiting)],
-    ["running", formatLabel("Running", jobs.running)],
-    ["retrying", formatLabel("Retrying", jobs.retrying)],
-    ["dead", formatLabel("Dead", jobs.dead)],
+  const states: [JobState | undefined, string][] = [
+    [undefined, search === "" ? "Recent" : "All"],
+    ["waiting", formatLabel("Waiting", counts.waiting)],
+    ["running", formatLabel("Running", workers?.reduce((sum, { running }) => sum + running, 0) ?? counts.running)],
+    ["retrying", formatLabel("Retrying", counts.retrying)],
+    ["dead", formatLabel("Dead letters", counts.dead)],
     ["done", "Done"],
     ["cancelled", "Cancelled"],
-    ["expired", formatLabel("Expired", group.expired)],
+    ["expired", formatLabel("Expired (TTL)", group.expired)],
   ];
-  const facts = [filters.join(" "), pluralize(workers, "worker"), formatGroupLimits(group)];
+  const facts = [filters.join(" "), pluralize(workers?.length ?? group.workers, "worker"), formatGroupLimits(group)];
   const bar = (
     <>
       <span class="note">{facts.filter(Boolean).join(" · ")}</span>
@@ -62,9 +87,9 @@ export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose():
   );
   return (
     <Dialog id="group" title={name} toolbar={bar} onClose={onClose}>
-      <Workers group={name} />
+      <Workers workers={workers} />
       <div class="bar">
-        <RadioGroup id="job-states" legend="State of the jobs" options={states} selected={state} />
+        <RadioGroup id="job-states" legend="State of the jobs" options={states} selected={listedState} />
         <input
           {...NO_AUTOCORRECT}
           id="job-search"
@@ -73,85 +98,61 @@ export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose():
           placeholder="Search topics and payloads"
           maxlength={MAX_SEARCH_TERM_LENGTH}
           value={typedText}
-          onInput={({ currentTarget }) => setTypedText(currentTarget.value)}
+          onInput={({ currentTarget }) => changeSearch(currentTarget.value)}
         />
         <span id="group-note" class="note" role="status">{outcome}</span>
         {/* Beside a search, "all" would seem to mean its results. */}
-        {state.value === "dead" && search === "" && jobs.dead > 0 && (
+        {state === "dead" && search === "" && counts.dead > 0 && (
           <span class="tools">
             <Button onClick={() => applyAction("retry")}>Retry all</Button>
             <Button onClick={() => applyAction("drop")}>Drop all</Button>
           </span>
         )}
       </div>
-      <JobList
-        key={`${state.value} ${search}`}
-        search={search}
-        group={name}
-        state={state.value}
-        onChange={applyAction}
-      />
+      <div class="panes">
+        <JobList key={`${state} ${search}`} jobs={jobs} search={search} error={error} />
+        <div id="job" tabindex={0} role="region" aria-label="Selected job">
+          <Job key={selectedId} group={name} result={selected} onChange={applyAction} />
+        </div>
+      </div>
     </Dialog>
   );
 }
 
-interface JobListProps {
-  readonly group: string;
-  readonly state: StateFilter;
-  readonly search: string;
-  onChange(action: OperatorAction, ids: readonly string[]): Promise<void>;
+/**
+ * Requests the workers and the jobs together, so that the dialog shows both as of the same moment. Without a state, it
+ * lists the jobs that are not waiting; a search covers those, too.
+ */
+async function fetchWorkersAndJobs(group: string, state: JobState | undefined, search: string) {
+  const states = state !== undefined ? [state] : search === "" ? RECENT_STATES : JOB_STATES;
+  const [workers, jobs] = await Promise.all([
+    connection.groups.workers(group),
+    connection.groups.jobs(group, states, { order: "newest", limit: String(MAX_JOBS), search }),
+  ]);
+  return { state, search, workers, jobs };
 }
 
-/** The list of jobs, and beside it the chosen one: at first the newest. */
-function JobList({ group, state, search, onChange }: JobListProps) {
-  const states = state !== "recent" ? [state] : search === "" ? RECENT_STATES : JOB_STATES;
-  const fetchJobs = () => connection.groups.jobs(group, states, { order: "newest", limit: String(MAX_JOBS), search });
-  const { value: jobs, error } = usePoll(fetchJobs, () => POLL_INTERVAL_MS, [actionCount.value]);
-  const [selectedId, setSelectedId] = useState<string>();
-  useLayoutEffect(() => setSelectedId((id) => id ?? jobs?.at(0)?.id), [jobs]);
-  const applyAction = async (action: OperatorAction, id: string) => {
-    await onChange(action, [id]);
-    if (action === "drop") setSelectedId(undefined);
-  };
-  const emptyNote = search === "" ? `No ${state} jobs.` : "No job matches.";
-  const truncationNote = jobs?.length === MAX_JOBS && `These are the newest ${MAX_JOBS}. A search finds the others.`;
+/** The list of jobs, which are `undefined` until the hub has responded. */
+function JobList({ jobs, search, error }: { jobs?: readonly ListedJob[]; search: string; error?: string }) {
+  const rows = useStableOrder("jobs", jobs ?? [], "id");
+  const emptyNote = search === "" ? `No ${view.value.state ?? "recent"} jobs.` : "No job matches.";
+  const truncationNote = jobs?.length === MAX_JOBS && `Showing the newest ${MAX_JOBS} jobs. Search to find older ones.`;
   const note = jobs === undefined ? search && "Searching…" : jobs.length === 0 ? emptyNote : truncationNote;
   return (
-    <div class="panes">
-      <Scroller id="jobs" label="Jobs, newest first. Arrow keys walk through them, Enter shows one.">
-        <ol id="jobs">
-          {jobs?.map((job) => (
-            <Row
-              key={job.id}
-              job={job}
-              isSelected={job.id === selectedId}
-              onSelect={setSelectedId}
-            />
-          ))}
-        </ol>
-        <p id="jobs-note" class="empty" role="status">{error ?? note}</p>
-      </Scroller>
-      <div id="job" tabindex={0} role="region" aria-label="The chosen job">
-        {selectedId && (
-          <Job
-            key={selectedId}
-            group={group}
-            id={selectedId}
-            onChange={(action) => applyAction(action, selectedId)}
-          />
-        )}
-      </div>
-    </div>
+    <Scroller id="jobs" label="Jobs, newest first. Use the arrow keys to move; Enter shows a job.">
+      <ol id="jobs">{rows.map((job) => <Row key={job.id} job={job} />)}</ol>
+      <p id="jobs-note" class="empty" role="status">{error ?? note}</p>
+    </Scroller>
   );
 }
 
-function Row({ job, isSelected, onSelect }: { job: ListedJob; isSelected: boolean; onSelect(id: string): void }) {
+function Row({ job }: { job: ListedJob }) {
   const { id, time, topic, state, failures, reason = "", preview } = job;
   const failureSummary = [failures > 0 && pluralize(failures, "failure"), ...reason.split("\n")].filter(Boolean)
     .join(": ");
   return (
     <li>
-      <Button class="job" tabindex={-1} aria-current={isSelected} onClick={() => onSelect(id)}>
+      <Button class="job" tabindex={-1} aria-current={id === view.value.job} onClick={() => replaceView({ job: id })}>
         <b class="state" data-status={state}>{state}</b>
         <TruncatedName class="topic code" name={topic} />
         <span class="time code">{formatEventTime(time)}</span>

@@ -6,10 +6,11 @@
 import { formatAttemptResult, hasEnded, lacksAttempts } from "../../core/work/format.ts";
 import type { Attempt, JobDetails, JobState } from "../../core/work/work.ts";
 import { formatEnvelope } from "../../protocols/hub/envelope.ts";
-import { Payload } from "../events/detail.tsx";
+import { CopyButton, Payload } from "../events/detail.tsx";
 import { formatFullPayload } from "../events/payload.ts";
+import { formatLink } from "../events/view.ts";
 import { formatCount, formatEventTime, formatSize } from "../format.ts";
-import { usePoll } from "../poll.ts";
+import { type PollResult, usePoll } from "../poll.ts";
 import { connection } from "../state.ts";
 import { Button } from "../widgets/controls.tsx";
 import { actionCount, type OperatorAction } from "./actions.ts";
@@ -29,17 +30,35 @@ const BUTTONS: readonly (readonly [OperatorAction, string, readonly JobState[]])
 // deno-lint-ignore no-control-regex
 const ANSI_ESCAPES = /\x1b\[[0-9;?]*[A-Za-z]/g;
 
-/** A job, kept up to date. */
-export function Job({ group, id, onChange }: { group: string; id: string; onChange(action: OperatorAction): void }) {
-  const { value: job, error } = usePoll(
-    async () => await connection.groups.job(group, id) ?? "forgotten" as const,
-    (job) => job === "forgotten" ? Infinity : hasEnded(job.state) ? ENDED_POLL_INTERVAL_MS : ACTIVE_POLL_INTERVAL_MS,
-    [actionCount.value],
+const MISSING = "This job was not found: it was dropped, it ended too long ago, or your token may not read its topic.";
+
+/**
+ * Polls a job, more often than the list of jobs, since its output grows. If there is no such job, the error says so.
+ *
+ * @param listedState the job's state in the list. When that changes, the job is requested at once
+ */
+export function useJob(group: string, id: string | undefined, listedState?: JobState): PollResult<JobDetails> {
+  const { value, error } = usePoll(
+    async () => ({ id, job: id === undefined ? undefined : await connection.groups.job(group, id) }),
+    ({ job }) => job === undefined ? Infinity : hasEnded(job.state) ? ENDED_POLL_INTERVAL_MS : ACTIVE_POLL_INTERVAL_MS,
+    [id, listedState, actionCount.value],
   );
+  if (id === undefined || value?.id !== id) return { error };
+  return value.job === undefined ? { error: MISSING } : { value: value.job, error };
+}
+
+interface JobProps {
+  readonly group: string;
+  /** The result of {@linkcode useJob}. */
+  readonly result: PollResult<JobDetails>;
+  onChange(action: OperatorAction, ids: readonly string[]): void;
+}
+
+/** A job in full, or the reason why it cannot be shown. */
+export function Job({ group, result: { value: job, error }, onChange }: JobProps) {
   if (job === undefined) return <p class="note">{error}</p>;
-  if (job === "forgotten") return <p class="note">The group has forgotten this job.</p>;
-  const { topic, time, state, due, reason, attempts } = job;
-  const emptyMessage = lacksAttempts(job) ? "The group has not kept the attempts of this job." : "No attempts.";
+  const { id, topic, time, state, due, reason, attempts } = job;
+  const emptyMessage = lacksAttempts(job) ? "The attempts of this job are not stored." : "No attempts.";
   // An attempt shows the first line of its reason, and the rest is usually the end of its output.
   const showsReason = reason && !attempts.at(-1)?.output;
   return (
@@ -48,8 +67,9 @@ export function Job({ group, id, onChange }: { group: string; id: string; onChan
         <b class="state" data-status={state}>{state}</b>
         <h3>{topic}</h3>
         <span class="tools">
+          <CopyButton label="Copy link" text={formatLink({ group, job: id })} />
           {BUTTONS.map(([action, label, states]) =>
-            states.includes(state) && <Button key={action} onClick={() => onChange(action)}>{label}</Button>
+            states.includes(state) && <Button key={action} onClick={() => onChange(action, [id])}>{label}</Button>
           )}
         </span>
       </div>
@@ -70,7 +90,7 @@ function JobPayload({ group, job: { id, topic, headers } }: { group: string; job
     const payload = await connection.groups.payload(group, id);
     return payload === undefined ? "removed" : formatFullPayload(formatEnvelope({ topic, payload, headers }));
   }, () => Infinity);
-  const text = fullPayload === "removed" ? "The bus has removed the event." : error;
+  const text = fullPayload === "removed" ? "Not available: the event was removed from the bus." : error;
   return (
     <>
       <div class="line part">
@@ -95,7 +115,7 @@ function AttemptItem({ attempt }: { attempt: Attempt }) {
         <span class="result" data-status={status}>{formatAttemptResult(attempt)}</span>
         <span class="note tools">{formatEventTime(started)}{worker && ` · ${worker}`}</span>
       </div>
-      {skipped > 0 && <p class="note">The first {formatCount(skipped)} characters are cut.</p>}
+      {skipped > 0 && <p class="note">The first {formatCount(skipped)} characters of the output were not kept.</p>}
       {output && (
         <div class="output box" tabindex={0} role="region" aria-label={`Output of attempt ${number}`}>
           <pre>{output.replace(ANSI_ESCAPES, "")}</pre>

@@ -1,24 +1,36 @@
 /**
- * The workers of one group: the jobs that each has, and its last sign of life.
+ * The workers of one group: the running jobs and the last heartbeat of each.
  *
  * @module
  */
-import type { WorkerStatus } from "../../core/work/work.ts";
+import type { JobStatus, WorkerStatus } from "../../core/work/work.ts";
 import { formatAge, formatCount, formatFullTime, formatRelativeTime } from "../format.ts";
-import { usePoll } from "../poll.ts";
-import { connection, currentTime } from "../state.ts";
+import { currentTime } from "../state.ts";
 import { TruncatedName } from "../widgets/controls.tsx";
 import { Scroller } from "../widgets/scroller.tsx";
-
-/** Time between two requests for the workers, in milliseconds. */
-const POLL_INTERVAL_MS = 1000;
 
 /** Maximum number of workers in the table. */
 const MAX_ROWS = 200;
 
-/** The table of workers. */
-export function Workers({ group }: { group: string }) {
-  const { value: workers, error } = usePoll(() => connection.groups.workers(group), () => POLL_INTERVAL_MS);
+/**
+ * Returns the workers in the order in which they joined. The hub reports workers and jobs in separate responses, and a
+ * job may start or end in between. So a worker that was reported as idle gets a running job that names it.
+ *
+ * @param jobs the jobs that the page shows beside the workers
+ */
+export function mergeRunningJobs(workers: readonly WorkerStatus[], jobs: readonly JobStatus[]): WorkerStatus[] {
+  // NATS reports its workers in the order of their responses.
+  const merged = workers.toSorted((a, b) => a.since.localeCompare(b.since) || a.name.localeCompare(b.name));
+  for (const job of jobs) {
+    if (job.state !== "running" || merged.some(({ jobs }) => jobs.some(({ id }) => id === job.id))) continue;
+    const index = merged.findIndex(({ name, running }) => name === job.worker && running === 0);
+    if (index >= 0) merged[index] = { ...merged[index], running: 1, jobs: [job] };
+  }
+  return merged;
+}
+
+/** The table of workers, which are `undefined` until the hub has responded. */
+export function Workers({ workers }: { workers: readonly WorkerStatus[] | undefined }) {
   return (
     <Scroller id="workers" label="Workers">
       <table>
@@ -28,27 +40,27 @@ export function Workers({ group }: { group: string }) {
             <th class="number minor">Jobs</th>
             <th class="payload">Working on</th>
             <th>Heartbeat</th>
-            <th class="number minor">Since</th>
+            <th class="number minor" title="Time since the worker joined">Since</th>
           </tr>
         </thead>
         <tbody id="workers">
           {workers?.slice(0, MAX_ROWS).map((worker, index) => <Row key={index} worker={worker} />)}
         </tbody>
       </table>
-      <p id="workers-note" class="empty">{error ?? (workers && formatNote(workers.length))}</p>
+      <p id="workers-note" class="empty">{workers && formatNote(workers.length)}</p>
     </Scroller>
   );
 }
 
 function formatNote(count: number): string | undefined {
-  if (count === 0) return "No workers. Jobs wait until one joins.";
-  return count > MAX_ROWS ? `These are the first ${MAX_ROWS} of ${formatCount(count)}.` : undefined;
+  if (count === 0) return "No workers. Jobs wait until a worker connects.";
+  return count > MAX_ROWS ? `Showing the first ${MAX_ROWS} of ${formatCount(count)} workers.` : undefined;
 }
 
 function Row({ worker: { name, address, since, running, jobs, lease } }: { worker: WorkerStatus }) {
   const now = currentTime.value;
   const labels = jobs.map(({ topic, since }) => since === undefined ? topic : `${topic} (${formatAge(since)})`);
-  if (running > jobs.length) labels.push(`${formatCount(running - jobs.length)} hidden`);
+  if (running > jobs.length) labels.push(`${formatCount(running - jobs.length)} that your token may not read`);
   const heartbeat = lease === undefined
     ? "connected"
     : `${formatRelativeTime(lease.renewed, now)}, lease ends ${formatRelativeTime(lease.expires, now)}`;

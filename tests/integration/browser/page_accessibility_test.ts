@@ -64,7 +64,7 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
   await t.step("the form for a token", async () => {
     await page.getByLabel("Token", { exact: true }).fill("wrong");
     await page.getByLabel("Token", { exact: true }).press("Enter");
-    await says(page, "#token-reason", "The hub does not take this token.");
+    await says(page, "#token-reason", "Authentication failed: the token is invalid, expired or revoked.");
     await check(page, "the form for a token");
   });
 

@@ -57,7 +57,11 @@ Deno.test({ name: "the chart of the dashboard" }, async (t) => {
   const page = await open(`${path}/bus`);
 
   await t.step("it covers stored events that are days old, and counts each event once", async () => {
-    await says(page, "#chart-note", "65 events since 01-06 12:00:00, in bars of 1 h. Drag to list a time");
+    await says(
+      page,
+      "#chart-note",
+      "65 events since 01-06 12:00:00, in bars of 1 h. Drag over the bars to list their events",
+    );
     await record("live", at(10, 12, 5));
     await says(page, "#chart-note", /^66 events since 01-06 12:00:00/);
     assert(await hasBar(page, at(6, 12, 30)));
@@ -88,8 +92,8 @@ Deno.test({ name: "the chart of the dashboard" }, async (t) => {
     await says(page, "#past-state", /^3 events, from 01-08 09:00:00 to 01-09 14:59:59\. There is no later one in this/);
     const link = new URLSearchParams(new URL(page.url()).hash.slice(1));
     assert.deepEqual([link.get("since"), link.get("until")].map((time) => Date.parse(time!)), [at(8, 9), at(9, 15)]);
-    assert.equal(await page.getByLabel("Time of the first event").inputValue(), "2020-01-08T09:00");
-    await page.getByLabel("Time at which the events end").fill("2020-01-08T09:30");
+    assert.equal(await page.getByLabel("Start time").inputValue(), "2020-01-08T09:00");
+    await page.getByLabel("End time").fill("2020-01-08T09:30");
     await tailIs(page, ["n first"], "#past");
     await page.getByRole("button", { name: "Back to live" }).click();
     await page.locator("#tail .event", { hasText: "live" }).waitFor();

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/directory_bus.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, startHub, Tabs } from "./browser.ts";
@@ -50,7 +51,7 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await page.locator("#jobs").getByText("image.b").click();
     await says(page, "#job h3", "image.b");
     await click(page, "Retry");
-    await says(page, "#group-note", "1 job to be tried again");
+    await says(page, "#group-note", "1 job queued for retry");
     await groupsAre(page, ["resize 2 0 0 2"]);
     await page.locator("#jobs").getByText("image.a").click();
     await says(page, "#job h3", "image.a");
@@ -64,7 +65,7 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     ]);
     for (let count = 0; count < 2; count++) await (await jobs.next()).value?.ack();
     await groupsAre(page, ["resize 0 0 0 0"]);
-    await until("a rate", async () => await page.locator("#groups .rate").textContent() !== "0");
+    await until("a rate", async () => Number(await page.locator("#groups .rate").textContent()) > 0);
 
     await jobs.return();
     // The page may ask for a job that was dropped, or for the group before it learns that the group is deleted.
@@ -131,13 +132,31 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await page.keyboard.press("Enter");
     await says(page, "#groups .worker-count", "3");
     await page.locator("#groups button").click();
-    await says(page, "#workers tr:nth-child(1)", /^busy2image\.a \([^)]+\), 1 hiddenconnected/);
+    await says(page, "#workers tr:nth-child(1)", /^busy2image\.a \([^)]+\), 1 that your token may not readconnected/);
     await says(page, "#workers tr:nth-child(2)", /^spare0idleconnected/);
     await says(page, "#workers tr:nth-child(3)", /^ana curl1image\.a .*(now|ago), lease ends in \d+ min/);
     const workers = await (await fetch(`${hub.url}/work/resize/workers`, { headers })).json();
     assert.equal(workers.at(-1).address, "127.0.0.1");
     await idle.return();
     await rowsAre(page, "#workers tr", "th", ["busy", "ana curl"]);
+  });
+
+  await t.step("a worker is not idle beside its running jobs, even if the list of workers is older", async () => {
+    await using bus = new MemoryBus();
+    await using jobs = bus.work("resize", "image.*", { worker: "busy" });
+    await jobs.ready;
+    await using hub = await serveHub(bus, { port: 0 });
+    const idleWorkers = await (await fetch(`${hub.url}/work/resize/workers`)).json();
+    await using tabs = await Tabs.of(browser, hub.url);
+    const page = await tabs.openConnected();
+    await page.route("**/workers", (route) => route.fulfill({ json: idleWorkers }));
+    await page.locator("#groups button").click();
+    await says(page, "#workers tr", /^busy0idle/);
+    await bus.publish("image.a", "x");
+    await jobs.next();
+    await page.locator("#jobs").getByText("running").waitFor();
+    assert.match(await page.locator("#workers tr").textContent() ?? "", /^busy1image\.a/);
+    assert.match(await page.locator("#job-states").textContent() ?? "", /Running 1/);
   });
 
   await t.step("a user sees the groups that the token grants, also on a phone", async () => {

@@ -41,15 +41,15 @@ Deno.test({ name: "the keys of the dashboard" }, async (t) => {
     await help.waitFor();
     await keyboard.press("p");
     await says(page, "#pause", "Pause");
-    await help.getByLabel("Use the letters and signs above as shortcuts").uncheck();
+    await help.getByLabel("Enable these single-key shortcuts").uncheck();
     await keyboard.press("Escape");
     assert(await help.isHidden());
     await keyboard.press("p");
     await says(page, "#pause", "Pause");
     await page.reload();
     await page.getByRole("button", { name: "Shortcuts" }).click();
-    assert(!await help.getByLabel("Use the letters and signs above as shortcuts").isChecked());
-    await help.getByLabel("Use the letters and signs above as shortcuts").check();
+    assert(!await help.getByLabel("Enable these single-key shortcuts").isChecked());
+    await help.getByLabel("Enable these single-key shortcuts").check();
     await help.getByRole("button", { name: "Close" }).click();
   });
 

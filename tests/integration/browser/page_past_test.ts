@@ -123,7 +123,7 @@ Deno.test({ name: "the dashboard of a bus that keeps events" }, async (t) => {
     const { page } = tab;
     await page.getByLabel("Time", { exact: true }).selectOption("from an hour ago");
     await page.locator("#past .event").first().waitFor();
-    await page.getByLabel("Time of the first event").fill("2001-01-01T00:00:00");
+    await page.getByLabel("Start time").fill("2001-01-01T00:00:00");
     await until(
       "the URL",
       () => new URL(page.url()).hash.startsWith("#since=2001-01-01") || page.url().includes("2000-12"),
@@ -183,7 +183,7 @@ Deno.test({ name: "the dashboard searches all of the past" }, async () => {
   stack.use(hub);
   const tabs = stack.use(await Tabs.of(browser, url));
   const page = await tabs.openConnected();
-  const searchPast = page.getByRole("button", { name: "Search the past" });
+  const searchPast = page.getByRole("button", { name: "Search all stored events" });
   assert(await searchPast.isHidden());
   await page.getByLabel("Search", { exact: true }).fill("needle");
   await says(page, "#search-count", /^0 topics and 0 events match; payloads searched back to/);
@@ -201,7 +201,7 @@ Deno.test({ name: "the dashboard searches all of the past" }, async () => {
   await says(page, "#past-state", "Stopped");
   hub.signal("SIGCONT");
   await page.getByRole("button", { name: "Earlier" }).click();
-  await says(page, "#past-state", "There is no earlier event that matches.");
+  await says(page, "#past-state", "There is no earlier matching event.");
   await tailIs(page, ["door a needle"], "#past");
 
   await page.goBack();
@@ -216,7 +216,7 @@ Deno.test({ name: "the dashboard says that a bus keeps no events" }, async () =>
   stack.use(hub);
   const tabs = stack.use(await Tabs.of(browser, `${url}/#since=2001-01-01`));
   const page = await tabs.openConnected();
-  await page.getByText("The hub’s bus keeps no events. The page has those since it was opened.").waitFor();
+  await page.getByText("This bus stores no events. The page shows only those published since you opened it.").waitFor();
   assert(await page.getByLabel("Time", { exact: true }).isHidden());
   await publish(url, "color", "red");
   await tailIs(page, ["color red"]);

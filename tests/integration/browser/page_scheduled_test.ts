@@ -53,7 +53,7 @@ Deno.test("the scheduled events on the dashboard", async (t) => {
     await using hub = await serveHub(bus, { port: 0 });
     await using tabs = await Tabs.of(browser, hub.url);
     const page = await tabs.openConnected();
-    await click(page, "Due later");
+    await click(page, "Next page");
     await says(page, "#scheduled-range", "26–50 of 5,001");
     await scheduledAre(page, Array.from({ length: 25 }, (_, i) => `mail.${24 + i} x once`));
     for (const [query, topic] of [["4321", "mail.4321"], ["*.77", "mail.77"]]) {

@@ -118,7 +118,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await tailIs(page, ["n 0"]);
     await page.getByRole("button", { name: "Pause" }).click();
     for (let n = 1; n <= 3; n++) await publish(url, "n", String(n));
-    await says(page, "#tail-state", "Paused; 3 waiting. Up to 1,000 are kept.");
+    await says(page, "#tail-state", "Paused; 3 new events. The newest 1,000 are kept.");
     await tailIs(page, ["n 0"]);
     await page.getByRole("button", { name: "Resume" }).click();
     await tailIs(page, ["n 3", "n 2", "n 1", "n 0"]);
@@ -126,7 +126,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
 
     await page.getByRole("button", { name: "Pause" }).click();
     for (let n = 4; n < 1009; n++) await publish(url, "n", String(n));
-    await says(page, "#tail-state", "Paused; 1,000 waiting. Dropped before them: 5.");
+    await says(page, "#tail-state", "Paused; 1,000 new events. Older ones dropped: 5.");
     await page.getByRole("button", { name: "Resume" }).click();
     await tailIs(page, Array.from({ length: 1000 }, (_, i) => `n ${1008 - i}`));
   });
@@ -144,7 +144,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await scroller.evaluate((element) => element.scrollTop = element.scrollHeight);
     await page.locator(".event", { hasText: /^\S+ n 0$/ }).waitFor();
     await publish(url, "n", "200");
-    await says(page, "#tail-state", "Paused; 1 waiting. Up to 1,000 are kept.");
+    await says(page, "#tail-state", "Paused; 1 new event. The newest 1,000 are kept.");
     await page.getByRole("button", { name: "Resume" }).click();
     await page.locator(".event", { hasText: /^\S+ n 200$/ }).waitFor();
     assert.equal(await scroller.evaluate(({ scrollTop }) => scrollTop), 0);
@@ -164,7 +164,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     assert.deepEqual(await page.locator(".tree .key").allTextContents(), ["a", "b"]);
     assert.deepEqual(await page.locator(".tree .value").allTextContents(), ["1.0"]);
     await publish(url, "later", "x");
-    await says(page, "#tail-state", "Paused; 1 waiting. Up to 1,000 are kept.");
+    await says(page, "#tail-state", "Paused; 1 new event. The newest 1,000 are kept.");
     await row.click();
     await page.locator(".detail").waitFor({ state: "detached" });
   });
@@ -181,7 +181,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     }, 10);
     try {
       await page.locator(".event").first().click();
-      await says(page, "#tail-state", /^Paused; 1,000 waiting/);
+      await says(page, "#tail-state", /^Paused; 1,000 new events/);
       assert.equal(await page.locator(".detail .tree").textContent(), "a: 1");
     } finally {
       clearInterval(flood);
@@ -319,7 +319,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     for (const payload of ["2", "3"]) await bus.publish("n", payload);
     await prune(directory.path, { keep: 1 });
     await hub.restart();
-    await says(page, "#notice-text", /^Events are missing, the last from \d\d:\d\d:\d\d\.\d{3}: they were removed/);
+    await says(page, "#notice-text", /^Some events up to \d\d:\d\d:\d\d\.\d{3} are missing: they were removed/);
     await tailIs(page, ["n 3", "n 1"]);
   });
 
@@ -331,7 +331,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
     const page = await tabs.open();
-    await says(page, "#token-reason", "This hub asks for a token.");
+    await says(page, "#token-reason", "This hub requires authentication. Enter your token.");
     const enter = async (token: string) => {
       await page.getByLabel("Token", { exact: true }).fill(token);
       await page.getByLabel("Token", { exact: true }).press("Enter");
@@ -339,7 +339,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await enter("two words");
     await says(page, "#token-reason", /^cannot send the token for ws:\S+: it must have one or more letters/);
     await enter("wrong");
-    await says(page, "#token-reason", "The hub does not take this token.");
+    await says(page, "#token-reason", "Authentication failed: the token is invalid, expired or revoked.");
     await enter("s3cret");
     await connected(page);
     assert(await page.locator("#token-form").isHidden());
@@ -353,7 +353,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     // The user logs in with another token once this one is revoked.
     await Deno.writeTextFile(tokens, "l1mited bob sub=color.> pub=color.>\n");
     hub.signal("SIGHUP");
-    await says(page, "#token-reason", "The hub does not take this token.");
+    await says(page, "#token-reason", "Authentication failed: the token is invalid, expired or revoked.");
     await says(page, "#connection-state", "Token needed");
     await enter("l1mited");
     await connected(page);

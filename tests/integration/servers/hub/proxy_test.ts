@@ -82,7 +82,7 @@ function testBehind(name: WebServerName): void {
     stack.defer(() => browser.close());
     await using tabs = await Tabs.of(browser, `${site}/ollie/`);
     const page = await tabs.open();
-    await says(page, "#token-reason", "This hub asks for a token.");
+    await says(page, "#token-reason", "This hub requires authentication. Enter your token.");
     await page.getByLabel("Token", { exact: true }).fill("s3cret");
     await page.getByLabel("Token", { exact: true }).press("Enter");
     await connected(page);
