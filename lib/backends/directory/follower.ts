@@ -1,28 +1,37 @@
 /**
  * Keeps the index of a directory open and up to date, and reports its new rows.
  *
- * Watch events name the new files in the order of their arrival, so the follower syncs their names and assigns
- * their sequence numbers. The files that arrive during one sync share the next one. If watch events may have been
- * dropped, the next one would overtake them. The follower then stops indexing until it has listed the directory. It
- * also lists a changed directory now and then, since a drop can go unnoticed.
+ * The watch is a hint, and the listing is the truth. So the follower starts a watch, lists the directory, and then
+ * relies on the watch for as long as its watcher stays open. Each fault has the same remedy: the watcher closes, and the
+ * next update starts over with a new watch and a listing. No file is numbered from a watch event in between, so none
+ * overtakes a file that was missed. The index ignores a name that it has, so each file is numbered once.
  *
- * To confirm that the watch has reported all changes up to a moment, the follower passes a barrier through it: it
- * creates a file, and waits for that file's watch event.
+ * There are three loops:
+ *
+ * - `#runPollLoop` asks for an update soon after each change, and now and then without one. Without a watch, these
+ *   updates list the directory. With one, they confirm by a barrier that the watch has reported everything, and record
+ *   the index as fresh. That saves other processes their listings.
+ * - `#runIndexLoop` numbers the files that the watcher reports, in the order of their arrival. A live event goes this
+ *   way.
+ * - `#runRescanLoop` lists a changing directory at long intervals, since a watch can also drop an event without notice.
+ *
+ * The first runs from `follow` to `pause`, and the other two end with their watcher. A follower that does not follow
+ * runs no loop, and lists a changed directory at each update.
  *
  * @module
  */
-import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { TailListener } from "../../core/bus/subscription/tail.ts";
 import type { BusEvent } from "../../core/event/event.ts";
-import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { SingleFlight } from "../../platform/async/single_flight.ts";
+import { sleep } from "../../platform/async/timers.ts";
 import { type BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { isSameInode } from "../../platform/files/regular_file.ts";
-import { errorReason, isOutOfDescriptors, warn } from "../../platform/runtime/errors.ts";
+import { errorReason, isOutOfDescriptors, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
-import type { Timer } from "../../platform/time/clock.ts";
 import { ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
 import { type Offset, readNewRows } from "../store/log.ts";
 import { UntrustedFileError } from "./database_file.ts";
@@ -38,59 +47,38 @@ import {
   writeWhenUnlocked,
 } from "./index/listing.ts";
 import { checkSubdirectory } from "./layout.ts";
-import { DirectoryWatcher } from "./watcher.ts";
+import { type AddedFile, DirectoryWatcher } from "./watcher.ts";
 
-/** Time between two polls of the directory in milliseconds: with a watch, and without one. */
+/** Time between two polls while the watch reports no change, in milliseconds. */
 const POLL_INTERVAL_MS = 250;
-const UNWATCHED_POLL_INTERVAL_MS = 50;
 
-/** Time between two barriers while the directory changes, in milliseconds. Other readers wait for the next one. */
-const BARRIER_INTERVAL_MS = 20;
+/** Time from a reported change to the next poll, in milliseconds. Other readers wait for that poll's barrier. */
+const BARRIER_DELAY_MS = 20;
 
-/** Time from the end of a watch to the next one, in milliseconds. */
-const REWATCH_DELAY_MS = 20;
-
-/** Time without an event after which the next one is indexed at once, in milliseconds. */
-const IDLE_THRESHOLD_MS = 4;
-
-/** Time without a poll after which the process counts as suspended, so the kernel's watch queue may have overflowed. */
-const SUSPENSION_THRESHOLD_MS = 1000;
-
-/** Interval between listings as a multiple of one listing's duration, and its upper bounds in milliseconds. */
-const LISTING_INTERVAL_FACTOR = 30;
-const UNWATCHED_LISTING_INTERVAL_FACTOR = 2;
-const MAX_LISTING_INTERVAL_MS = 120_000;
-const MAX_STALLED_LISTING_INTERVAL_MS = 2000;
+/** The pause after a listing: a multiple of the listing's duration, within bounds in milliseconds. */
+const LISTING_PAUSES = {
+  watched: { factor: 30, minMs: POLL_INTERVAL_MS, maxMs: 120_000 },
+  unwatched: { factor: 2, minMs: 50, maxMs: 120_000 },
+  stalled: { factor: 2, minMs: 50, maxMs: 2000 },
+};
 
 /** Usual time to list one event, in milliseconds. */
 const LISTING_MS_PER_EVENT = 0.005;
 
-/** Number of times in a row that the index or the directory may be removed or damaged while it is opened. */
-const MAX_OPEN_FAILURES = 5;
-
-/** Maximum bytes of this process's events that are kept until their watch events come. */
-const MAX_OWN_EVENT_BYTES = 4 * 1024 * 1024;
+/** Number of times in a row that the index or the directory may be removed or damaged during one update. */
+const MAX_UPDATE_RETRIES = 5;
 
 /** Options of a {@linkcode DirectoryFollower}. */
 export interface FollowerOptions extends Pick<ListingOptions, "onProgress"> {
   /** Opens the index. The directory has `events/`. */
   open(): Promise<EventIndex>;
-  /** The directory cannot be read any more. */
+  /** Is called when the directory cannot be read any more. */
   onError(error: unknown): void;
-}
-
-/** A file that may be new in `events/`. */
-interface AddedFile {
-  readonly name: string;
-  /** The event, if this process has published it and keeps it in memory. */
-  readonly event?: BusEvent;
-  /** The acknowledgement of an event of this process. The follower need not sync that one again. */
-  readonly stored?: Promise<unknown>;
 }
 
 /** Follows one directory. */
 export class DirectoryFollower {
-  /** The index; `undefined` while the directory is missing, or the index cannot be opened. */
+  /** The index; `undefined` until the directory exists, and while the index cannot be opened. */
   index: EventIndex | undefined;
   /** The last row that has been reported. */
   head: TableHead = { epoch: "0", seq: 0 };
@@ -100,121 +88,91 @@ export class DirectoryFollower {
   listener: TailListener<Offset> | undefined;
   readonly #busPath: string;
   readonly #options: FollowerOptions;
-  #abortController = new AbortController();
+  readonly #updates = new SingleFlight();
+  /** Is aborted by a pause, and replaced by the next update. */
+  #stop = new AbortController();
   #isLive = false;
+  /** The last watcher, which may have closed; `undefined` if the last update got no watch. */
   #watcher: DirectoryWatcher | undefined;
-  /** The directory that is watched, or that has no watch since the system provides none. */
-  #watchedDirectory: FileInfo | undefined;
-  #unwatchedAt = -Infinity;
-  /** Whether the index may lack events that the watch does not report. */
-  #needsListing = true;
-  /** Names from watch events whose files may have been added or removed. */
-  #addedFiles: AddedFile[] = [];
-  #removedNames: string[] = [];
-  /** The events of this process whose watch events have yet to come, and the bytes added since it was empty. */
-  readonly #ownEvents = new Map<string, BusEvent>();
-  #ownEventBytes = 0;
-  /** This process's events of the last flush, until the next poll. Most watch events come during their sync. */
-  #flushedOwnEvents = new Map<string, BusEvent>();
-  #isFlushScheduled = false;
-  #flushedAt = -Infinity;
-  #flushing: Promise<void> | undefined;
-  /** The running update, and the queued one. */
-  #updating: Promise<unknown> = Promise.resolve();
-  #nextUpdate: Promise<void> | undefined;
-  /** The stamp of the directory at the last listing, and when the next one is due. */
-  #lastListing = { stamp: "", due: 0 };
-  #listing: Promise<void> | undefined;
-  #pollTimer: Timer | undefined;
-  #nextPollAt = Infinity;
+  /** Resolves when the two loops of the last watcher have ended. */
+  #watcherLoops: Promise<unknown> | undefined;
+  /** The events of the last batch that this process has published, until the next update. */
+  #ownEvents = new Map<string, BusEvent>();
 
   constructor(busPath: string, options: FollowerOptions) {
     this.#busPath = busPath;
     this.#options = options;
   }
 
-  /** Whether the follower is live, and either caught up or stalled. */
+  /** Whether the follower is live, and either stalled or caught up with a watch. */
   get isFollowing(): boolean {
     if (!this.#isLive || this.index === undefined) return false;
-    if (this.stallReason !== undefined) return true;
-    return !this.#needsListing && this.#addedFiles.length === 0 && this.#flushing === undefined;
+    return this.stallReason !== undefined || this.#watcher?.isDrained === true;
   }
 
-  /** Reports new events from the next {@linkcode update} on, until {@linkcode pause}. */
+  /** Reports new events until {@linkcode pause}. */
   follow(): void {
+    if (this.#isLive) return;
     this.#isLive = true;
+    this.#runPollLoop(this.#resume());
   }
 
-  /** Stops watching. The index stays open, and nothing keeps the process running. */
+  /** Stops all loops and updates. The index stays open, and nothing keeps the process running. */
   pause(): void {
     this.#isLive = false;
-    this.#abortController.abort();
-    this.#abortController = new AbortController();
-    this.#nextUpdate = undefined;
-    clearTimeout(this.#pollTimer);
-    this.#nextPollAt = Infinity;
-    this.#unwatch();
+    this.#stop.abort();
+    this.#watcher?.close();
   }
 
   /** Stops, and closes the index. */
   async close(): Promise<void> {
     this.pause();
-    await Promise.allSettled([this.#updating, this.#flushing, this.#listing]);
-    if (this.#isLive) return;
-    this.index?.database.close();
-    this.index = undefined;
+    await this.#updates.runExclusive(async () => {
+      await this.#unwatch();
+      this.index?.database.close();
+      this.index = undefined;
+    });
   }
 
   /**
-   * Resolves when each event that is in the directory now has been reported, or the index has stalled.
+   * Resolves when each event that is in the directory now has been reported, or the index has stalled. Updates run one
+   * at a time, and callers that wait share the next one.
    *
    * @throws {BusError} If the directory cannot be read.
    */
   update(): Promise<void> {
-    const { signal } = this.#abortController;
-    // The current update may have missed events that the caller has already seen.
-    this.#nextUpdate ??= this.#updating.then(() => {
-      if (signal.aborted) return;
-      this.#nextUpdate = undefined;
-      return this.#update(signal);
-    });
-    this.#updating = this.#nextUpdate.catch(() => {});
-    return this.#nextUpdate;
+    this.#resume();
+    return this.#updates.runShared("update", () => this.#updateWithRetries(this.#stop.signal));
   }
 
   /** Reports an event of this process once it is stored, without waiting for its watch event. */
   addOwnEvent(event: BusEvent, stored: Promise<unknown>): void {
-    if (this.#watcher === undefined) return;
-    if (this.#ownEvents.size === 0) this.#ownEventBytes = 0;
-    if ((this.#ownEventBytes += estimateQueuedBytes(event)) > MAX_OWN_EVENT_BYTES) {
-      this.#ownEvents.clear();
-    } else {
-      this.#ownEvents.set(event.id, event);
-    }
-    this.#queueFile({ name: event.id, event: this.#ownEvents.get(event.id), stored });
+    this.#watcher?.addOwnEvent(event, stored);
   }
 
   /** Returns an event that this process has published a moment ago, so that its files need not be read back. */
   findOwnEvent(name: string): BusEvent | undefined {
-    return this.#flushedOwnEvents.get(name) ?? this.#ownEvents.get(name);
+    return this.#ownEvents.get(name);
   }
 
   /**
-   * Handles an error of an index, so that another attempt may succeed.
+   * Handles an error of an index, so that the next update starts over. Discards the index if it is corrupt.
    *
    * @throws {BusError} If neither a retry nor a rebuilt index can help.
    */
   recover(index: EventIndex | undefined, error: unknown): void {
     if (index !== this.index) return;
-    try {
-      this.#prepareRetry(error);
-      this.#schedulePoll(POLL_INTERVAL_MS);
-    } catch (failure) {
-      throw this.#toBusError(failure);
+    const stallReason = describeStall(error);
+    if (isCorrupt(error)) this.#discardIndex();
+    else if (stallReason === undefined && !(error instanceof Deno.errors.NotFound)) throw this.#toBusError(error);
+    this.#watcher?.close();
+    if (stallReason !== undefined && stallReason !== this.stallReason) {
+      warn({ message: `new events in ${this.#busPath} wait: ${stallReason}` });
     }
+    this.stallReason = stallReason;
   }
 
-  /** Does what {@linkcode recover} does, but passes a failure to the error callback. */
+  /** Calls {@linkcode recover}, and passes a failure to the error callback. */
   recoverOrReport(index: EventIndex | undefined, error: unknown): void {
     try {
       this.recover(index, error);
@@ -223,64 +181,153 @@ export class DirectoryFollower {
     }
   }
 
-  async #update(signal: AbortSignal): Promise<void> {
-    for (let failures = 0;; failures++) {
-      try {
-        await this.#catchUp(signal);
-        this.#setStallReason(undefined);
-        break;
-      } catch (error) {
-        if (signal.aborted) return;
-        if (failures === MAX_OPEN_FAILURES) throw this.#toBusError(error);
-        try {
-          this.#prepareRetry(error);
-          if (this.stallReason === undefined) continue;
-          await this.#emitNewRows();
-          break;
-        } catch (failure) {
-          if (!isCorrupt(failure)) throw this.#toBusError(failure);
-        }
+  // The three loops.
+
+  async #runPollLoop(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      const startedAt = performance.now();
+      await this.update().catch((error) => signal.aborted || this.#options.onError(error));
+      if (this.stallReason !== undefined) {
+        await pauseAfterListing("stalled", performance.now() - startedAt, signal);
+      } else if (this.#watcher === undefined) {
+        await pauseAfterListing("unwatched", performance.now() - startedAt, signal);
+      } else if (!signal.aborted) {
+        await this.#watcher.changed.wait(POLL_INTERVAL_MS - BARRIER_DELAY_MS);
+        await sleep(BARRIER_DELAY_MS, signal);
       }
     }
-    this.#schedulePoll(this.#watcher === undefined ? UNWATCHED_POLL_INTERVAL_MS : POLL_INTERVAL_MS);
+  }
+
+  async #runIndexLoop(index: EventIndex, watcher: DirectoryWatcher): Promise<void> {
+    for await (const batch of watcher.readBatches()) {
+      index.database.verify();
+      const newFiles: AddedFile[] = [];
+      for (const file of batch) {
+        // If the index has the name, another process has added it, or the file was moved out.
+        if (file.stored === undefined && index.has(file.name)) watcher.removedNames.push(file.name);
+        else newFiles.push(file);
+      }
+      // A power cut must not erase a file that has a number.
+      let sharedSync: Promise<void> | undefined;
+      await Promise.all(newFiles.map(({ stored }) => stored ?? (sharedSync ??= index.files.syncNames())));
+      this.#ownEvents = new Map(newFiles.flatMap(({ name, event }) => event === undefined ? [] : [[name, event]]));
+      const names = newFiles.map(({ name }) => name);
+      do {
+        watcher.signal.throwIfAborted();
+        await addToIndex(index, names.splice(0, ROWS_PER_PAGE), watcher.signal, this.#ownEvents);
+        await this.#reportNewRows(index);
+        if (isTimeSliceOver()) await yieldToEventLoop();
+      } while (names.length > 0);
+    }
+  }
+
+  /** @param listedStamp the stamp of the directory before its last listing */
+  async #runRescanLoop(index: EventIndex, { signal }: DirectoryWatcher, listedStamp: string): Promise<void> {
+    // The duration of the first listing says little: it may have built the index, or have found it fresh.
+    for (let listingMs = index.readTotals().events * LISTING_MS_PER_EVENT;;) {
+      await pauseAfterListing("watched", listingMs, signal);
+      if (signal.aborted) return;
+      const { stamp } = readFreshness(this.#busPath);
+      if (stamp !== "" && stamp === listedStamp) continue;
+      const startedAt = performance.now();
+      await rescanDirectory(index, { signal });
+      listingMs = performance.now() - startedAt;
+      listedStamp = stamp;
+      await this.#reportNewRows(index);
+    }
+  }
+
+  // One update.
+
+  async #updateWithRetries(signal: AbortSignal): Promise<void> {
+    for (let retries = 0; !signal.aborted; retries++) {
+      try {
+        await this.#catchUp(signal);
+        this.stallReason = undefined;
+        return;
+      } catch (error) {
+        if (signal.aborted) return;
+        this.#watcher?.close();
+        this.recover(this.index, error);
+        if (this.stallReason !== undefined) return;
+        if (retries === MAX_UPDATE_RETRIES) throw this.#toBusError(error);
+      }
+    }
   }
 
   async #catchUp(signal: AbortSignal): Promise<void> {
-    const eventsDirectory = ignoreNotFound(() => checkSubdirectory(this.#busPath, "events"));
-    if (eventsDirectory === undefined) return this.#unwatch();
-    const index = await this.#openIndex();
-    if (this.#isLive) await this.#watch(eventsDirectory, index);
-    const options = { signal, onProgress: this.#options.onProgress };
-    while (this.#needsListing || !isIndexFresh(index)) {
-      const watcher = this.#watcher;
-      if (watcher === undefined || this.#needsListing) {
-        // A drop from here on needs another listing.
-        watcher?.clearOverflow();
-        await this.#runTimedListing(() => refreshIndex(index, options));
-        this.#needsListing = watcher?.hasOverflowed === true;
-        if (this.#needsListing) this.#addedFiles = [];
-        else await this.#flush();
-        break;
-      }
-      const freshness = readFreshness(this.#busPath);
-      await watcher.awaitBarrier();
-      await this.#flush();
-      signal.throwIfAborted();
-      if (this.#needsListing) continue;
-      const removedNames = this.#removedNames.splice(0);
-      for (let at = 0; at < removedNames.length; at += ROWS_PER_PAGE) {
-        await writeWhenUnlocked(index, () => index.remove(removedNames.slice(at, at + ROWS_PER_PAGE)), signal);
-        if (isTimeSliceOver()) await yieldToEventLoop();
-      }
-      if (watcher.usedBarrierFile) await writeWhenUnlocked(index, () => index.freshness = freshness, signal);
-      break;
+    this.#ownEvents.clear();
+    const directory = ignoreNotFound(() => checkSubdirectory(this.#busPath, "events"));
+    if (directory === undefined) return await this.#unwatch();
+    const index = this.index ?? await this.#openIndex();
+    const watcher = this.#watcher;
+    if (watcher !== undefined && !isSameInode(directory, watcher.directory)) watcher.close();
+    try {
+      if (watcher?.signal.aborted === false) await this.#confirmWatch(index, watcher, signal);
+      if (watcher === undefined || watcher.signal.aborted) await this.#watchAndList(index, directory, signal);
+    } finally {
+      // Other processes may add rows while this one is stalled.
+      await this.#reportNewRows(index);
     }
-    await this.#emitNewRows();
-    if (this.#needsListing) this.#schedulePoll(0);
+  }
+
+  /** Brings the index up to date from the watch, unless the watcher closes meanwhile. */
+  async #confirmWatch(index: EventIndex, watcher: DirectoryWatcher, signal: AbortSignal): Promise<void> {
+    if (isIndexFresh(index)) return void watcher.removedNames.splice(0);
+    const freshness = readFreshness(this.#busPath);
+    const isCertain = await watcher.awaitBarrier();
+    await watcher.drain();
+    if (watcher.signal.aborted) return;
+    const removedNames = watcher.removedNames.splice(0);
+    for (let at = 0; at < removedNames.length; at += ROWS_PER_PAGE) {
+      await writeWhenUnlocked(index, () => index.remove(removedNames.slice(at, at + ROWS_PER_PAGE)), signal);
+      if (isTimeSliceOver()) await yieldToEventLoop();
+    }
+    if (isCertain) await writeWhenUnlocked(index, () => index.freshness = freshness, signal);
+  }
+
+  /** Starts a new watch if it can, brings the index up to date by a listing, and then starts the watcher's loops. */
+  async #watchAndList(index: EventIndex, directory: FileInfo, signal: AbortSignal): Promise<void> {
+    await this.#unwatch();
+    signal.throwIfAborted();
+    // Changes by other machines cause no watch events.
+    const watcher = this.#watcher = this.#isLive && !isOnNetworkFileSystem(this.#busPath, directory)
+      ? tryOrUndefined(() => new DirectoryWatcher(`${this.#busPath}/events`, directory, index.database.directory))
+      : undefined;
+    const { stamp } = readFreshness(this.#busPath);
+    await refreshIndex(index, { signal, onProgress: this.#options.onProgress });
+    if (watcher === undefined) return;
+    const onError = (error: unknown) => {
+      if (watcher.signal.aborted) return;
+      watcher.close();
+      this.recoverOrReport(index, error);
+    };
+    this.#watcherLoops = Promise.all([
+      this.#runIndexLoop(index, watcher).catch(onError),
+      this.#runRescanLoop(index, watcher, stamp).catch(onError),
+    ]);
+    await watcher.drain();
+  }
+
+  async #unwatch(): Promise<void> {
+    this.#watcher?.close();
+    await Promise.all([this.#watcher?.released, this.#watcherLoops]);
+    this.#watcher = undefined;
+  }
+
+  /** Reports the rows that any process has added. */
+  async #reportNewRows(index: EventIndex): Promise<void> {
+    for (; index === this.index; await yieldToEventLoop()) {
+      if (this.listener === undefined) return void (this.head = index.head());
+      const page = readNewRows(index, this.head);
+      if (page === undefined) return;
+      this.head = page.reached;
+      this.listener.append(page);
+      if (page.entries.length < ROWS_PER_PAGE) return;
+    }
   }
 
   async #openIndex(): Promise<EventIndex> {
-    if (this.index !== undefined) return this.index;
     const index = await this.#options.open();
     try {
       this.head = index.head();
@@ -294,227 +341,36 @@ export class DirectoryFollower {
     return index;
   }
 
-  /** Prepares the next attempt after an error. Throws the error if there is no remedy. */
-  #prepareRetry(error: unknown): void {
-    if (isCorrupt(error)) {
-      this.#unwatch();
+  #discardIndex(): void {
+    try {
       this.index?.database.discard();
       this.index = undefined;
-      this.#setStallReason(undefined);
-    } else if (isLocked(error)) {
-      this.#setStallReason(INDEX_LOCKED_MESSAGE);
-    } else if (isOutOfSpaceError(error) && !isOutOfDescriptors(error)) {
-      this.#setStallReason("its index cannot be written; if the disk is full, make room with ollie prune");
-    } else if (isOutOfDescriptors(error)) {
-      this.#setStallReason("this process has too many open files");
-    } else if (!(error instanceof Deno.errors.NotFound)) throw error;
-    this.#lastListing.due = Math.min(this.#lastListing.due, performance.now() + MAX_STALLED_LISTING_INTERVAL_MS);
-    this.#needsListing = true;
-    this.#addedFiles = [];
-    this.#removedNames = [];
+    } catch (error) {
+      throw this.#toBusError(error);
+    }
   }
 
-  #setStallReason(reason: string | undefined): void {
-    if (reason !== undefined && reason !== this.stallReason) {
-      warn({ message: `new events in ${this.#busPath} wait: ${reason}` });
-    }
-    this.stallReason = reason;
+  /** Returns the signal that the next pause aborts. */
+  #resume(): AbortSignal {
+    if (this.#stop.signal.aborted) this.#stop = new AbortController();
+    return this.#stop.signal;
   }
 
   #toBusError(error: unknown): BusError {
     const remedy = error instanceof UntrustedFileError ? "; remove it" : "";
     return wrapError(error, `cannot subscribe to ${this.#busPath}: ${errorReason(error, this.#busPath)}${remedy}`);
   }
+}
 
-  // The watch.
+/** Waits so long that listings take a bounded share of the time. */
+function pauseAfterListing(state: keyof typeof LISTING_PAUSES, listingMs: number, signal: AbortSignal): Promise<void> {
+  const { factor, minMs, maxMs } = LISTING_PAUSES[state];
+  return sleep(Math.min(maxMs, Math.max(minMs, listingMs * factor)), signal);
+}
 
-  /** Watches the directory that the path leads to now. */
-  async #watch(eventsDirectory: FileInfo, index: EventIndex): Promise<void> {
-    if (this.#watchedDirectory !== undefined && isSameInode(eventsDirectory, this.#watchedDirectory)) return;
-    this.#unwatch();
-    // A watch receives nothing if it begins before Deno has released the previous one.
-    const delayMs = this.#unwatchedAt + REWATCH_DELAY_MS - performance.now();
-    if (delayMs > 0) await new Promise((resolve) => setTimeout(resolve, delayMs));
-    if (!this.#isLive) return;
-    // Changes by other machines cause no watch events.
-    if (isOnNetworkFileSystem(this.#busPath, eventsDirectory)) return void (this.#watchedDirectory = eventsDirectory);
-    try {
-      this.#watcher = new DirectoryWatcher(`${this.#busPath}/events`, index.database.directory, {
-        onFileAdded: (name) => this.#ownEvents.delete(name) || this.#queueFile({ name }),
-        onFileRemoved: (name) => this.#removedNames.push(name),
-        onChange: () => this.#schedulePoll(BARRIER_INTERVAL_MS),
-        onOverflow: () => this.#requireListing(),
-        onEnd: () => {
-          this.#unwatch();
-          this.#schedulePoll(UNWATCHED_POLL_INTERVAL_MS);
-        },
-      });
-    } catch (error) {
-      // The system provides no watch, and frequent polls replace it. After some errors, the next poll retries.
-      if (isOutOfDescriptors(error) || error instanceof Deno.errors.NotFound) return;
-    }
-    this.#watchedDirectory = eventsDirectory;
-  }
-
-  #unwatch(): void {
-    if (this.#watcher !== undefined) this.#unwatchedAt = performance.now();
-    this.#watcher?.close();
-    this.#watcher = this.#watchedDirectory = undefined;
-    this.#lastListing = { stamp: "", due: 0 };
-    this.#ownEvents.clear();
-    this.#flushedOwnEvents.clear();
-    this.#addedFiles = [];
-    this.#removedNames = [];
-    this.#needsListing = true;
-  }
-
-  #requireListing(): void {
-    this.#ownEvents.clear();
-    this.#needsListing = true;
-    this.#addedFiles = [];
-    this.#removedNames = [];
-    this.#schedulePoll(0);
-  }
-
-  #queueFile(file: AddedFile): void {
-    this.#addedFiles.push(file);
-    if (this.#isFlushScheduled) return;
-    this.#isFlushScheduled = true;
-    // In a burst, all watch events of one macrotask share a transaction.
-    const schedule = performance.now() - this.#flushedAt > IDLE_THRESHOLD_MS ? queueMicrotask : queueMacrotask;
-    schedule(() => {
-      this.#isFlushScheduled = false;
-      this.#flushedAt = performance.now();
-      this.#detectSuspension();
-      const [{ signal }, { index }] = [this.#abortController, this];
-      if (!this.#needsListing) this.#flush().catch((error) => signal.aborted || this.recoverOrReport(index, error));
-    });
-  }
-
-  /** Indexes the events that the watch has reported so far, and reports the new rows. */
-  async #flush(): Promise<void> {
-    // The running flush lacks the latest files. The next one has them, whichever caller starts it.
-    if (this.#flushing !== undefined) await this.#flushing;
-    const { index } = this;
-    if (index !== undefined && !this.#needsListing && this.#addedFiles.length > 0) {
-      this.#flushing ??= this.#indexAddedFiles(index).finally(() => this.#flushing = undefined);
-    }
-    await this.#flushing;
-  }
-
-  async #indexAddedFiles(index: EventIndex): Promise<void> {
-    const { signal } = this.#abortController;
-    const isObsolete = () => signal.aborted || index !== this.index;
-    try {
-      const files = this.#addedFiles.splice(0);
-      const names = await this.#syncNewFiles(index, files);
-      if (isObsolete()) return;
-      this.#flushedOwnEvents = new Map(files.flatMap(({ name, event }) => event === undefined ? [] : [[name, event]]));
-      do {
-        await addToIndex(index, names.splice(0, ROWS_PER_PAGE), signal, this.#flushedOwnEvents);
-        await this.#emitNewRows();
-        if (isTimeSliceOver()) await yieldToEventLoop();
-      } while (names.length > 0 && !isObsolete());
-    } catch (error) {
-      if (isObsolete()) return;
-      // Later files must not overtake these.
-      this.#needsListing = true;
-      throw error;
-    }
-  }
-
-  /** Returns the names that the index lacks, once they would survive a power cut. */
-  async #syncNewFiles(index: EventIndex, files: readonly AddedFile[]): Promise<string[]> {
-    index.database.verify();
-    const newFiles: AddedFile[] = [];
-    for (const file of files) {
-      // If the index has the name, another process has added it, or the file was moved out.
-      if (file.stored === undefined && index.has(file.name)) this.#removedNames.push(file.name);
-      else newFiles.push(file);
-    }
-    let sharedSync: Promise<void> | undefined;
-    await Promise.all(newFiles.map(({ stored }) => stored ?? (sharedSync ??= index.files.syncNames())));
-    return newFiles.map(({ name }) => name);
-  }
-
-  /** Reports the rows that any process has added. */
-  async #emitNewRows(): Promise<void> {
-    for (let index; (index = this.index) !== undefined; await yieldToEventLoop()) {
-      if (this.listener === undefined) return void (this.head = index.head());
-      const page = readNewRows(index, this.head);
-      if (page === undefined) return;
-      this.head = page.reached;
-      this.listener.append(page);
-      if (page.entries.length < ROWS_PER_PAGE) return;
-    }
-  }
-
-  // Polls and listings.
-
-  #schedulePoll(delayMs: number): void {
-    const at = performance.now() + delayMs;
-    if (!this.#isLive || at >= this.#nextPollAt) return;
-    clearTimeout(this.#pollTimer);
-    this.#nextPollAt = at;
-    this.#pollTimer = setTimeout(() => {
-      this.#detectSuspension();
-      this.#nextPollAt = Infinity;
-      this.#poll();
-    }, delayMs);
-  }
-
-  #detectSuspension(): void {
-    if (performance.now() - this.#nextPollAt > SUSPENSION_THRESHOLD_MS) this.#watcher?.reportOverflow();
-  }
-
-  async #poll(): Promise<void> {
-    this.#flushedOwnEvents.clear();
-    const { signal } = this.#abortController;
-    const isDue = performance.now() >= this.#lastListing.due;
-    if ((this.#watcher === undefined || this.stallReason !== undefined) && !isDue) {
-      return this.#schedulePoll(UNWATCHED_POLL_INTERVAL_MS);
-    }
-    try {
-      await this.update();
-    } catch (error) {
-      if (!signal.aborted) this.#options.onError(error);
-      return;
-    }
-    if (isDue && !signal.aborted) {
-      this.#listing ??= this.#listIfChanged(signal).finally(() => this.#listing = undefined);
-    }
-  }
-
-  /** Lists the directory if it has changed, in case a watch event was dropped without notice. */
-  async #listIfChanged(signal: AbortSignal): Promise<void> {
-    const { index } = this;
-    if (index === undefined || this.#watcher === undefined || this.#needsListing) return;
-    try {
-      if (this.#lastListing.stamp !== "" && this.#lastListing.stamp === readFreshness(this.#busPath).stamp) return;
-      await this.#runTimedListing(() => rescanDirectory(index, { signal }));
-      await this.#emitNewRows();
-    } catch (error) {
-      if (!signal.aborted) this.recoverOrReport(index, error);
-    }
-  }
-
-  async #runTimedListing(listing: () => Promise<void>): Promise<void> {
-    const { stamp } = readFreshness(this.#busPath);
-    const startedAt = performance.now();
-    let factor = UNWATCHED_LISTING_INTERVAL_FACTOR;
-    let estimatedMs = 0;
-    try {
-      await listing();
-      if (this.#watcher === undefined) return;
-      factor = LISTING_INTERVAL_FACTOR;
-      // The index may have been fresh, so that nothing was listed.
-      estimatedMs = (this.index?.readTotals().events ?? 0) * LISTING_MS_PER_EVENT;
-    } finally {
-      const endedAt = performance.now();
-      this.#lastListing = {
-        stamp,
-        due: endedAt + Math.min(MAX_LISTING_INTERVAL_MS, Math.max(estimatedMs, endedAt - startedAt) * factor),
-      };
-    }
-  }
+/** Returns why new events have to wait after an error; `undefined` if waiting does not help. */
+function describeStall(error: unknown): string | undefined {
+  if (isLocked(error)) return INDEX_LOCKED_MESSAGE;
+  if (isOutOfDescriptors(error)) return "this process has too many open files";
+  if (isOutOfSpaceError(error)) return "its index cannot be written; if the disk is full, make room with ollie prune";
 }

@@ -1,16 +1,24 @@
 /**
- * Watches a directory with `Deno.watchFs`, and reports when that may have dropped watch events.
+ * Watches `events/` with `Deno.watchFs`, and queues the files that arrive, in order.
  *
- * Deno sets a flag when its own queue drops some. But the kernel's queue of 16,384 overflows without notice. A barrier
- * detects that: the watcher creates a marker file, whose watch event then comes late or never.
+ * A watcher closes itself as soon as it may have missed a file, so that no later file overtakes that one. There are
+ * three signs:
+ *
+ * - Deno sets a flag when its own queue has dropped watch events.
+ * - The process was suspended. The kernel's queue of 16,384 may have overflowed meanwhile, which Deno does not report.
+ * - A barrier does not pass: the watcher creates a marker file, and the watch event for that file does not come.
  *
  * @module
  */
-import { waitAtMost } from "../../platform/async/timers.ts";
+import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
+import type { BusEvent } from "../../core/event/event.ts";
+import { queueMacrotask } from "../../platform/async/event_loop.ts";
+import { sleep, Wakeup } from "../../platform/async/timers.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
 import { watchDirectory } from "../../platform/files/watch_directory.ts";
 import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../platform/runtime/system.ts";
 import { parseName } from "./name.ts";
 
 /** Time after which a barrier counts as dropped, in milliseconds. */
@@ -19,140 +27,196 @@ const BARRIER_TIMEOUT_MS = 1000;
 /** Typical latency of a watch event, in milliseconds. This wait replaces a barrier whose file cannot be created. */
 const WATCH_LATENCY_MS = 10;
 
-/** Callbacks of a {@linkcode DirectoryWatcher}. */
-export interface WatchListener {
-  /** An event's file was renamed into the directory or out of it, or was written there and closed. */
-  onFileAdded(name: string): void;
-  /** An event's file was removed. */
-  onFileRemoved(name: string): void;
-  /** Something in the directory has changed. */
-  onChange(): void;
-  /** Watch events may have been dropped. */
-  onOverflow(): void;
-  /** No more watch events follow. */
-  onEnd(): void;
+/** Time without a heartbeat after which the process counts as suspended, in milliseconds. */
+const SUSPENSION_THRESHOLD_MS = 1250;
+
+/** Time since the last batch after which a file is not part of a burst, in milliseconds. */
+const IDLE_THRESHOLD_MS = 4;
+
+/** Maximum bytes of this process's events that a batch keeps in memory. */
+const MAX_BATCH_BYTES = 4 * 1024 * 1024;
+
+/** A file that may be new in `events/`. */
+export interface AddedFile {
+  readonly name: string;
+  /** The acknowledgement of the event, if this process has published it. It includes the sync of the name. */
+  readonly stored?: Promise<unknown>;
+  /** The event, if this process has published it and the batch has room for it. */
+  readonly event?: BusEvent;
 }
 
 /** Watches one directory until it is closed. */
 export class DirectoryWatcher {
-  /** Whether watch events may have been dropped since {@linkcode clearOverflow}. */
-  hasOverflowed = false;
-  /** Whether the last barrier has passed through the watch. Otherwise a short wait has replaced it. */
-  usedBarrierFile = false;
-  readonly #listener: WatchListener;
-  readonly #watchers: Deno.FsWatcher[] = [];
-  /** The directory of the barriers. All watches of a process share one queue in the kernel. */
-  #barrierDirectory: string | undefined;
-  #pendingBarrier: { readonly name: string; readonly pass: () => void } | undefined;
+  /** The directory as it was when the watch began. */
+  readonly directory: FileInfo;
+  /** The names of the files that may have been removed. The caller empties it. */
+  readonly removedNames: string[] = [];
+  /** Is notified of each change in the directory, and when the watcher closes. */
+  readonly changed = new Wakeup();
+  /** Resolves when the watcher is closed and Deno has released the watch. An earlier new watch may receive nothing. */
+  readonly released: Promise<unknown>;
+  readonly #stop = new AbortController();
+  /** The next batch, and the bytes of this process's events in it. */
+  #batch: { readonly files: AddedFile[]; bytes: number } = { files: [], bytes: 0 };
+  readonly #batchReady = new Wakeup();
+  #isReaderWaiting = false;
+  #onDrained: (() => void) | undefined;
+  /** The events of this process whose watch events have yet to come. */
+  readonly #ownNames = new Set<string>();
   /** Files that were created in place or linked, and have not been closed. */
-  readonly #unclosedFiles = new Set<string>();
-  #isClosed = false;
+  readonly #unclosedNames = new Set<string>();
+  /** The directory of the barriers. All watches of a process share one queue in the kernel. */
+  #barrierPath: string | undefined;
+  #barrier: { readonly name: string; hasPassed: boolean; readonly ended: Wakeup } | undefined;
+  #heartbeatAt = performance.now();
 
   /**
    * Starts watching.
    *
-   * @param directory the directory; its subdirectories are not watched
-   * @param indexDirectory the directory of the index, if it has one
-   * @param listener receives the watch events
+   * @param path the path of `directory`; its subdirectories are not watched
+   * @param indexPath the directory of the index, if it has one
    * @throws {Error} If the system provides no watch. It limits their number for each user.
    */
-  constructor(directory: string, indexDirectory: string | undefined, listener: WatchListener) {
-    this.#listener = listener;
-    this.#watch(directory, (event) => this.#handleWatchEvent(event));
-    if (indexDirectory === undefined) return;
-    try {
-      // Deno opens each file that changes in a watched directory. That would release the locks on the database.
-      const barrierDirectory = `${indexDirectory}/barriers`;
-      createDirectory(barrierDirectory, inheritPermissions(Deno.statSync(indexDirectory), "directory"));
-      if (!Deno.lstatSync(barrierDirectory).isDirectory) return;
-      this.#watch(
-        barrierDirectory,
-        ({ paths }) =>
-          paths.some((path) => copyBasename(path) === this.#pendingBarrier?.name) && this.#pendingBarrier?.pass(),
-      );
-      this.#barrierDirectory = barrierDirectory;
-    } catch {
-      // The disk is full, or there are no more watches.
+  constructor(path: string, directory: FileInfo, indexPath: string | undefined) {
+    this.directory = directory;
+    const events = this.#watch(path, (event) => this.#handleWatchEvent(event));
+    // If the disk is full or there are no more watches, there are no barriers.
+    const barriers = indexPath === undefined ? undefined : tryOrUndefined(() => this.#watchBarriers(indexPath));
+    const heartbeat = setInterval(() => this.#closeIfSuspended(), SUSPENSION_THRESHOLD_MS / 5);
+    this.released = Promise.all([events, barriers]).then(() => clearInterval(heartbeat));
+  }
+
+  /** Aborts when the watcher closes. */
+  get signal(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  /** Whether the watcher is open, and the reader of its batches has handled each file so far. */
+  get isDrained(): boolean {
+    return this.#isReaderWaiting && this.#batch.files.length === 0 && !this.signal.aborted;
+  }
+
+  /** Queues an event that this process has just renamed into the directory, in place of its watch event. */
+  addOwnEvent(event: BusEvent, stored: Promise<unknown>): void {
+    if (this.signal.aborted) return;
+    this.#ownNames.add(event.id);
+    this.#batch.bytes += estimateQueuedBytes(event);
+    this.#addFile({ name: event.id, stored, event: this.#batch.bytes <= MAX_BATCH_BYTES ? event : undefined });
+  }
+
+  /** Yields all files that have arrived since the last batch, until the watcher closes. For one reader. */
+  async *readBatches(): AsyncGenerator<readonly AddedFile[]> {
+    for (let takenAt = -Infinity; !this.signal.aborted;) {
+      this.#isReaderWaiting = true;
+      await this.#batchReady.wait();
+      this.#isReaderWaiting = false;
+      // In a burst, all watch events of one macrotask share a batch.
+      if (performance.now() - takenAt < IDLE_THRESHOLD_MS) await new Promise<void>(queueMacrotask);
+      takenAt = performance.now();
+      this.#closeIfSuspended();
+      if (this.signal.aborted) return;
+      const [{ files }, onDrained] = [this.#batch, this.#onDrained];
+      this.#batch = { files: [], bytes: 0 };
+      if (files.length > 0) yield files;
+      onDrained?.();
     }
   }
 
-  /** Records that a listing begins, which finds the events of dropped watch events. */
-  clearOverflow(): void {
-    this.hasOverflowed = false;
+  /** Resolves when the reader has handled the files that are queued now, or the watcher closes. One call at a time. */
+  async drain(): Promise<void> {
+    if (this.signal.aborted) return;
+    this.#batchReady.notify();
+    await new Promise<void>((resolve) => this.#onDrained = resolve);
   }
 
-  /** Records that watch events may have been dropped. */
-  reportOverflow(): void {
-    this.hasOverflowed = true;
-    this.#listener.onOverflow();
-  }
-
-  /** Resolves when all changes up to now have been reported, or reported as dropped. One call at a time. */
-  async awaitBarrier(): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    let hasPassed = false;
-    const name = crypto.randomUUID();
-    this.#pendingBarrier = { name, pass: () => (hasPassed = true, resolve()) };
-    this.usedBarrierFile = this.#touchBarrierFile(name);
-    await waitAtMost(this.usedBarrierFile ? BARRIER_TIMEOUT_MS : WATCH_LATENCY_MS, promise);
+  /**
+   * Resolves when the watch has reported all changes up to now, or the watcher closes. One call at a time.
+   *
+   * @returns whether that is certain; without a marker file, a short wait replaces the barrier
+   */
+  async awaitBarrier(): Promise<boolean> {
+    const barrier = this.#barrier = { name: crypto.randomUUID(), hasPassed: false, ended: new Wakeup() };
+    const hasMarker = this.#touchBarrierFile(barrier.name);
+    await barrier.ended.wait(hasMarker ? BARRIER_TIMEOUT_MS : WATCH_LATENCY_MS);
     // The other watch has a queue of its own in Deno, which may be read later in this iteration of the event loop.
-    await new Promise((resolve) => setTimeout(resolve));
-    if (this.#isClosed) return;
-    // The watch has dropped it, or receives nothing at all.
-    if (this.usedBarrierFile && !hasPassed) return this.#listener.onEnd();
+    await sleep(0);
+    if (hasMarker && !barrier.hasPassed) this.close();
     // A file that is linked into the directory is never closed there.
-    for (const created of this.#unclosedFiles) this.#listener.onFileAdded(created);
-    this.#unclosedFiles.clear();
+    for (const name of this.#unclosedNames) this.#addFile({ name });
+    this.#unclosedNames.clear();
+    return barrier.hasPassed;
+  }
+
+  /** Stops watching. No batch follows. */
+  close(): void {
+    this.#stop.abort();
+    this.#batchReady.notify();
+    this.changed.notify();
+    this.#barrier?.ended.notify();
+    this.#onDrained?.();
+  }
+
+  #closeIfSuspended(): void {
+    const now = performance.now();
+    if (now - this.#heartbeatAt > SUSPENSION_THRESHOLD_MS) this.close();
+    this.#heartbeatAt = now;
+  }
+
+  #addFile(file: AddedFile): void {
+    if (this.#batch.files.push(file) === 1) this.#batchReady.notify();
+  }
+
+  #handleWatchEvent({ kind, paths, flag }: Deno.FsEvent): void {
+    if (flag === "rescan") return this.close();
+    for (const name of paths.map(copyBasename)) {
+      if (parseName(name) === undefined) continue;
+      // Deno reports "access" when a writer closes a file. A file that was copied in place is complete only then.
+      if ((kind === "rename" || kind === "access") && !this.#ownNames.delete(name)) this.#addFile({ name });
+      if (kind === "remove") this.removedNames.push(name);
+      if (kind === "create") this.#unclosedNames.add(name);
+      else if (kind !== "modify") this.#unclosedNames.delete(name);
+    }
+    this.changed.notify();
+  }
+
+  #watchBarriers(indexPath: string): Promise<void> | undefined {
+    // Deno opens each file that changes in a watched directory. That would release the locks on the database.
+    const path = `${indexPath}/barriers`;
+    createDirectory(path, inheritPermissions(Deno.statSync(indexPath), "directory"));
+    if (!Deno.lstatSync(path).isDirectory) return undefined;
+    const released = this.#watch(path, ({ paths }) => {
+      if (this.#barrier === undefined || !paths.map(copyBasename).includes(this.#barrier.name)) return;
+      this.#barrier.hasPassed = true;
+      this.#barrier.ended.notify();
+    });
+    this.#barrierPath = path;
+    return released;
   }
 
   #touchBarrierFile(name: string): boolean {
-    if (this.#barrierDirectory === undefined) return false;
+    if (this.#barrierPath === undefined) return false;
     try {
-      createFile(`${this.#barrierDirectory}/${name}`, "", PRIVATE_FILE).close();
-      Deno.removeSync(`${this.#barrierDirectory}/${name}`);
+      createFile(`${this.#barrierPath}/${name}`, "", PRIVATE_FILE).close();
+      Deno.removeSync(`${this.#barrierPath}/${name}`);
       return true;
     } catch {
       return false;
     }
   }
 
-  /** Stops watching. No callback follows. */
-  close(): void {
-    this.#isClosed = true;
-    this.#pendingBarrier?.pass();
-    // A watcher may have closed itself.
-    for (const watcher of this.#watchers) tryOrUndefined(() => watcher.close());
-  }
-
-  #watch(directory: string, onEvent: (event: Deno.FsEvent) => void): void {
+  /** Watches a directory, or throws at once. Resolves when the watch has ended, which closes the watcher. */
+  #watch(directory: string, onEvent: (event: Deno.FsEvent) => void): Promise<void> {
     const { watcher, path } = watchDirectory(directory);
-    this.#watchers.push(watcher);
-    this.#readWatchEvents(watcher, path, onEvent);
-  }
-
-  async #readWatchEvents(watcher: Deno.FsWatcher, path: string, onEvent: (event: Deno.FsEvent) => void): Promise<void> {
-    const events = watcher[Symbol.asyncIterator]();
-    for (;;) {
-      const { value } = await events.next().catch(() => ({ value: undefined }));
-      // A watch event that was under way still arrives after close().
-      if (this.#isClosed) return;
-      // A new directory with the same name may get the same inode, but this watch does not follow it.
-      if (value === undefined || (value.kind === "remove" && value.paths.includes(path))) return this.#listener.onEnd();
-      onEvent(value);
-    }
-  }
-
-  #handleWatchEvent({ kind, paths, flag }: Deno.FsEvent): void {
-    if (flag === "rescan") return this.reportOverflow();
-    for (const name of paths.map(copyBasename)) {
-      if (parseName(name) === undefined) continue;
-      // Deno reports "access" when a writer closes a file. A file that was copied in place is complete only then.
-      if (kind === "rename" || kind === "access") this.#listener.onFileAdded(name);
-      else if (kind === "remove") this.#listener.onFileRemoved(name);
-      if (kind === "create") this.#unclosedFiles.add(name);
-      else if (kind !== "modify") this.#unclosedFiles.delete(name);
-    }
-    this.#listener.onChange();
+    // A watch may have closed itself.
+    this.signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
+    const read = async () => {
+      for await (const event of watcher) {
+        // A new directory with the same name may get the same inode, but this watch does not follow it.
+        if (event.kind === "remove" && event.paths.includes(path)) return;
+        onEvent(event);
+      }
+    };
+    return read().catch(() => {}).then(() => this.close());
   }
 }
 

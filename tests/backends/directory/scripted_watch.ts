@@ -32,8 +32,12 @@ export class ScriptedWatch implements Disposable {
     const { watchFs } = Deno;
     this.#replaced = replace("watchFs", (paths, options) => {
       if (`${paths}`.includes("/barriers")) return watchFs(paths, options);
-      const stream = new ReadableStream<Deno.FsEvent>({ start: (controller) => void (this.#queue = controller) });
-      return Object.assign(stream, { close() {}, [Symbol.dispose]() {} });
+      const stream = new ReadableStream<Deno.FsEvent>({
+        start: (controller) => void (this.#queue = controller),
+        cancel: () => this.#queue = undefined,
+      });
+      const close = () => this.end();
+      return Object.assign(stream, { close, [Symbol.dispose]: close });
     });
   }
 
@@ -55,6 +59,7 @@ export class ScriptedWatch implements Disposable {
   /** Ends the watch, as the system does. */
   end(): void {
     this.#queue?.close();
+    this.#queue = undefined;
   }
 
   [Symbol.dispose](): void {
