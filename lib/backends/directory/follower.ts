@@ -192,8 +192,10 @@ export class DirectoryFollower {
       } else if (this.#watcher === undefined) {
         await pauseAfterListing("unwatched", performance.now() - startedAt, signal);
       } else if (!signal.aborted) {
-        await this.#watcher.changed.wait(POLL_INTERVAL_MS - BARRIER_DELAY_MS);
-        await sleep(BARRIER_DELAY_MS, signal);
+        const pollAt = performance.now() + POLL_INTERVAL_MS;
+        await this.#watcher.changed.wait(POLL_INTERVAL_MS);
+        // If a change has ended the wait early, the changes that follow it share its barrier.
+        if (performance.now() + BARRIER_DELAY_MS < pollAt) await sleep(BARRIER_DELAY_MS, signal);
       }
     }
   }

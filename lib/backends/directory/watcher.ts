@@ -82,7 +82,7 @@ export class DirectoryWatcher {
     const events = this.#watch(path, (event) => this.#handleWatchEvent(event));
     // If the disk is full or there are no more watches, there are no barriers.
     const barriers = indexPath === undefined ? undefined : tryOrUndefined(() => this.#watchBarriers(indexPath));
-    const heartbeat = setInterval(() => this.#closeIfSuspended(), SUSPENSION_THRESHOLD_MS / 5);
+    const heartbeat = setInterval(() => this.#closeIfSuspended(), SUSPENSION_THRESHOLD_MS / 3);
     this.released = Promise.all([events, barriers]).then(() => clearInterval(heartbeat));
   }
 
