@@ -40,6 +40,18 @@ function timeListings(milliseconds: number) {
   return { listings, ...replaced };
 }
 
+/** Counts how often this process reads the metadata of `events/` during some milliseconds. */
+async function countChecks(path: string, milliseconds: number): Promise<number> {
+  const { lstatSync } = Deno;
+  let checks = 0;
+  using _lstatSync = replace("lstatSync", (file) => {
+    if (file === `${path}/events`) checks++;
+    return lstatSync(file);
+  });
+  await sleep(milliseconds);
+  return checks;
+}
+
 Deno.test("a follower keeps the order when watch events were dropped while its process was suspended", async () => {
   await using scene = new FollowerScene();
   await scene.start();
@@ -103,10 +115,11 @@ Deno.test("a follower does not record an index as fresh if a new file cannot be 
 
 Deno.test("a follower watches a directory that has taken the place of a moved one", async () => {
   using directory = temporaryDirectory();
-  const { path } = directory;
+  const path = `${directory.path}/bus`;
   const index = createMemoryIndex(path);
   await using scene = await startFollower(path, index);
-  Deno.renameSync(`${path}/events`, `${path}/old`);
+  // The watch of `events/` reports nothing when its parent moves.
+  Deno.renameSync(path, `${directory.path}/old`);
   make(path, []);
   await scene.follower.update();
   using _listing = blockListings();
@@ -114,14 +127,24 @@ Deno.test("a follower watches a directory that has taken the place of a moved on
   await until("the event", () => index.has(A));
 });
 
-Deno.test("a follower does not list a directory that does not change", async () => {
+Deno.test("a follower does not list a directory that does not change, and seldom checks it", async () => {
   using directory = temporaryDirectory();
   make(directory.path, [A]);
   backdate(directory.path);
   await using _scene = await startFollower(directory.path, createMemoryIndex(directory.path));
   using timed = timeListings(0);
-  await sleep(1000);
+  const startedAt = performance.now();
+  const checks = await countChecks(directory.path, 1000);
   assert.deepEqual(timed.listings, []);
+  assert(checks < (performance.now() - startedAt) / 50, `${checks} checks`);
+});
+
+Deno.test("a paused follower does not look at its directory", async () => {
+  using directory = temporaryDirectory();
+  await using scene = await startFollower(directory.path, createMemoryIndex(directory.path));
+  scene.follower.pause();
+  make(directory.path, [A]);
+  assert.equal(await countChecks(directory.path, 600), 0);
 });
 
 for (const [state, factor] of [["watched", 30], ["unwatched", 2]] as const) {
