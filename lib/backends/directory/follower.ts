@@ -92,7 +92,9 @@ export class DirectoryFollower {
   /** Is aborted by a pause, and replaced by the next update. */
   #stop = new AbortController();
   #isLive = false;
-  /** The last watcher, which may have closed; `undefined` if the last update got no watch. */
+  /** Whether other machines may change the directory. Their changes cause no watch events. */
+  #isOnNetwork = false;
+  /** The last watcher, which may have closed; `undefined` if the last update has failed or got no watch. */
   #watcher: DirectoryWatcher | undefined;
   /** Resolves when the two loops of the last watcher have ended. */
   #watcherLoops: Promise<unknown> | undefined;
@@ -187,11 +189,12 @@ export class DirectoryFollower {
     while (!signal.aborted) {
       const startedAt = performance.now();
       await this.update().catch((error) => signal.aborted || this.#options.onError(error));
+      if (signal.aborted) return;
       if (this.stallReason !== undefined) {
         await pauseAfterListing("stalled", performance.now() - startedAt, signal);
       } else if (this.#watcher === undefined) {
         await pauseAfterListing("unwatched", performance.now() - startedAt, signal);
-      } else if (!signal.aborted) {
+      } else {
         const pollAt = performance.now() + POLL_INTERVAL_MS;
         await this.#watcher.changed.wait(POLL_INTERVAL_MS);
         // If a change has ended the wait early, the changes that follow it share its barrier.
@@ -249,7 +252,7 @@ export class DirectoryFollower {
         return;
       } catch (error) {
         if (signal.aborted) return;
-        this.#watcher?.close();
+        await this.#unwatch();
         this.recover(this.index, error);
         if (this.stallReason !== undefined) return;
         if (retries === MAX_UPDATE_RETRIES) throw this.#toBusError(error);
@@ -261,7 +264,7 @@ export class DirectoryFollower {
     this.#ownEvents.clear();
     const directory = ignoreNotFound(() => checkSubdirectory(this.#busPath, "events"));
     if (directory === undefined) return await this.#unwatch();
-    const index = this.index ?? await this.#openIndex();
+    const index = this.index ?? await this.#openIndex(directory);
     const watcher = this.#watcher;
     if (watcher !== undefined && !isSameInode(directory, watcher.directory)) watcher.close();
     try {
@@ -276,6 +279,7 @@ export class DirectoryFollower {
   /** Brings the index up to date from the watch, unless the watcher closes meanwhile. */
   async #confirmWatch(index: EventIndex, watcher: DirectoryWatcher, signal: AbortSignal): Promise<void> {
     if (isIndexFresh(index)) return void watcher.removedNames.splice(0);
+    // The barrier vouches only for the changes before it, so the state to record is read first.
     const freshness = readFreshness(this.#busPath);
     const isCertain = await watcher.awaitBarrier();
     await watcher.drain();
@@ -292,8 +296,8 @@ export class DirectoryFollower {
   async #watchAndList(index: EventIndex, directory: FileInfo, signal: AbortSignal): Promise<void> {
     await this.#unwatch();
     signal.throwIfAborted();
-    // Changes by other machines cause no watch events.
-    const watcher = this.#watcher = this.#isLive && !isOnNetworkFileSystem(this.#busPath, directory)
+    // If the system provides no watch, frequent polls replace it, and each tries again.
+    const watcher = this.#watcher = this.#isLive && !this.#isOnNetwork
       ? tryOrUndefined(() => new DirectoryWatcher(`${this.#busPath}/events`, directory, index.database.directory))
       : undefined;
     const { stamp } = readFreshness(this.#busPath);
@@ -329,7 +333,8 @@ export class DirectoryFollower {
     }
   }
 
-  async #openIndex(): Promise<EventIndex> {
+  async #openIndex(directory: FileInfo): Promise<EventIndex> {
+    this.#isOnNetwork = isOnNetworkFileSystem(this.#busPath, directory);
     const index = await this.#options.open();
     try {
       this.head = index.head();
