@@ -28,7 +28,7 @@
  * | `@ollie/ollie/iroh` | `serveIroh` and `irohTransport`: a hub for clients that cannot reach its address | Deno |
  * | `@ollie/ollie/nats` | `NatsBus`: a bus on NATS | Deno |
  * | `@ollie/ollie/redis` | `RedisBus`: a bus on Redis or Valkey | Deno |
- * | `@ollie/ollie/spoke` | `Spoke`: a hub as an `EventTarget`; `SpokeRelay`: one connection for all tabs | anywhere |
+ * | `@ollie/ollie/spoke` | `Spoke`: the client of a hub, as an `EventTarget` | anywhere |
  * | `@ollie/ollie/pubsub` | `createPubSub`: typed events by `type:id`, over a `Spoke` or a bus | anywhere |
  * | `@ollie/ollie/filter` | `FilterTree`, `compileFilter`: matching topics | anywhere |
  * | `@ollie/ollie/backend` | `LogBus`, `Log` and `AbstractBus`: a backend of your own | anywhere |

@@ -1,6 +1,6 @@
 /**
- * Only the client of a hub: {@linkcode Spoke}, and {@linkcode SpokeRelay} for the tabs of a page. It uses only what
- * browsers have, so it also runs in Node (22 and later), Bun and Deno.
+ * {@linkcode Spoke}, the client of a hub. It uses only what browsers have, so it also runs in Node (22 and later), Bun
+ * and Deno.
  *
  * ```ts ignore
  * import { Spoke } from "@ollie/ollie/spoke";
@@ -12,10 +12,9 @@
  *
  * @module
  */
-export * from "./essentials.ts";
+export * from "./without_jobs.ts";
 export { formatPermissions, type TokenPermissions, type TopicPermissions } from "./permissions.ts";
-export { SpokeRelay } from "./relay.ts";
-// This `Spoke` replaces the smaller one of `essentials.ts`.
+// This `Spoke` replaces the smaller one of `without_jobs.ts`.
 export { type DeclaredJob, type JobFilter, type SelectedJob, Spoke, SpokeJob, type TypeMatch } from "./full_spoke.ts";
 export type { BaseSpoke } from "./spoke.ts";
 export { BusEvent, type EventHeaders, type EventParts } from "../core/event/event.ts";

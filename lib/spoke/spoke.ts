@@ -44,7 +44,7 @@ import type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts
  * | a URL, or in a page a path | `ollie hub`, or another server with a `Hub` | the `Spoke` reconnects |
  * | a {@linkcode Transport}, such as that of `irohTransport` | the same | the `Spoke` reconnects, if the transport can |
  * | a `WebSocket` | the same | the `Spoke` is closed |
- * | a `MessagePort`, a `Worker` or its `self` | another `Spoke`, a `Hub` or a `SpokeRelay` | the `Spoke` is closed |
+ * | a `MessagePort`, a `Worker` or its `self` | another `Spoke`, or a `Hub` | the `Spoke` is closed |
  * | a `SharedWorker`, or any object with a `port` | the same | the `Spoke` is closed |
  */
 export type SpokeTransport = string | URL | Transport | WebSocket | Port | { readonly port: Port };

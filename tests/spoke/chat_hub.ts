@@ -1,6 +1,6 @@
 /** A hub with users whose rights differ, for the tests of presence and history. */
 import { serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
-import { Spoke, SpokeRelay, type TokenProvider } from "../../lib/spoke/mod.ts";
+import { Spoke } from "../../lib/spoke/mod.ts";
 import type { Bus } from "../../mod.ts";
 import { awaitPortRelease, freePort } from "../support/ports.ts";
 
@@ -20,14 +20,6 @@ export async function startChatHub(bus: Bus) {
     url,
     get: (token: string, path: string) => fetch(hub.url + path, { headers: { authorization: `Bearer ${token}` } }),
     connect: (token: string) => stack.use(new Spoke(url, { token })),
-    /** Returns two tabs that share a connection. */
-    connectTabs(token: string | TokenProvider): Spoke[] {
-      const relay = stack.adopt(new SpokeRelay(url, { token }), (relay) => relay.close());
-      return [new MessageChannel(), new MessageChannel()].map(({ port1, port2 }) => {
-        relay.addConnection(stack.adopt(port1, (port) => port.close()));
-        return stack.use(new Spoke(port2));
-      });
-    },
     changeTokens: async (text: string) => await hub.changeTokens(await Tokens.parse(text)),
     stop: () => hub.close(),
     async restart() {

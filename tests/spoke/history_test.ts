@@ -53,19 +53,19 @@ testWithHistory("an event that is larger than a page has one of its own", async 
   assert.deepEqual([events.map((event) => event.id), hasMore], [[id], true]);
 });
 
-testWithHistory("a tab of a relay receives its page once the hub has restarted", async (hub) => {
-  const [tab] = hub.connectTabs("bob");
+testWithHistory("a Spoke receives its page once the hub has restarted", async (hub) => {
+  const spoke = hub.connect("bob");
   await hub.stop();
-  const page = tab.history("chat:garden", { limit: 2 });
+  const page = spoke.history("chat:garden", { limit: 2 });
   await hub.restart();
   assert.equal(formatPage(await page), "…45");
 });
 
-testWithHistory("a stalled tab of a relay receives more retained events than it can hold", async (hub) => {
+testWithHistory("a stalled subscription receives more retained events than it can hold", async (hub) => {
   const options = { headers: { retain: "true" }, sync: false };
   for (let n = 0; n < 4; n++) await hub.bus.publish(`chat:${n}`, "x".repeat(6_000_000), options);
-  const [tab] = hub.connectTabs("cat");
-  const [stalled, other] = [1, 2].map(() => tab.subscribe("chat:*", { from: "retained" }));
+  const spoke = hub.connect("cat");
+  const [stalled, other] = [1, 2].map(() => spoke.subscribe("chat:*", { from: "retained" }));
   for (const events of [other, stalled]) assert.equal((await details(events, 4)).length, 4);
 });
 

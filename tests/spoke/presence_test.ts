@@ -21,11 +21,11 @@ async function waitForMembers(room: SpokePresence, names: string): Promise<void>
   await until(`the members "${names}"`, () => room.members.map(({ name }) => name).sort().join() === names);
 }
 
-for (const kind of ["two connections", "two tabs of a relay", "one Spoke"]) {
+for (const kind of ["two connections", "one Spoke"]) {
   Deno.test(`a user that enters twice with ${kind} is one member until both have left`, async () => {
     await using hub = await startChatHub(new MemoryBus());
     const ana = await enter(hub.connect("ana"));
-    const [first, second] = kind.endsWith("relay") ? hub.connectTabs("bob") : [hub.connect("bob"), hub.connect("bob")];
+    const [first, second] = [hub.connect("bob"), hub.connect("bob")];
     const tabs = await Promise.all([enter(kind === "one Spoke" ? second : first), enter(second)]);
     await waitForMembers(tabs[1].room, "ana,bob");
     tabs[0].room.close();

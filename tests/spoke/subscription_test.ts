@@ -4,7 +4,7 @@ import { createPubSub } from "@graphql-yoga/subscription";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { createUrlTransport } from "../../lib/backends/hub/transport.ts";
 import { Hub, serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
-import { BusError, Spoke, SpokeRelay } from "../../lib/spoke/mod.ts";
+import { BusError, Spoke } from "../../lib/spoke/mod.ts";
 import { MemoryBus, TopicError } from "../../mod.ts";
 import { make, nameAt } from "../backends/directory/bus_files.ts";
 import { ScriptedHub } from "../servers/hub/scripted_hub.ts";
@@ -214,23 +214,15 @@ Deno.test("a Spoke has one socket, however many subscriptions and states begin w
   assert.deepEqual([await details(live, 2), state.get("n")?.detail, sockets], [[4, 5], 5, 1]);
 });
 
-Deno.test("a Spoke receives the stored events of a hub over a port, also through a relay", async () => {
+Deno.test("a Spoke receives the stored events of a hub over a port", async () => {
   await using served = await ServedDirectory.start();
   await served.bus.publishJson("n", 1);
-  const [hub, relay] = [new Hub(served.bus), new SpokeRelay(toSocketUrl(served))];
-  const [direct, relayed] = [hub, relay].map((server) => {
-    const { port1, port2 } = new MessageChannel();
-    server.addConnection(port1);
-    return new Spoke(port2);
-  });
-  assert.deepEqual(await details(direct.subscribe("n", { from: "start" }), 1), [1]);
-  const live = relayed.subscribe("n");
-  const [stored, state] = [relayed.subscribe("n", { from: "start" }), relayed.state("n")];
-  await state.ready;
-  assert.equal(state.get("n")?.detail, 1);
-  await relayed.publish("n", 2);
-  assert.deepEqual([await details(live, 1), await details(stored, 2)], [[2], [1, 2]]);
-  await Promise.all([direct, relayed, hub, relay].map((open) => open.close()));
+  const hub = new Hub(served.bus);
+  const { port1, port2 } = new MessageChannel();
+  hub.addConnection(port1);
+  const spoke = new Spoke(port2);
+  assert.deepEqual(await details(spoke.subscribe("n", { from: "start" }), 1), [1]);
+  await Promise.all([spoke.close(), hub.close()]);
 });
 
 Deno.test("only the subscription that replays an unreadable or a removed event gets a gap", async () => {

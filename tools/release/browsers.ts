@@ -6,7 +6,7 @@
 
 /** The entry of each client script, by its name. A hub serves it as `/NAME`, and a release's archive has a copy. */
 export const CLIENT_SCRIPTS = {
-  "spoke.js": "lib/spoke/essentials.ts",
+  "spoke.js": "lib/spoke/without_jobs.ts",
   "spoke-full.js": "lib/spoke/mod.ts",
 };
 

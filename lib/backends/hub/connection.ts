@@ -55,9 +55,6 @@ export interface ConnectionHandlers {
 /** A message about a request, or the end of its connection. */
 export type Reply = Incoming | { readonly type: "disconnect" };
 
-/** The payload of the `__ping` of a probe. */
-export const PROBE = "probe";
-
 /** Maximum time from a probe until any frame arrives, in addition to the handshake's time, in milliseconds. */
 const PROBE_TIMEOUT_MS = 1500;
 /** Maximum time for the hub to close its end, too, in milliseconds. */
@@ -205,13 +202,13 @@ export class ClientConnection {
     }, DRAIN_POLL_INTERVAL_MS);
   }
 
-  /** Ends the connection or the handshake unless the hub answers soon. A port passes the probe on to its relay. */
+  /** Ends the connection or the handshake unless the hub answers soon. A port needs no such check. */
   async probe(): Promise<void> {
+    if (this.lacksExtensions || this.#socket instanceof PortSocket) return;
     // The ping would wait behind an upload, for which the heartbeat allows more time.
-    if (this.lacksExtensions || this.#socket?.bufferedAmount) return;
+    if (this.#socket?.bufferedAmount) return;
     const sentAt = performance.now();
-    this.send("__ping", PROBE);
-    if (this.#socket instanceof PortSocket) return;
+    this.send("__ping", null);
     // After a pause of the page, a timer runs before the answer is read. So one timer is not enough.
     for (let i = 0; i < 2; i++) await sleep((PROBE_TIMEOUT_MS + this.#handshakeMs) / 2, this.signal);
     if (this.#lastReceivedAt < sentAt && !this.lacksExtensions) this.#end("it did not answer after the page woke up");

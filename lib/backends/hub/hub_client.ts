@@ -121,7 +121,7 @@ export class HubClient {
     const listenerOptions = { capture: true, signal: this.#stopController.signal };
     for (const type of "ononline" in globalThis ? WAKE_EVENTS : []) {
       // A slow handshake is normal while a page loads, but one that began without a network may never end.
-      addEventListener(type, () => this.probe(type === "online"), listenerOptions);
+      addEventListener(type, () => this.#probe(type === "online"), listenerOptions);
     }
   }
 
@@ -216,7 +216,7 @@ export class HubClient {
    *
    * @param includesHandshake whether to replace an attempt to connect, too
    */
-  probe(includesHandshake: boolean): void {
+  #probe(includesHandshake: boolean): void {
     this.#failedAttempts = 0;
     this.reconnectNow();
     if (includesHandshake || this.#connection?.isOpen) this.#connection?.probe();

@@ -1,5 +1,5 @@
 /**
- * A port or a worker as the socket of a client. The other end is a hub, a relay, or a peer: another client.
+ * A port or a worker as the socket of a client. The other end is a hub, or a peer: another client.
  *
  * The client sends its offer of the extensions until the other end answers, since a worker drops the messages that come
  * before it listens. A client that receives an offer has found a peer.

@@ -30,8 +30,6 @@ const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 export interface QueuedEventOptions extends PublishOptions {
   /** The event fails if an earlier one of the same series does. */
   readonly series?: object;
-  /** Milliseconds for which an expiring event has waited in another queue. */
-  readonly ageMs?: number;
 }
 
 interface PendingEvent {
@@ -101,10 +99,8 @@ export class PublishQueue {
       const reason = `it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`;
       throw new RefusedEventError(this.#formatError(topic, reason));
     }
-    const hasTtl = (options.ageMs ?? options.ttlMs ?? options.headers?.[TTL_HEADER]) !== undefined;
-    const queuedAt = hasTtl && !(options.due ?? options.cron ?? options.time)
-      ? Date.now() - (options.ageMs ?? 0)
-      : undefined;
+    const hasTtl = (options.ttlMs ?? options.headers?.[TTL_HEADER]) !== undefined;
+    const queuedAt = hasTtl && !(options.due ?? options.cron ?? options.time) ? Date.now() : undefined;
     const { series, producer } = options;
     const firstSentAt = producer?.firstSentAt;
     const isRetry = firstSentAt !== undefined;

@@ -156,13 +156,10 @@ export class ClientSubscriptions {
     const { period } = subscriptions[0];
     const topic = [...new Set(subscriptions.flatMap(({ subscriber }) => subscriber.filters))];
     if (topic.length === 0) return period.until === undefined ? this.#makeLive(stream) : this.#complete(stream);
-    let isReplay = !isFromNow(period);
     stream.ref = connection.request(formatClientMessage("__subscribe", { topic, ...period }), (reply) => {
-      // A relay serves each request as a replay, and so begins each with a `__position`.
-      isReplay ||= reply.type === "__position";
       switch (reply.type) {
         case "__subscribed":
-          return isReplay ? this.#confirm(stream) : this.#makeLive(stream, reply.payload);
+          return isFromNow(period) ? this.#makeLive(stream, reply.payload) : this.#confirm(stream);
         case "__live":
           return this.#makeLive(stream, reply.payload);
         case "__ended":
@@ -384,8 +381,6 @@ export interface Subscriber extends Pick<SubscribeOptions, "from" | "until" | "i
   readonly filters: readonly string[];
   /** Texts that an event must contain. They need an `until`. */
   readonly texts?: readonly string[];
-  /** The end of the stored events, if it resumes the subscription of another client. */
-  readonly end?: Position;
   /** Whether the events need their `via`. */
   readonly via?: boolean;
   /** Whether it begins again at `from` after a reconnect, instead of resuming. */
@@ -393,7 +388,7 @@ export interface Subscriber extends Pick<SubscribeOptions, "from" | "until" | "i
   /** An event has been received. */
   onEvent(event: ReceivedEvent): void;
   /** The hub has reported a position without an event, or that it has none. From the first call on, none is missed. */
-  onPosition?(position: Position | undefined, end?: Position): void;
+  onPosition?(position: Position | undefined): void;
   /** Events were removed, could not be read, or may have been missed. The subscription continues. */
   onLoss?(error: GapError | UnreadableEventError, position?: Position): void;
   /** The search for `texts` has reached a time. */
@@ -439,7 +434,6 @@ export class ClientSubscription {
   constructor(subscriber: Subscriber) {
     this.subscriber = subscriber;
     this.#from = subscriber.from ?? "now";
-    this.#end = subscriber.end;
   }
 
   /** Resolves when it is confirmed on the present or the next connection, or cancelled. Rejects if it has failed. */
@@ -487,7 +481,7 @@ export class ClientSubscription {
   start(position: Position | undefined, end?: Position): void {
     this.hasStarted = true;
     this.#end = end ?? this.#end;
-    this.subscriber.onPosition?.(position, end);
+    this.subscriber.onPosition?.(position);
   }
 
   /** Records that the hub has sent the stored events. */

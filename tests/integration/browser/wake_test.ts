@@ -1,5 +1,5 @@
 /// <reference lib="dom" />
-/** The clients of a page that wakes up, whose sockets may have died without closing. */
+/** The client of a page that wakes up, whose socket may have died without closing. */
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
@@ -8,20 +8,14 @@ import { until } from "../../support/deadline.ts";
 import { startTcpProxy } from "../../support/tcp_proxy.ts";
 import { startBrowser } from "./browser.ts";
 
-/** A `Spoke` of the page, and one whose connection is in a `SharedWorker`. */
 const formatPage = (url: string) =>
   `<!doctype html><link rel="icon" href="data:,"><script type="module">
   import { Spoke } from "/spoke.js";
-  const spokes = [new Spoke("${url}"), new Spoke(new SharedWorker("/worker.js", { type: "module" }))];
+  const spoke = new Spoke("${url}");
   globalThis.heard = [];
-  for (const spoke of spokes) spoke.addEventListener("color", ({ detail }) => heard.push(detail));
-  globalThis.ready = Promise.all(spokes.map(({ ready }) => ready));
+  spoke.addEventListener("color", ({ detail }) => heard.push(detail));
+  globalThis.ready = spoke.ready;
 </script>`;
-
-const formatWorker = (url: string) => `
-  import { SpokeRelay } from "/spoke.js";
-  const relay = new SpokeRelay("${url}");
-  onconnect = ({ ports }) => relay.addConnection(ports[0]);`;
 
 const WAKE_EVENTS = [
   'dispatchEvent(new Event("online"))',
@@ -30,7 +24,7 @@ const WAKE_EVENTS = [
   'document.dispatchEvent(new Event("resume"))',
 ];
 
-Deno.test("a page that wakes up replaces its dead connections, and keeps those that answer", async (t) => {
+Deno.test("a page that wakes up replaces a dead connection, and keeps one that answers", async (t) => {
   await using bus = new MemoryBus();
   const files: Record<string, string> = { "/spoke.js": await bundle("lib/spoke/mod.ts") };
   await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url }) => {
@@ -47,23 +41,22 @@ Deno.test("a page that wakes up replaces its dead connections, and keeps those t
     silencers.push(() => [client.unpipe(), server.unpipe()]);
   });
   files["/"] = formatPage(`ws://127.0.0.1:${proxy.port}/`);
-  files["/worker.js"] = formatWorker(`ws://127.0.0.1:${proxy.port}/`);
   await using browser = await startBrowser();
   const page = await browser.newPage();
   await page.goto(origin);
   await page.evaluate("ready");
 
   for (const wake of WAKE_EVENTS) {
-    await t.step(`${wake} replaces them`, async () => {
-      const expected = subscriptions + 2;
+    await t.step(`${wake} replaces it`, async () => {
+      const expected = subscriptions + 1;
       for (const silence of silencers) silence();
       const start = performance.now();
       await page.evaluate(wake);
-      await until("the new subscriptions", () => subscriptions === expected);
+      await until("the new subscription", () => subscriptions === expected);
       // The heartbeat would take 25 seconds.
       assert(performance.now() - start < 12_000);
       await bus.publish("color", wake);
-      await page.waitForFunction(`heard.filter((detail) => detail === ${JSON.stringify(wake)}).length === 2`);
+      await page.waitForFunction(`heard.filter((detail) => detail === ${JSON.stringify(wake)}).length === 1`);
     });
   }
 

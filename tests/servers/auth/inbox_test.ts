@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { Spoke, SpokeRelay } from "../../../lib/spoke/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { type Bus, link, MemoryBus, openBus, reply } from "../../../mod.ts";
 import { take } from "../../support/reading.ts";
 import { Switchboard } from "../hub/switchboard.ts";
@@ -57,11 +57,7 @@ const REQUESTERS = { "a name with dots": "ann-t0ken", "a long name": "long-t0ken
 for (const [kind, token] of Object.entries(REQUESTERS)) {
   Deno.test(`each client with ${kind} gets an answer that another user cannot read`, async () => {
     await using hub = await startHub();
-    const relay = hub.adopt(new SpokeRelay(hub.address, { token }), (relay) => relay.close());
-    const { port1, port2 } = new MessageChannel();
-    hub.defer(() => port1.close());
-    relay.addConnection(port1);
-    for (const client of [hub.connect(token), hub.use(new Spoke(hub.address, { token })), hub.use(new Spoke(port2))]) {
+    for (const client of [hub.connect(token), hub.use(new Spoke(hub.address, { token }))]) {
       for (const responder of [hub.bus, hub.connect("service-t0ken")]) {
         assert.equal((await hub.get(`/last/${await exchange(client, responder)}`, "eve-t0ken"))[0], 403);
       }

@@ -59,7 +59,7 @@ export class ClientPublisher {
   #throttle: AbortController | undefined;
   #pongTimer: Timer | undefined;
   #producerId: string | undefined;
-  /** Whether the client has several producers, as a relay has. Not all of them may send their events again. */
+  /** Whether the client has several producers, as a chained server has. Not all of them may send their events again. */
   #hasOtherProducers = false;
 
   /**

@@ -1,5 +1,5 @@
 /**
- * The client as a hub serves it in `/spoke.js`. Most pages need neither jobs nor `SpokeRelay`, and do not load them.
+ * The exports of a hub's `/spoke.js`: the client without the code of jobs, which most pages do not need.
  *
  * @module
  */
