@@ -31,7 +31,7 @@
  * | `@ollie/ollie/spoke` | `Spoke`: the client of a hub, as an `EventTarget` | anywhere |
  * | `@ollie/ollie/pubsub` | `createPubSub`: typed events by `type:id`, over a `Spoke` or a bus | anywhere |
  * | `@ollie/ollie/filter` | `FilterTree`, `compileFilter`: matching topics | anywhere |
- * | `@ollie/ollie/backend` | `LogBus`, `Log` and `AbstractBus`: a backend of your own | anywhere |
+ * | `@ollie/ollie/backend` | `AbstractBus`, `Log` and `LogSubscriptions`: a backend of your own | anywhere |
  * | `@ollie/ollie/conformance` | `testBackend`: the tests that a backend must pass | servers |
  * | `@ollie/ollie/cli` | `main`: the command line | Deno |
  *

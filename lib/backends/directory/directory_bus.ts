@@ -26,7 +26,7 @@ import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilitie
 import type { BusSummary, CatalogEntry, EventCatalog } from "../../core/bus/catalog.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
-import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
+import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
 import { BusEvent, type EventHead, type EventParts } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
@@ -37,7 +37,7 @@ import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { TableCatalog } from "../store/catalog.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
-import { type LoadEvent, type Offset, parsePosition, SharedEventCache, TableLog } from "../store/log.ts";
+import { type LoadEvent, parsePosition, SharedEventCache, TableLog } from "../store/log.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
 import { EventFiles } from "./event_files.ts";
@@ -116,7 +116,7 @@ export class DirectoryBus extends AbstractBus {
   readonly #path: string;
   readonly #sync: boolean | undefined;
   readonly #onProgress: DirectoryBusOptions["onProgress"];
-  readonly #subscriptions = new Set<LogSubscription<Offset>>();
+  readonly #subscriptions = new LogSubscriptions();
   readonly #pendingSubscriptions = new Set<PendingSubscription>();
   /** Reads through the shared index, or through one in memory if this process cannot use that. */
   readonly #reader: DirectoryReader;
@@ -236,14 +236,14 @@ export class DirectoryBus extends AbstractBus {
   }
 
   #subscribe(filters: readonly string[], options: SubscribeOptions, load: LoadEvent): Subscription {
-    const { from, signal } = options;
+    const { from } = options;
     if (typeof from === "object" && "after" in from && !isEventName(from.after)) {
       parsePosition(from.after, FILE_NAME_ID_FORMAT);
     }
     const pending: PendingSubscription = { firstPublished: undefined };
     this.#pendingSubscriptions.add(pending);
     this.#publisher.schedules.start();
-    const subscription: LogSubscription<Offset> = new LogSubscription({
+    const subscription = this.#subscriptions.add({
       filters,
       options,
       open: async (query) => {
@@ -251,11 +251,9 @@ export class DirectoryBus extends AbstractBus {
         const findFirstLive = (index: EventTable) => index.findSeq(pending.firstPublished ?? "");
         return new TableLog(query, { reader, load, isResumable: options.resumable === true, findFirstLive });
       },
-      onEnd: (query) => this.#detach(subscription, query),
+      onEnd: (query) => this.#detach(query),
     });
-    this.#subscriptions.add(subscription);
     subscription.ready.catch(() => {}).then(() => this.#pendingSubscriptions.delete(pending));
-    if (signal?.aborted) subscription.end();
     return subscription;
   }
 
@@ -334,13 +332,12 @@ export class DirectoryBus extends AbstractBus {
   /** Cancels all subscriptions. Published events stay. */
   protected override async closeBackend(): Promise<void> {
     await this.#workers.close();
-    for (const subscription of this.#subscriptions) subscription.end();
+    this.#subscriptions.cancelAll();
     await this.#publisher.close();
     await Promise.all([this.#pendingCleanup, this.#reader.follower.close(), this.#fallbackReader.follower.close()]);
   }
 
-  #detach(subscription: LogSubscription<Offset>, query: LogQuery): void {
-    this.#subscriptions.delete(subscription);
+  #detach(query: LogQuery): void {
     const privateReader = this.#privateReaders.get(query);
     this.#privateReaders.delete(query);
     for (const reader of [this.#reader, this.#fallbackReader, privateReader]) reader?.delete(query);

@@ -23,9 +23,8 @@ import { checkCapabilities, checkPublish, checkRetryAge, resolveOverdue } from "
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LiveSubscriptions } from "../../core/bus/subscription/live_source.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
-import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
+import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
 import { Backlog } from "../../core/bus/subscription/queued.ts";
-import type { PullSubscription } from "../../core/bus/subscription/subscription.ts";
 import { isRetained } from "../../core/event/headers.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
@@ -36,7 +35,7 @@ import type { RetentionOptions } from "../store/retention/retention.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
-import { type Offset, parsePosition } from "./event_id.ts";
+import { parsePosition } from "./event_id.ts";
 import { SharedSubscription } from "./live/shared_subscription.ts";
 import { SubscriptionBarrier } from "./live/subscription_barrier.ts";
 import type { NatsOptions } from "./options.ts";
@@ -107,7 +106,7 @@ export class NatsBus extends AbstractBus {
   readonly #address: NatsAddress;
   readonly #options: NatsOptions;
   readonly #backlog: Backlog;
-  readonly #subscriptions = new Set<PullSubscription>();
+  readonly #subscriptions = new LogSubscriptions();
   readonly #live: LiveSubscriptions<Session>;
   /** The running publishes that also write to a side stream. */
   readonly #sideWrites = new Set<Promise<Published>>();
@@ -362,7 +361,7 @@ export class NatsBus extends AbstractBus {
   protected override async closeBackend(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    for (const subscription of this.#subscriptions) subscription.end();
+    this.#subscriptions.cancelAll();
     this.#live.close();
     await Promise.all(Array.from(this.#workers, (jobs) => jobs.return()));
     await this.#connecting?.catch(() => {});
@@ -398,7 +397,7 @@ export class NatsBus extends AbstractBus {
   ): Subscription {
     const { from } = options;
     if (typeof from === "object" && "after" in from) parsePosition(from.after);
-    const subscription: LogSubscription<Offset> = new LogSubscription({
+    return this.#subscriptions.add({
       filters,
       options,
       open: (query) => {
@@ -410,10 +409,7 @@ export class NatsBus extends AbstractBus {
         const action = from === "retained" ? "read the retained events" : "replay events";
         return this.#session?.stream === undefined ? this.#connectToStream(action).then(open) : open(this.#session);
       },
-      onEnd: () => this.#subscriptions.delete(subscription),
     });
-    this.#subscriptions.add(subscription);
-    return subscription;
   }
 
   /** Connects for an action that needs a stream. */

@@ -16,9 +16,8 @@ import { type Capabilities, formatMissingStream, NO_CAPABILITIES } from "../../c
 import { deriveIdentity, generateIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities, checkPublish } from "../../core/bus/publish/options.ts";
 import { LiveSubscriptions } from "../../core/bus/subscription/live_source.ts";
-import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
+import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
 import { Backlog } from "../../core/bus/subscription/queued.ts";
-import type { PullSubscription } from "../../core/bus/subscription/subscription.ts";
 import { Tails } from "../../core/bus/subscription/tail.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -84,7 +83,7 @@ export class RedisBus extends AbstractBus {
   readonly #server: RedisServer;
   readonly #stream: StreamParts | undefined;
   readonly #publisher: RedisPublisher | ChannelPublisher;
-  readonly #subscriptions = new Set<PullSubscription>();
+  readonly #subscriptions = new LogSubscriptions();
   readonly #channels: LiveSubscriptions<void>;
   #hasConnected = false;
   #connected: Promise<void> | undefined;
@@ -239,7 +238,7 @@ export class RedisBus extends AbstractBus {
       await waitForDrain(CLOSE_TIMEOUT_MS, closing, () => pending.size);
     }
     this.#isClosed = true;
-    for (const subscription of this.#subscriptions) subscription.end();
+    this.#subscriptions.cancelAll();
     this.#channels.close();
     this.#server.close();
     // Events that still wait for the server fail now.
@@ -250,20 +249,17 @@ export class RedisBus extends AbstractBus {
     { keys, publisher, tails }: StreamParts,
     filters: readonly string[],
     options: SubscribeOptions,
-  ): PullSubscription {
+  ): Subscription {
     const { from } = options;
     if (typeof from === "object" && "after" in from) checkEventId(from.after);
-    const subscription: LogSubscription<string> = new LogSubscription({
+    return this.#subscriptions.add({
       filters,
       options,
       open: async (query) => {
         await this.#connect();
         return new RedisLog(query, { server: this.#server, keys, tails, published: publisher.lastId ?? BEFORE_FIRST });
       },
-      onEnd: () => this.#subscriptions.delete(subscription),
     });
-    this.#subscriptions.add(subscription);
-    return subscription;
   }
 
   #connect(): Promise<void> {

@@ -17,7 +17,7 @@ import {
   type PublishResult,
   unwrapResult,
 } from "../../core/bus/publish/batch.ts";
-import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
+import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
 import type { BusEvent } from "../../core/event/event.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
@@ -28,7 +28,7 @@ import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts
 import { systemClock, type Timer } from "../../platform/time/clock.ts";
 import "../../platform/time/register_croner.ts";
 import { checkEvent, type NewEvent } from "../store/ledger.ts";
-import { type Offset, parsePosition, TableLog } from "../store/log.ts";
+import { parsePosition, TableLog } from "../store/log.ts";
 import { type Retention, RetentionLoop, type RetentionOptions } from "../store/retention/retention.ts";
 import { Schedules } from "../store/schedules.ts";
 import type { GroupCursor, GroupHost } from "../store/work/group_host.ts";
@@ -80,7 +80,7 @@ export class SqliteBus extends AbstractBus {
   readonly #catalog: DatabaseCatalog;
   readonly #schedules: Schedules;
   readonly #workers: Workers;
-  readonly #subscriptions = new Set<LogSubscription<Offset>>();
+  readonly #subscriptions = new LogSubscriptions();
   readonly #retentions: Retention[] = [];
   #connection: Promise<Connection> | undefined;
   #reader: DatabaseReader | undefined;
@@ -191,11 +191,11 @@ export class SqliteBus extends AbstractBus {
    * @throws {BusError} If `from` is not a position in a database.
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-    const { from, signal, resumable: isResumable = false } = options;
+    const { from, resumable: isResumable = false } = options;
     if (typeof from === "object" && "after" in from && !DATABASE_ID_FORMAT.isId(from.after)) {
       parsePosition(from.after, DATABASE_ID_FORMAT);
     }
-    const subscription: LogSubscription<Offset> = new LogSubscription({
+    const subscription = this.#subscriptions.add({
       filters,
       options,
       open: async (query) => {
@@ -205,13 +205,8 @@ export class SqliteBus extends AbstractBus {
         await reader.update(query);
         return new TableLog(query, { reader, load: reader.load, isResumable, findFirstLive: () => seq + 1 });
       },
-      onEnd: () => {
-        this.#subscriptions.delete(subscription);
-        this.#updateScheduler();
-      },
+      onEnd: () => this.#updateScheduler(),
     });
-    this.#subscriptions.add(subscription);
-    if (signal?.aborted) subscription.end();
     this.#updateScheduler();
     return subscription;
   }
@@ -304,7 +299,7 @@ export class SqliteBus extends AbstractBus {
     await this.#workers.close();
     clearInterval(this.#checkTimer);
     this.#checkTimer = undefined;
-    for (const subscription of this.#subscriptions) subscription.end();
+    this.#subscriptions.cancelAll();
     // A recurring event may still wait for `croner`.
     await this.#schedules.storeInOrder(undefined, () => this.#schedules.stop());
     const connection = this.#connection;

@@ -1,6 +1,7 @@
 /**
- * The parts from which a backend is made. Extend {@linkcode LogBus} if the backend stores events in one order, and
- * {@linkcode AbstractBus} otherwise. `docs/guides/backend.md` writes one, and tests it with `@ollie/ollie/conformance`.
+ * The parts from which a backend is made. A backend extends {@linkcode AbstractBus}. If it stores events in one order,
+ * {@linkcode LogSubscriptions} implements its subscriptions. `docs/guides/backend.md` writes such a backend, and tests
+ * it with `@ollie/ollie/conformance`.
  *
  * @module
  */
@@ -8,7 +9,7 @@ export type { ProducerSequence, Publisher, Selection } from "./bus.ts";
 export type { DelayedEvents } from "./delayed.ts";
 export { AbstractBus } from "./abstract_bus.ts";
 export { NO_CAPABILITIES } from "./capabilities.ts";
-export { checkCapabilities } from "./publish/options.ts";
+export { checkCapabilities, checkPublish } from "./publish/options.ts";
 export type { BusSummary, CatalogEntry, EventCatalog, TopicCount } from "./catalog.ts";
 export type { EventHead, EventKey, EventParts } from "../event/event.ts";
 export { OversizedEventError } from "../event/errors.ts";
@@ -24,9 +25,9 @@ export type {
   WorkGroups,
   WorkOrder,
 } from "../work/work.ts";
-export { type Clock, formatTime, systemClock } from "../../platform/time/clock.ts";
+export { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX } from "../event/topic.ts";
-export { LogBus } from "./log_bus.ts";
+export { type LogSubscriptionOptions, LogSubscriptions, type TailedLog } from "./subscription/log_subscription.ts";
 export type { Log, LogQuery, LogStart, OffsetOrder, Snapshot } from "./subscription/log.ts";
 export type { Entry, EventReference, Page } from "./subscription/log.ts";
-export type { TailListener } from "./subscription/tail.ts";
+export { type FollowLog, type TailListener, Tails } from "./subscription/tail.ts";

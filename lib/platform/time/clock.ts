@@ -55,7 +55,16 @@ export function systemClock(): bigint {
 
 /**
  * Makes a clock that returns the next nanosecond where the given one repeats a time or goes back. It follows only a
- * step back by more than {@linkcode MAX_SKEW_MS}, which corrects a wrong clock.
+ * step back by more than `MAX_SKEW_MS`, which corrects a wrong clock.
+ *
+ * @example
+ * ```ts
+ * import { createIncreasingClock } from "@ollie/ollie/backend";
+ * import assert from "node:assert/strict";
+ *
+ * const clock = createIncreasingClock(() => 5n);
+ * assert.deepEqual([clock(), clock()], [5n, 6n]);
+ * ```
  */
 export function createIncreasingClock(clock: Clock): Clock {
   const maxSkew = BigInt(MAX_SKEW_MS) * 1_000_000n;

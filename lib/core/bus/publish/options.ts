@@ -27,11 +27,24 @@ import { isVia, MAX_HOPS } from "../identity.ts";
  * @returns the normalized options, and a payload of its own, since the caller may change its bytes meanwhile
  * @throws {TopicError} If the topic breaks a rule.
  * @throws {RefusedEventError} If the payload is too long, or an option is invalid.
+ *
+ * @example
+ * ```ts
+ * import { checkPublish } from "@ollie/ollie/backend";
+ * import assert from "node:assert/strict";
+ *
+ * const [payload, { headers }] = checkPublish("color", "red", { headers: { Lang: "en" } });
+ * assert.deepEqual([payload.length, headers?.lang], [3, "en"]);
+ * ```
  */
-export function checkPublish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}) {
+export function checkPublish(
+  topic: string,
+  payload: Uint8Array | string,
+  options: PublishOptions = {},
+): [payload: Uint8Array, options: PublishOptions] {
   checkTopic(topic);
   const bytes = validatePayload(topic, payload);
-  return [bytes === payload ? new Uint8Array(bytes) : bytes, normalizePublishOptions(topic, options)] as const;
+  return [bytes === payload ? new Uint8Array(bytes) : bytes, normalizePublishOptions(topic, options)];
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * The ordered log that a backend with stored events implements. {@linkcode LogSubscription} builds subscriptions on it.
+ * The ordered log that a backend with stored events implements. `LogSubscriptions` builds subscriptions on it.
  *
  * @module
  */

@@ -12,24 +12,64 @@ import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import { BusEvent } from "../../event/event.ts";
 import { enforcePayloadLimit } from "../../event/payload.ts";
 import { compileFilters } from "../../filter/filter.ts";
-import type { SubscribeOptions } from "../bus.ts";
+import type { SubscribeOptions, Subscription } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 import type { EventReference, Log, LogQuery, Page, Snapshot } from "./log.ts";
 import { type EventOrError, PullSubscription } from "./subscription.ts";
 import type { QueuedEntry, TailReader, Tails } from "./tail.ts";
 
 /** A log with its source of live events, which all subscriptions of the bus share. */
-type TailedLog<Offset> = Log<Offset> & { readonly tails: Tails<Offset> };
+export type TailedLog<Offset> = Log<Offset> & { readonly tails: Tails<Offset> };
 
-/** Options of a {@linkcode LogSubscription}. */
+/** Options of {@linkcode LogSubscriptions.add}. */
 export interface LogSubscriptionOptions<Offset> {
   /** The filters, which have been checked. */
   readonly filters: readonly string[];
+  /** The options of the subscriber. */
   readonly options: SubscribeOptions;
   /** Opens the log. If it returns no promise, the subscription begins before the caller can publish an event. */
   open(query: LogQuery): TailedLog<Offset> | Promise<TailedLog<Offset>>;
   /** Is called once when the subscription ends. */
-  onEnd(query: LogQuery): void;
+  onEnd?(query: LogQuery): void;
+}
+
+/**
+ * The subscriptions of a bus that stores events in a {@linkcode Log}. `docs/guides/backend.md` has a complete bus.
+ *
+ * @example
+ * ```ts
+ * import { type LogQuery, LogSubscriptions, type TailedLog } from "@ollie/ollie/backend";
+ *
+ * async function printColors(open: (query: LogQuery) => TailedLog<number>): Promise<void> {
+ *   const subscriptions = new LogSubscriptions();
+ *   const colors = subscriptions.add({ filters: ["color"], options: { from: "start", until: "now" }, open });
+ *   for await (const event of colors) console.log(event.text());
+ * }
+ * ```
+ */
+export class LogSubscriptions {
+  readonly #active = new Set<PullSubscription>();
+
+  /** Number of subscriptions that have not ended. */
+  get size(): number {
+    return this.#active.size;
+  }
+
+  /** Starts a subscription, which replays the log and then continues with live events. */
+  add<Offset>({ onEnd, ...request }: LogSubscriptionOptions<Offset>): Subscription {
+    const subscription = new LogSubscription(request, (query) => {
+      this.#active.delete(subscription);
+      onEnd?.(query);
+    });
+    this.#active.add(subscription);
+    if (request.options.signal?.aborted) subscription.end();
+    return subscription;
+  }
+
+  /** Cancels all subscriptions, as a bus must when it closes. */
+  cancelAll(): void {
+    for (const subscription of this.#active) subscription.end();
+  }
 }
 
 /** The entries that have been read from the log, and that the subscriber has yet to take. */
@@ -70,7 +110,7 @@ interface PendingGap<Offset> {
 }
 
 /** Reads the events of a log. */
-export class LogSubscription<Offset> extends PullSubscription {
+class LogSubscription<Offset> extends PullSubscription {
   readonly #query: LogQuery;
   readonly #onEnd: (query: LogQuery) => void;
   readonly #stop = new AbortController();
@@ -89,7 +129,7 @@ export class LogSubscription<Offset> extends PullSubscription {
   #lastEventId: string | undefined;
   #isComplete = false;
 
-  constructor({ filters, options, open, onEnd }: LogSubscriptionOptions<Offset>) {
+  constructor({ filters, options, open }: LogSubscriptionOptions<Offset>, onEnd: (query: LogQuery) => void) {
     super(options);
     const { from = "now", until } = options;
     this.#onEnd = onEnd;

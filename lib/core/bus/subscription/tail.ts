@@ -61,7 +61,20 @@ export interface TailSubscriber {
   fail(error: unknown): void;
 }
 
-/** The tails of one log. Each runs while it has readers. */
+/**
+ * The live events of one log. A bus has one instance, which follows the log while the bus has live subscriptions.
+ *
+ * @example
+ * ```ts
+ * import { Tails } from "@ollie/ollie/backend";
+ *
+ * // Follows an empty log that never grows.
+ * const tails = new Tails<number>(async (listener, signal) => {
+ *   listener.start(0);
+ *   await new Promise((resolve) => signal.addEventListener("abort", resolve));
+ * });
+ * ```
+ */
 export class Tails<Offset> {
   readonly #follow: FollowLog<Offset>;
   readonly #filtersAtServer: boolean;
@@ -69,15 +82,21 @@ export class Tails<Offset> {
   readonly #backlog = new Backlog(MAX_QUEUE_BYTES);
 
   /**
-   * @param follow follows the log
+   * Creates the tails. None starts before the first live subscription.
+   *
+   * @param follow if it rejects, the live subscriptions fail
    * @param options `filtersAtServer` if it is cheaper to follow some filters than all events
    */
-  constructor(follow: FollowLog<Offset>, { filtersAtServer = false } = {}) {
+  constructor(follow: FollowLog<Offset>, { filtersAtServer = false }: { filtersAtServer?: boolean } = {}) {
     this.#follow = follow;
     this.#filtersAtServer = filtersAtServer;
   }
 
-  /** Adds a reader to a tail that has all events for some filters. */
+  /**
+   * Adds a reader to a tail that has all events for some filters.
+   *
+   * @ignore Only `LogSubscriptions` calls it.
+   */
   join(subscriber: TailSubscriber, filters: readonly string[], order: OffsetOrder<Offset>): TailReader<Offset> {
     const tail = this.#runningTails.values().find(({ readers }) => readers.covers(filters)) ?? this.#start(filters);
     return new TailReader(tail, subscriber, filters, order);
@@ -101,7 +120,7 @@ class Tail<Offset> implements TailListener<Offset> {
   /** The readers that have read the log beyond that offset. They can catch up without a further entry of theirs. */
   readonly readersAhead = new Set<TailReader<Offset>>();
   readonly backlog: Backlog;
-  readonly started = Promise.withResolvers<void>();
+  readonly started: PromiseWithResolvers<void> = Promise.withResolvers();
   readonly #stop = new AbortController();
   readonly #onStop: () => void;
 
