@@ -12,6 +12,17 @@ const CARRIAGE_RETURN = 13;
 const READ_BUFFER_BYTES = 64 * 1024;
 
 /**
+ * Tells a user on a terminal how to end the input.
+ *
+ * @param commandName the program and subcommand
+ */
+export function printStdinHint(commandName: string): void {
+  if (Deno.stdin.isTerminal() && Deno.stderr.isTerminal()) {
+    console.error(`${commandName}: reading standard input, until Ctrl-D`);
+  }
+}
+
+/**
  * Reads standard input to its end.
  *
  * @throws {CommandError} If it cannot be read.

@@ -8,16 +8,16 @@ import { RequestError } from "../../core/bus/request.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { ERROR_CODES } from "../../platform/errors/bus_error.ts";
 import { UsageError } from "../errors.ts";
-import { readInput } from "../input.ts";
+import { printStdinHint, readInput } from "../input.ts";
 import { HELP_OPTION } from "../options/args.ts";
-import { parseBusArgs, resolveBus } from "../options/bus.ts";
+import { parseBusArgs, parseTargetAddress, resolveBus } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { parseTimeout } from "../options/quantity.ts";
 import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
 import { TerminalHint } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
-import { parseHeaders, parseTargetAddress, printStdinHint } from "./pub/mod.ts";
+import { parseHeaders } from "./pub/mod.ts";
 
 const options = {
   topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; with it, BUS can be left out" },

@@ -79,6 +79,43 @@ export function parseBusOperand(operand: string | undefined, { defaultAddress, h
   );
 }
 
+/**
+ * Returns the address of the bus among the operands `BUS TOPIC`. The clients of other buses take `TOPIC PAYLOAD`
+ * there, so the errors show the command line that such a user means.
+ *
+ * @param commandName the program and subcommand
+ * @param values the options that name the topic and the payload
+ * @throws {UsageError} If an operand is a payload, or the first one is not a bus.
+ */
+export function parseTargetAddress(
+  commandName: string,
+  operands: readonly string[],
+  { topic, data }: { readonly topic?: string; readonly data?: string },
+): string {
+  /** Returns the remedy for words that are a topic and then a payload. */
+  const suggestCommand = (bus: string, [topic, ...payload]: readonly string[]) => {
+    const text = data === undefined ? payload : [data, ...payload];
+    const dataOption = text.length > 0 ? ` -d ${quoteShellWord(text.join(" "))}` : "";
+    return `write ${commandName}${dataOption} ${bus} ${quoteShellWord(topic)}`;
+  };
+  const explicit = topic === undefined ? [] : [topic];
+  const [first, ...others] = operands;
+  if (first === undefined) return parseBusOperand(undefined);
+
+  const lastBus = others.findLast(looksLikeBus);
+  const words = [...explicit, ...operands.filter((operand) => operand !== lastBus)];
+  const exampleBus = readOptionalEnv(BUS_VARIABLE) === undefined ? "/tmp/a" : `"$${BUS_VARIABLE}"`;
+  // If there is a topic and a payload besides it, the first operand is meant as a bus.
+  const mayBeTopic = words.length === 1 || (words.length > 1 && data === undefined);
+  const address = parseBusOperand(first, {
+    hint: mayBeTopic ? suggestCommand(lastBus === undefined ? exampleBus : quoteShellWord(lastBus), words) : undefined,
+  });
+  const [, payload] = [...explicit, ...others];
+  if (payload === undefined) return address;
+  const suggestion = suggestCommand(quoteShellWord(address), [...explicit, ...others]);
+  throw new UsageError(`unexpected argument ${JSON.stringify(payload)}: a payload needs -d; ${suggestion}`);
+}
+
 /** Applies {@linkcode resolveParentSegments} to the path in an address, if it has one. */
 export function resolveAddress(address: string): string {
   return isPath(address)

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { Bus, Published, Publisher } from "../../../core/bus/bus.ts";
+import type { Bus, Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
 import { publishEach, publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
 import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
-import { adaptTextMark } from "../../../core/event/event.ts";
+import { adaptTextMark, type EventHeaders } from "../../../core/event/event.ts";
 import { TopicError } from "../../../core/event/topic.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { CommandError } from "../../errors.ts";
@@ -14,20 +14,27 @@ import { readInputLineBatches } from "../../input.ts";
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 
+/** With `--lines`, each line is a payload, and these are the other parts of its event. A line of `--json` has its own. */
+interface LineOptions {
+  readonly values: { readonly lines: boolean };
+  readonly topic: string;
+  readonly headers: EventHeaders | undefined;
+  readonly getTiming: (() => PublishOptions) | undefined;
+}
+
 /**
  * Publishes each line as it comes. Lines from one read share an fsync.
  *
- * @param parse returns the event of a line
- * @param report receives each result, with the payload
  * @throws {CommandError} If a line is not an event, or cannot be published. The message says which one, and what was
  * published.
  */
 export async function publishLines(
-  publisher: Publisher & Partial<Pick<Bus, "publishBatch">>,
-  parse: (line: Uint8Array) => SeriesEvent,
+  options: LineOptions,
+  { publisher, bus }: { readonly publisher: Publisher; readonly bus?: Bus },
   report: (published: Published, payload: Uint8Array | string) => Promise<void>,
 ): Promise<void> {
-  const publishBatch = publisher.publishBatch?.bind(publisher) ?? publishEach.bind(undefined, publisher);
+  const parse = await createLineParser(options, bus);
+  const publishBatch = bus?.publishBatch.bind(bus) ?? publishEach.bind(undefined, publisher);
   let lineNumber = 1;
   for await (const lines of readInputLineBatches()) {
     const payloads: (Uint8Array | string)[] = [];
@@ -48,6 +55,8 @@ export async function publishLines(
       });
     }
   }
+  // The publisher may still hold the last events.
+  await publisher.close();
 }
 
 /** Says which lines were published besides the one that has failed. */
@@ -57,15 +66,16 @@ function describeOtherLines(failedLine: number, error: Error): string {
   return `${failedLine === 1 ? "" : `${before}, and `}the next lines may be stored, too`;
 }
 
-/**
- * Returns the parser of `--json`. Each line of `ollie sub` has a time, which is left out if the bus cannot carry it.
- *
- * @param bus `undefined` for a directory
- */
-export async function createJsonParser(bus: Bus | undefined): Promise<(line: Uint8Array) => SeriesEvent> {
+/** Returns the function that turns a line into an event. */
+async function createLineParser(
+  { values, topic, headers, getTiming }: LineOptions,
+  bus: Bus | undefined,
+): Promise<(line: Uint8Array) => SeriesEvent> {
+  if (values.lines) return (payload) => ({ topic, payload, headers, ...getTiming?.() });
   // Ping to get the capabilities. Ignore a failure, which publishing the first line reports.
   await bus?.ping().catch(() => {});
   if (bus === undefined || bus.capabilities.headers) return parseJsonLine;
+  // Each line of `ollie sub` has a time, which this bus cannot carry.
   return (line) => {
     const event = parseJsonLine(line);
     return { ...event, ...adaptTextMark(event, bus.capabilities), time: undefined };

@@ -1,11 +1,12 @@
 /**
- * `ollie pub`: publishes standard input, each of its lines, or a text. Modules that few publishers need are loaded on
- * request.
+ * `ollie pub`: parses its command line, opens the bus, and publishes. Scripts start it for each event, so it loads only
+ * the modules that its command line needs.
  *
  * @module
  */
 import { DirectoryPublisher } from "../../../backends/directory/publish/publisher.ts";
-import type { Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
+import { parseDatabasePath } from "../../../core/bus/address.ts";
+import type { Bus, Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import type { RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
@@ -13,21 +14,14 @@ import { checkTopic } from "../../../core/event/topic.ts";
 import { writeAllSync } from "../../../platform/encoding/bytes.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../../errors.ts";
-import { readInput } from "../../input.ts";
+import { printStdinHint, readInput } from "../../input.ts";
 import { importModule } from "../../modules.ts";
-import { HELP_OPTION, JSON_OPTION } from "../../options/args.ts";
-import {
-  BUS_VARIABLE,
-  looksLikeBus,
-  parseBusArgs,
-  parseBusOperand,
-  quoteShellWord,
-  resolveBus,
-} from "../../options/bus.ts";
+import { type BackendFlags, HELP_OPTION, JSON_OPTION } from "../../options/args.ts";
+import { parseBusArgs, parseTargetAddress, resolveBus } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { parseTraceparent, readOptionalEnv } from "../../options/environment.ts";
 import { NO_SYNC_OPTION, parseSync } from "../../options/sync.ts";
-import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
+import { dropPermissionsExcept, type PermissionKind } from "../../sandbox/permissions.ts";
 import { confineIfExposed, listWrittenFiles } from "../../sandbox/written_files.ts";
 
 const options = {
@@ -110,6 +104,33 @@ it.`,
   ],
 };
 
+type Values = OptionValues<typeof options>;
+
+/** A command line of `ollie pub` that has been checked. */
+interface CommandLine {
+  readonly address: string;
+  readonly backendFlags: BackendFlags;
+  readonly values: Values;
+  readonly topic: string;
+  readonly headers: EventHeaders | undefined;
+  /** Whether each line of standard input is an event, as with `--lines` and `--json`. */
+  readonly readsLines: boolean;
+  /** Returns when an event that is published now is due and expires. `undefined` without such options. */
+  readonly getTiming: (() => PublishOptions) | undefined;
+}
+
+/** The opened destination of the events. */
+interface Target {
+  readonly publisher: Publisher;
+  /** The publisher as a whole bus. Missing where a smaller publisher writes to the files directly. */
+  readonly bus?: Bus;
+  /** The permissions that the process needs from now on. */
+  readonly permissions: readonly PermissionKind[];
+}
+
+/** Prints the warnings about a published event, and with `--verbose` its id. */
+type Reporter = (published: Published, payload: Uint8Array | string) => Promise<void>;
+
 /**
  * Runs `ollie pub`.
  *
@@ -117,129 +138,40 @@ it.`,
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, backendFlags, operands } = await parseBusArgs(options, args);
-  if (values.cron !== undefined && !values.cron.includes(" ") && operands.length > 2) {
-    throw new UsageError("--cron takes one argument; put the expression in quotes, as in --cron '0 3 * * *'");
-  }
-  checkConflicts(values, operands);
-  const explicit = [...values.header];
-  // To import the constant would load the rules of all headers.
-  if (values.retain) explicit.push("retain=true" satisfies `${typeof RETAIN_HEADER}=true`);
-  if (values.priority !== undefined) explicit.push(await formatPriorityHeader(values.priority));
-  // The trace of this process would not be that of a recurring event.
-  const rawHeaders = values.json ? undefined : parseHeaders(explicit, values.cron === undefined);
-  const address = parseTargetAddress("ollie pub", operands, values);
-  const topic = operands[1] ?? values.topic ?? "event";
-  checkTopic(topic);
-  const headers = rawHeaders && (await (await loadOptional()).loadHeaders()).normalizeHeaders(topic, rawHeaders);
-  const publishesMany = values.json || values.lines;
-  const sync = !values["no-sync"];
-  const needsBus = publishesMany || values.cron !== undefined || Object.keys(backendFlags).length > 0;
-  const resolved = address.startsWith("sqlite:") && !needsBus
-    ? undefined
-    : await resolveBus(address, backendFlags, { isOneShot: !publishesMany, publishesMany, sync, creates: true });
-  if (resolved !== undefined) parseSync(values, resolved);
-  else await confineIfExposed(listWrittenFiles(address, { creates: true }));
-  const bus = resolved?.path === undefined ? resolved?.bus : undefined;
-  if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).initTimeZone();
-  const getTimingOptions = (values.in ?? values.at ?? values.cron ?? values.ttl) === undefined
-    ? undefined
-    : await loadTiming(topic, values);
-  const isPlainEvent = values.id === undefined && !values.json && getTimingOptions === undefined;
-  const publisher = resolved === undefined
-    ? await (await loadOptional()).openDatabase(address, sync)
-    : resolved.path === undefined
-    ? resolved.bus
-    : await openDirectory(resolved.path, isPlainEvent, sync);
-  const lines = publishesMany ? await (await loadOptional()).loadLines() : undefined;
-  const escapeId = values.verbose && resolved?.path === undefined && Deno.stdout.isTerminal()
-    // A server chose the id, and could put control characters into it.
-    ? (await import("../../../platform/encoding/printable.ts")).toPrintable
-    : (id: string) => id;
-  dropPermissionsExcept(...resolved?.permissions ?? ["read", "write"]);
+  const commandLine = await parseCommandLine(args);
+  const target = await openTarget(commandLine);
+  // Load the remaining code now, since the process may lose its permission to read files.
+  const publish = commandLine.readsLines ? (await loadLines()).publishLines : publishOne;
+  const report = await createReporter(commandLine, target);
+  dropPermissionsExcept(...target.permissions);
 
-  if (values.data === undefined) printStdinHint("ollie pub");
-  let isFirst = true;
-  const report = async (published: Published, payload: Uint8Array | string) => {
-    const missing = isFirst ? bus?.capabilities.missingStream : undefined;
-    if (missing !== undefined) await warn(`published, but ${missing.address} keeps no events, since ${missing.reason}`);
-    isFirst = false;
-    if (payload.length > MAX_PAYLOAD_BYTES) {
-      const limitation =
-        `only ollie sub -f raw on this directory prints them: everything else accepts at most ${MAX_PAYLOAD_BYTES}`;
-      await warn(`published ${payload.length} bytes, but ${limitation}`);
-    }
-    if (published.duplicate) await warn(`not published again: ${published.id} has the same topic and key`);
-    if (values.verbose) printId(escapeId(published.id));
-  };
-  if (lines === undefined) {
-    const payload = values.data ?? await readInput();
-    await report(
-      await publisher.publish(topic, payload, { headers, deduplicationId: values.id, ...getTimingOptions?.() }),
-      payload,
-    );
-    return 0;
-  }
-  const parse = values.json
-    ? await lines.createJsonParser(bus)
-    : (payload: Uint8Array) => ({ topic, payload, headers, ...getTimingOptions?.() });
-  await lines.publishLines(publisher, parse, report);
-  // The publisher may still hold the last events.
-  await publisher.close();
+  if (commandLine.values.data === undefined) printStdinHint("ollie pub");
+  await publish(commandLine, target, report);
   return 0;
 }
 
-/**
- * Tells a user on a terminal how to end the input.
- *
- * @param commandName the program and subcommand
- */
-export function printStdinHint(commandName: string): void {
-  if (Deno.stdin.isTerminal() && Deno.stderr.isTerminal()) {
-    console.error(`${commandName}: reading standard input, until Ctrl-D`);
-  }
-}
+// Parse.
 
-/**
- * Returns the address of the bus among the operands `BUS TOPIC`. The clients of other buses take `TOPIC PAYLOAD`
- * there, so the errors show the command line that such a user means.
- *
- * @param commandName the program and subcommand
- * @param values the options that name the topic and the payload
- * @throws {UsageError} If an operand is a payload, or the first one is not a bus.
- */
-export function parseTargetAddress(
-  commandName: string,
-  operands: readonly string[],
-  { topic, data }: { readonly topic?: string; readonly data?: string },
-): string {
-  /** Returns the remedy for words that are a topic and then a payload. */
-  const suggestCommand = (bus: string, [topic, ...payload]: readonly string[]) => {
-    const text = data === undefined ? payload : [data, ...payload];
-    const dataOption = text.length > 0 ? ` -d ${quoteShellWord(text.join(" "))}` : "";
-    return `write ${commandName}${dataOption} ${bus} ${quoteShellWord(topic)}`;
-  };
-  const explicit = topic === undefined ? [] : [topic];
-  const [first, ...others] = operands;
-  if (first === undefined) return parseBusOperand(undefined);
-
-  const lastBus = others.findLast(looksLikeBus);
-  const words = [...explicit, ...operands.filter((operand) => operand !== lastBus)];
-  const exampleBus = readOptionalEnv(BUS_VARIABLE) === undefined ? "/tmp/a" : `"$${BUS_VARIABLE}"`;
-  // If there is a topic and a payload besides it, the first operand is meant as a bus.
-  const mayBeTopic = words.length === 1 || (words.length > 1 && data === undefined);
-  const address = parseBusOperand(first, {
-    hint: mayBeTopic ? suggestCommand(lastBus === undefined ? exampleBus : quoteShellWord(lastBus), words) : undefined,
-  });
-  const [, payload] = [...explicit, ...others];
-  if (payload === undefined) return address;
-  const suggestion = suggestCommand(quoteShellWord(address), [...explicit, ...others]);
-  throw new UsageError(`unexpected argument ${JSON.stringify(payload)}: a payload needs -d; ${suggestion}`);
+async function parseCommandLine(args: readonly string[]): Promise<CommandLine> {
+  const { values, backendFlags, operands } = await parseBusArgs(options, args);
+  checkConflicts(values, operands);
+  const rawHeaders = await collectHeaders(values);
+  const address = parseTargetAddress("ollie pub", operands, values);
+  const topic = operands[1] ?? values.topic ?? "event";
+  checkTopic(topic);
+  const headers = rawHeaders && (await loadHeaderRules()).normalizeHeaders(topic, rawHeaders);
+  if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).initTimeZone();
+  const hasTiming = (values.in ?? values.at ?? values.cron ?? values.ttl) !== undefined;
+  const getTiming = hasTiming ? await (await loadTiming()).parseTiming(topic, values) : undefined;
+  return { address, backendFlags, values, topic, headers, readsLines: values.lines || values.json, getTiming };
 }
 
 /** Refuses options that contradict each other. */
-function checkConflicts(values: OptionValues<typeof options>, operands: readonly string[]): void {
+function checkConflicts(values: Values, operands: readonly string[]): void {
   const { topic, data, lines, json, id, header, retain, in: delay, at, cron, tz } = values;
+  if (cron !== undefined && !cron.includes(" ") && operands.length > 2) {
+    throw new UsageError("--cron takes one argument; put the expression in quotes, as in --cron '0 3 * * *'");
+  }
   if (data !== undefined && (lines || json)) {
     const other = lines ? "--lines" : "--json";
     throw new UsageError(`--data and ${other} do not go together: ${other} reads standard input`);
@@ -268,6 +200,23 @@ function checkConflicts(values: OptionValues<typeof options>, operands: readonly
   }
 }
 
+/** Returns the headers of `--header`, `--retain`, `--priority` and `$TRACEPARENT`. */
+async function collectHeaders({ json, header, retain, priority, cron }: Values): Promise<EventHeaders | undefined> {
+  if (json) return undefined;
+  const texts = [...header];
+  // To import the constant would load the rules of all headers.
+  if (retain) texts.push("retain=true" satisfies `${typeof RETAIN_HEADER}=true`);
+  if (priority !== undefined) {
+    const { parsePriority, PRIORITY_HEADER, PRIORITY_RANGE } = await loadHeaderRules();
+    if (parsePriority(priority) === undefined) {
+      throw new UsageError(`--priority takes ${PRIORITY_RANGE}, not ${JSON.stringify(priority)}`);
+    }
+    texts.push(`${PRIORITY_HEADER}=${priority}`);
+  }
+  // The trace of this process would not be that of a recurring event.
+  return parseHeaders(texts, cron === undefined);
+}
+
 /**
  * Returns the headers of an event: the values of `--header`, and the trace that this process belongs to.
  *
@@ -287,28 +236,61 @@ export function parseHeaders(texts: readonly string[], isTraced = true): EventHe
   return traceparent === undefined ? explicit : { traceparent, ...explicit };
 }
 
-/** Opens a directory. Most publishers do not need the modules for keys, schedules and copies. */
-async function openDirectory(path: string, isPlainEvent: boolean, sync: boolean): Promise<Publisher> {
-  if (isPlainEvent) return new DirectoryPublisher(path, { sync });
-  const complete: typeof import("../../../backends/directory/publish/complete_publisher.ts") = await importModule(
-    new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url),
-  );
-  return new complete.CompletePublisher(path, { sync });
+// Open.
+
+/** Opens the smallest publisher that can do what the command line asks for. */
+async function openTarget({ address, backendFlags, values, readsLines, getTiming }: CommandLine): Promise<Target> {
+  const sync = !values["no-sync"];
+
+  // One event in a database needs neither a whole bus nor the descriptions of the backends.
+  const needsBus = readsLines || values.cron !== undefined || Object.keys(backendFlags).length > 0;
+  if (address.startsWith("sqlite:") && !needsBus) {
+    await confineIfExposed(listWrittenFiles(address, { creates: true }));
+    const { createSinglePublisher } = await loadSinglePublisher();
+    return { publisher: createSinglePublisher(parseDatabasePath(address), sync), permissions: ["read", "write"] };
+  }
+
+  const usage = { isOneShot: !readsLines, publishesMany: readsLines, sync, creates: true };
+  const resolved = await resolveBus(address, backendFlags, usage);
+  // This refuses --no-sync for a server.
+  parseSync(values, resolved);
+  const { permissions } = resolved;
+  if (resolved.path === undefined) return { publisher: resolved.bus, bus: resolved.bus, permissions };
+
+  // In a directory, a plain event is only a file. Keys, schedules and the lines of --json need more code.
+  const isPlain = values.id === undefined && getTiming === undefined && !values.json;
+  if (isPlain) return { publisher: new DirectoryPublisher(resolved.path, { sync }), permissions };
+  const { CompletePublisher } = await loadCompletePublisher();
+  return { publisher: new CompletePublisher(resolved.path, { sync }), permissions };
 }
 
-async function loadTiming(topic: string, values: OptionValues<typeof options>): Promise<() => PublishOptions> {
-  const { parseTiming }: typeof import("./timing.ts") = await importModule(new URL("./timing.ts", import.meta.url));
-  return await parseTiming(topic, values);
+// Publish.
+
+/** Publishes the text of `--data`, or all of standard input, as one event. */
+async function publishOne(commandLine: CommandLine, { publisher }: Target, report: Reporter): Promise<void> {
+  const { values, topic, headers, getTiming } = commandLine;
+  const payload = values.data ?? await readInput();
+  const published = await publisher.publish(topic, payload, { headers, deduplicationId: values.id, ...getTiming?.() });
+  await report(published, payload);
 }
 
-async function formatPriorityHeader(text: string): Promise<string> {
-  const { parsePriority, PRIORITY_HEADER, PRIORITY_RANGE } = await (await loadOptional()).loadHeaders();
-  if (parsePriority(text) !== undefined) return `${PRIORITY_HEADER}=${text}`;
-  throw new UsageError(`--priority takes ${PRIORITY_RANGE}, not ${JSON.stringify(text)}`);
-}
-
-function loadOptional(): Promise<typeof import("./optional.ts")> {
-  return importModule(new URL("./optional.ts", import.meta.url));
+async function createReporter({ values }: CommandLine, { bus }: Target): Promise<Reporter> {
+  // A server chooses the ids, and could put a terminal's control characters into them.
+  const escapesIds = values.verbose && bus !== undefined && Deno.stdout.isTerminal();
+  const printable = escapesIds ? await import("../../../platform/encoding/printable.ts") : undefined;
+  let isFirst = true;
+  return async ({ id, duplicate }, payload) => {
+    const missing = isFirst ? bus?.capabilities.missingStream : undefined;
+    isFirst = false;
+    if (missing !== undefined) await warn(`published, but ${missing.address} keeps no events, since ${missing.reason}`);
+    if (payload.length > MAX_PAYLOAD_BYTES) {
+      const limitation =
+        `only ollie sub -f raw on this directory prints them: everything else accepts at most ${MAX_PAYLOAD_BYTES}`;
+      await warn(`published ${payload.length} bytes, but ${limitation}`);
+    }
+    if (duplicate) await warn(`not published again: ${id} has the same topic and key`);
+    if (values.verbose) printId(printable?.toPrintable(id) ?? id);
+  };
 }
 
 async function warn(message: string): Promise<void> {
@@ -328,6 +310,28 @@ function printId(id: string): void {
   }
 }
 
+// The modules that a plain event in a directory does not need. `cli/modules.ts` explains why they are loaded by URL.
+
+function loadHeaderRules(): Promise<typeof import("../../../core/event/headers.ts")> {
+  return importModule(new URL("../../../core/event/headers.ts", import.meta.url));
+}
+
 function loadTimeZone(): Promise<typeof import("../../options/time_zone.ts")> {
   return importModule(new URL("../../options/time_zone.ts", import.meta.url));
+}
+
+function loadTiming(): Promise<typeof import("./timing.ts")> {
+  return importModule(new URL("./timing.ts", import.meta.url));
+}
+
+function loadSinglePublisher(): Promise<typeof import("../../../backends/sqlite/single_publisher.ts")> {
+  return importModule(new URL("../../../backends/sqlite/single_publisher.ts", import.meta.url));
+}
+
+function loadCompletePublisher(): Promise<typeof import("../../../backends/directory/publish/complete_publisher.ts")> {
+  return importModule(new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url));
+}
+
+function loadLines(): Promise<typeof import("./lines.ts")> {
+  return importModule(new URL("./lines.ts", import.meta.url));
 }

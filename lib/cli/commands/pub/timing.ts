@@ -16,7 +16,7 @@ import { logLine } from "../../output/failure.ts";
 /**
  * Reads when events are due, and when they expire.
  *
- * @param topic The error names it.
+ * @param topic the topic of the events, for errors
  * @param values at most one of `--in`, `--at` and `--cron`
  * @returns a function that returns the options of an event published now. With `--in`, each line of the input gets a
  * time of its own
