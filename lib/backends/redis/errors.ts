@@ -13,9 +13,9 @@ import { ErrorReply } from "./library.ts";
 type SocketFailure = "closed" | "timeout";
 
 /** The connection is lost, or the server is not ready. The caller tries again with another connection. */
-export class ConnectionLostError extends Error {
-  /** `"ConnectionLostError"`. */
-  override name = "ConnectionLostError";
+export class RedisConnectionError extends Error {
+  /** `"RedisConnectionError"`. */
+  override name = "RedisConnectionError";
   /** How the socket has failed, if that decides the remedy. */
   readonly kind: SocketFailure | undefined;
 
@@ -58,12 +58,12 @@ export function isErrorReply(error: unknown, reply: RegExp): boolean {
  *
  * @returns a {@linkcode BusError} if another attempt would fail, too
  */
-export function classifyError(error: unknown, address: RedisAddress): BusError | ConnectionLostError {
-  if (error instanceof BusError || error instanceof ConnectionLostError) return error;
+export function classifyError(error: unknown, address: RedisAddress): BusError | RedisConnectionError {
+  if (error instanceof BusError || error instanceof RedisConnectionError) return error;
   if (error instanceof ErrorReply) {
     // A server repeats the arguments of a command that it does not know: a script, a payload or a password.
     error.message = error.message.replace(/, with args beginning with.*/s, "");
-    if (TRANSIENT_REPLY.test(error.message)) return new ConnectionLostError(error.message);
+    if (TRANSIENT_REPLY.test(error.message)) return new RedisConnectionError(error.message);
     return new BusError(
       classifyReply(error.message),
       `${address.redacted} ${describeErrorReply(error.message, address)}`,
@@ -78,7 +78,7 @@ export function classifyError(error: unknown, address: RedisAddress): BusError |
     return new BusError("failed", `cannot connect to ${address.redacted}: ${reason}`, { cause: error });
   }
   const [, reason, kind] = NETWORK_REASONS.find(([pattern]) => pattern.test(formatCauseChain(error))) ?? [];
-  return new ConnectionLostError(explainCertificateError(error) ?? reason ?? errorReason(error), {
+  return new RedisConnectionError(explainCertificateError(error) ?? reason ?? errorReason(error), {
     cause: error,
     kind,
   });
@@ -88,7 +88,7 @@ export function classifyError(error: unknown, address: RedisAddress): BusError |
  * Returns the remedy for a failed connection, or an empty text. The scheme of the address may be the cause: Redis
  * closes a plain connection at its port for TLS, and mostly ignores a handshake at its plain port.
  */
-export function suggestRemedy({ kind, cause }: ConnectionLostError, { tls, servers }: RedisAddress): string {
+export function suggestRemedy({ kind, cause }: RedisConnectionError, { tls, servers }: RedisAddress): string {
   const isTcp = servers.every((server) => "host" in server);
   if (kind === "timeout" && !(isTcp && tls)) return `; ${NO_RESPONSE_REMEDY}`;
   if (!isTcp) return "";

@@ -9,7 +9,7 @@ import { once } from "node:events";
 import { computeBackoffMs, INITIAL_RETRY_DELAY_MS, sleep } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { RedisAddress } from "./address.ts";
-import { classifyError, ConnectionLostError, isErrorReply, suggestRemedy } from "./errors.ts";
+import { classifyError, isErrorReply, RedisConnectionError, suggestRemedy } from "./errors.ts";
 import type { Reply } from "./reply.ts";
 import { type Route, SOCKET_TIMEOUT_MS, type Topology } from "./topology.ts";
 
@@ -34,7 +34,7 @@ export class RedisServer {
   #connection: RedisConnection | undefined;
   /** Number of connections that have failed since a command has succeeded. */
   #failures = 0;
-  #lastError: ConnectionLostError | undefined;
+  #lastError: RedisConnectionError | undefined;
   #openedAt = 0;
   /**
    * Whether it has been a primary server. If it becomes a replica, another server replaces it, and soon has its
@@ -94,8 +94,8 @@ export class RedisServer {
         this.#lastError = undefined;
         return result;
       } catch (error) {
-        const isLost = error instanceof ConnectionLostError || (this.#wasPrimary && isErrorReply(error, /^READONLY/));
-        if (error instanceof ConnectionLostError) this.#lastError = error;
+        const isLost = error instanceof RedisConnectionError || (this.#wasPrimary && isErrorReply(error, /^READONLY/));
+        if (error instanceof RedisConnectionError) this.#lastError = error;
         if (isLost && connection !== undefined) this.#drop(connection);
         if (this.#closed.signal.aborted || !isLost || !shouldRetry()) throw this.#toBusError(error);
       }
@@ -128,7 +128,7 @@ export class RedisServer {
           this.#closed.signal,
         );
       }
-      if (this.#closed.signal.aborted) throw new ConnectionLostError("the bus was closed");
+      if (this.#closed.signal.aborted) throw new RedisConnectionError("the bus was closed");
       this.#connection = await RedisConnection.open(this.#topology);
       this.#openedAt = Date.now();
       this.#wasPrimary ||= this.#connection.route.isPrimary;
@@ -153,7 +153,7 @@ export class RedisServer {
     if (this.#closed.signal.aborted) {
       return new BusError("closed", `the bus at ${redacted} was closed`, { cause: error });
     }
-    if (!(error instanceof ConnectionLostError)) return error;
+    if (!(error instanceof RedisConnectionError)) return error;
     return new BusError(
       "unavailable",
       `cannot connect to ${redacted}: ${error.message}${suggestRemedy(error, this.address)}`,
@@ -195,7 +195,7 @@ export class RedisConnection {
   /**
    * Connects and logs in.
    *
-   * @throws {ConnectionLostError} If the server cannot be reached, or is not ready.
+   * @throws {RedisConnectionError} If the server cannot be reached, or is not ready.
    * @throws {BusError} If it refuses the login, or is not the kind of server that the address needs.
    */
   static async open(topology: Topology): Promise<RedisConnection> {
@@ -212,7 +212,7 @@ export class RedisConnection {
     }
   }
 
-  /** Rejects with a {@linkcode ConnectionLostError} when the connection is lost. */
+  /** Rejects with a {@linkcode RedisConnectionError} when the connection is lost. */
   async rejectWhenLost(): Promise<never> {
     if (!this.#lossController.signal.aborted) await once(this.#lossController.signal, "abort");
     throw this.#lossController.signal.reason;
@@ -226,7 +226,7 @@ export class RedisConnection {
   /**
    * Sends a command by a method of the library.
    *
-   * @throws {ConnectionLostError} If the connection is lost before the reply has come, or the server is not ready.
+   * @throws {RedisConnectionError} If the connection is lost before the reply has come, or the server is not ready.
    * @throws {BusError} If the server refuses the command.
    */
   async call<Result>(request: (route: Route) => Promise<Result>): Promise<Result> {
@@ -251,7 +251,7 @@ export class RedisConnection {
 
   /** Closes the connection. Commands without a reply fail. */
   close(): void {
-    this.#lossController.abort(new ConnectionLostError("the connection was closed"));
+    this.#lossController.abort(new RedisConnectionError("the connection was closed"));
   }
 }
 

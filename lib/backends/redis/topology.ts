@@ -13,7 +13,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { isIpAddress } from "../../platform/network/address.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { ADDRESS_TEMPLATES, type Endpoint, formatEndpoint, type Host, type RedisAddress } from "./address.ts";
-import { classifyError, ConnectionLostError, isErrorReply } from "./errors.ts";
+import { classifyError, isErrorReply, RedisConnectionError } from "./errors.ts";
 import {
   createClient,
   createCluster,
@@ -105,7 +105,7 @@ export class Topology {
   async #openRoute(seed: ConnectedNode, clients: DisposableStack, onLost: LossHandler): Promise<Route> {
     if (seed.mode === "sentinel") {
       const primary = await this.#connectToNode(await this.#watchPrimary(seed, clients, onLost), clients);
-      if (!primary.isPrimary) throw new ConnectionLostError("the Sentinels name a server that is a replica");
+      if (!primary.isPrimary) throw new RedisConnectionError("the Sentinels name a server that is a replica");
       return createDirectRoute(primary, onLost);
     }
     // Each server of a cluster has all channels.
@@ -201,7 +201,7 @@ export class Topology {
       if (type !== "MASTER_CHANGE") return;
       firstPrimary.resolve(node);
       if (formatEndpoint(node) === formatEndpoint(await firstPrimary.promise)) return;
-      onLost(new ConnectionLostError("the Sentinels have chosen another primary server"));
+      onLost(new RedisConnectionError("the Sentinels have chosen another primary server"));
     });
     await connectOrExplain(sentinel);
     return await firstPrimary.promise;

@@ -9,7 +9,7 @@ import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.t
 import { BusError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import type { Timer } from "../../platform/time/clock.ts";
-import { ConnectionLostError } from "./errors.ts";
+import { RedisConnectionError } from "./errors.ts";
 import type { RedisConnection, RedisServer } from "./redis_server.ts";
 
 /** A published event that awaits its acknowledgement. */
@@ -73,11 +73,11 @@ export class UnacknowledgedEvents {
     let hasLostReply = false;
     const attempt = (connection: RedisConnection) =>
       command(connection).catch((error) => {
-        hasLostReply ||= error instanceof ConnectionLostError;
+        hasLostReply ||= error instanceof RedisConnectionError;
         throw error;
       });
     return await this.#server.runWithRetry(attempt, () => this.has(event)).catch((error) => {
-      if (error.cause instanceof ConnectionLostError) throw this.#createUnacknowledgedError(error.cause);
+      if (error.cause instanceof RedisConnectionError) throw this.#createUnacknowledgedError(error.cause);
       throw hasLostReply ? toUnacknowledgedError(error) : error;
     });
   }

@@ -84,7 +84,7 @@ interface Check {
 }
 
 /** A connection to one database. Its methods throw the errors of SQLite and of the system. */
-export class Connection implements GroupDatabase, AsyncDisposable {
+export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   /** The path of the file, without symbolic links. */
   readonly path: string;
   /** For queries, and for changes while their transaction runs. Hold no snapshot of it across an `await`. */
@@ -116,8 +116,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   #diskFullAt = -Infinity;
 
   /** @param purpose A bus creates a missing database, and completes the commit of a killed process. */
-  static open(path: string, purpose: "bus" | "maintenance"): Promise<Connection> {
-    return retryWhileLocked(() => new Connection(prepareFiles(path, purpose === "bus"), purpose === "bus"));
+  static open(path: string, purpose: "bus" | "maintenance"): Promise<DatabaseConnection> {
+    return retryWhileLocked(() => new DatabaseConnection(prepareFiles(path, purpose === "bus"), purpose === "bus"));
   }
 
   private constructor(path: string, recovers: boolean) {

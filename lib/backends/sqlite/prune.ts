@@ -11,7 +11,7 @@ import { type Pruned, type PruneOptions, Pruner, type PruneRun, type RunOptions 
 import type { RetentionTarget } from "../store/retention/retention.ts";
 import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../store/retention/rules.ts";
 import { compileUnfinished } from "../store/work/group_position.ts";
-import { Connection } from "./connection.ts";
+import { DatabaseConnection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
 import { DatabaseTable } from "./schema.ts";
 
@@ -59,7 +59,7 @@ const MIN_RETAINED_EPOCHS = 100_000;
  */
 export async function prune(path: string, options: PruneOptions): Promise<Pruned> {
   const [name, rules] = [`sqlite:${path}`, listRules(options)];
-  await using connection = await Connection.open(path, "maintenance").catch((error) => {
+  await using connection = await DatabaseConnection.open(path, "maintenance").catch((error) => {
     throw toBusError(`prune ${name}`, error);
   });
   return (await new DatabasePruning(connection, options, false).run(name, rules)).removed;
@@ -70,8 +70,8 @@ export async function prune(path: string, options: PruneOptions): Promise<Pruned
  *
  * @param connect returns the connection of its bus, whose commits the removals share
  */
-export function createRetentionTarget(name: string, connect: () => Promise<Connection>): RetentionTarget {
-  let connection: Connection | undefined;
+export function createRetentionTarget(name: string, connect: () => Promise<DatabaseConnection>): RetentionTarget {
+  let connection: DatabaseConnection | undefined;
   return {
     name,
     exists: () => true,
@@ -86,7 +86,7 @@ export function createRetentionTarget(name: string, connect: () => Promise<Conne
 
 /** One run over one database. */
 class DatabasePruning extends Pruner {
-  readonly #connection: Connection;
+  readonly #connection: DatabaseConnection;
   readonly #isServed: boolean;
   /** When the step ends, on the clock of `performance.now()`. */
   #stepEnd = 0;
@@ -95,7 +95,7 @@ class DatabasePruning extends Pruner {
   #lastSeq: number;
 
   /** @param isServed whether publishers share the connection */
-  constructor(connection: Connection, options: RunOptions, isServed: boolean) {
+  constructor(connection: DatabaseConnection, options: RunOptions, isServed: boolean) {
     super(options);
     this.#connection = connection;
     this.#isServed = isServed;

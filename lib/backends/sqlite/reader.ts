@@ -19,7 +19,7 @@ import { TableCatalog } from "../store/catalog.ts";
 import type { EventTable, Row, TableHead } from "../store/event_table.ts";
 import { type LoadEvent, type Offset, readNewRows, SharedEventCache, type TableReader } from "../store/log.ts";
 import type { AppendedEvents } from "./appender.ts";
-import type { Connection } from "./connection.ts";
+import type { DatabaseConnection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 
@@ -33,11 +33,11 @@ export class DatabaseReader implements TableReader {
   readonly ids = DATABASE_ID_FORMAT;
   readonly tails: Tails<Offset> = new Tails((listener, signal) => this.#follow(listener, signal));
   head: TableHead = { epoch: "0", seq: 0 };
-  readonly #connection: Connection;
+  readonly #connection: DatabaseConnection;
   readonly #largeEvents = new SharedEventCache((row) => this.#connection.table.load(row) ?? "gone");
   #tail: { readonly listener: TailListener<Offset>; readonly wakeup: Wakeup } | undefined;
 
-  constructor(name: string, connection: Connection) {
+  constructor(name: string, connection: DatabaseConnection) {
     this.name = name;
     this.#connection = connection;
     connection.onCommit = (appended) => this.#handleCommit(appended);
@@ -115,9 +115,9 @@ export class DatabaseReader implements TableReader {
 /** The events of a database by day and by name. A name is `TIME_TOPIC_ID`. */
 export class DatabaseCatalog extends TableCatalog {
   readonly #name: string;
-  readonly #connect: () => Promise<Connection>;
+  readonly #connect: () => Promise<DatabaseConnection>;
 
-  constructor(name: string, connect: () => Promise<Connection>) {
+  constructor(name: string, connect: () => Promise<DatabaseConnection>) {
     super();
     this.#name = name;
     this.#connect = connect;

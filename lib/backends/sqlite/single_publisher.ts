@@ -7,7 +7,7 @@ import { DatabaseSync } from "node:sqlite";
 import type { Publisher } from "../../core/bus/bus.ts";
 import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
 import { checkEvent } from "../store/ledger.ts";
-import { Connection } from "./connection.ts";
+import { DatabaseConnection } from "./connection.ts";
 import { toBusError } from "./files.ts";
 
 /** Returns a publisher that opens the file for each event. */
@@ -17,7 +17,7 @@ export function createSinglePublisher(path: string, sync: boolean): Publisher {
   return {
     async publish(topic, payload, options) {
       const event = await checkEvent({ topic, payload, options });
-      await using connection = await Connection.open(path, "bus").catch(fail("open"));
+      await using connection = await DatabaseConnection.open(path, "bus").catch(fail("open"));
       return await connection.append((appender) => appender.publish(event), { sync, isAlone: true })
         .catch(fail("publish to"));
     },

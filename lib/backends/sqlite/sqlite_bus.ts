@@ -35,7 +35,7 @@ import type { GroupCursor, GroupHost } from "../store/work/group_host.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { TableHost } from "../store/work/table_host.ts";
 import { Workers } from "../store/work/workers.ts";
-import { Connection, ReplacedFilesError } from "./connection.ts";
+import { DatabaseConnection, ReplacedFilesError } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
 import { createRetentionTarget } from "./prune.ts";
 import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
@@ -82,7 +82,7 @@ export class SqliteBus extends AbstractBus {
   readonly #workers: Workers;
   readonly #subscriptions = new LogSubscriptions();
   readonly #retentions: Retention[] = [];
-  #connection: Promise<Connection> | undefined;
+  #connection: Promise<DatabaseConnection> | undefined;
   #reader: DatabaseReader | undefined;
   /** Is set while the bus is served. */
   #checkTimer: Timer | undefined;
@@ -119,8 +119,8 @@ export class SqliteBus extends AbstractBus {
     return FILE_CAPABILITIES;
   }
 
-  #connect(): Promise<Connection> {
-    return this.#connection ??= Connection.open(this.#path, "bus").catch((error) => {
+  #connect(): Promise<DatabaseConnection> {
+    return this.#connection ??= DatabaseConnection.open(this.#path, "bus").catch((error) => {
       this.#connection = undefined;
       throw toBusError(`open ${this.#name}`, error);
     });
@@ -314,10 +314,10 @@ class DatabaseHost extends TableHost implements GroupHost {
   readonly publish: GroupHost["publish"];
   readonly describeError = describeError;
   protected readonly subscribe: Bus["subscribe"];
-  protected database: Connection | undefined;
-  readonly #connect: () => Promise<Connection>;
+  protected database: DatabaseConnection | undefined;
+  readonly #connect: () => Promise<DatabaseConnection>;
 
-  constructor(name: string, connect: () => Promise<Connection>, bus: Bus) {
+  constructor(name: string, connect: () => Promise<DatabaseConnection>, bus: Bus) {
     super(DATABASE_ID_FORMAT);
     this.name = name;
     this.#connect = connect;
@@ -325,11 +325,11 @@ class DatabaseHost extends TableHost implements GroupHost {
     this.subscribe = bus.subscribe.bind(bus);
   }
 
-  async open(): Promise<Connection> {
+  async open(): Promise<DatabaseConnection> {
     return this.database = await this.#connect();
   }
 
-  create(): Promise<Connection> {
+  create(): Promise<DatabaseConnection> {
     return this.open();
   }
 

@@ -10,7 +10,7 @@ import type { FilterQuota } from "../shared/filter_quota.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { SharedFeeds } from "./feed.ts";
 import type { PacketStream } from "./packet_stream.ts";
-import type { Session } from "./sessions.ts";
+import type { MqttSession } from "./sessions.ts";
 
 /** The parts of the server that all clients share. */
 export interface ClientHost {
@@ -46,7 +46,7 @@ export interface ConnectedClient {
   /** Its permissions; `undefined` allows everything. They change with the tokens of the server. */
   access: Access | undefined;
   /** Its session. */
-  readonly session: Session;
+  readonly session: MqttSession;
   /** Waits until its rates allow a message of so many bytes. Resolves with `false` if the connection closes first. */
   readonly throttle: (bytes: number) => Promise<boolean>;
   /** Closes the connection because of an error. */

@@ -19,7 +19,7 @@ import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import { Outbox } from "./outbox.ts";
 import { PacketStream, type PacketStreamOptions } from "./packet_stream.ts";
 import { createWill, MqttPublisher, RECEIVE_MAXIMUM, toEvent, TOPIC_ALIAS_MAXIMUM } from "./publisher.ts";
-import type { Session, SessionOwner, Sessions, Will } from "./sessions.ts";
+import type { MqttSession, SessionOwner, Sessions, Will } from "./sessions.ts";
 import { ClientSubscriber } from "./subscriber.ts";
 
 /** The server, as its connections use it. */
@@ -78,7 +78,7 @@ const MAX_ID_CHARACTERS = 256;
 
 /** The session of a client whose CONNECT the server has accepted, and the objects that handle its packets. */
 interface SessionHandlers {
-  readonly session: Session;
+  readonly session: MqttSession;
   readonly publisher: MqttPublisher;
   readonly subscriber: ClientSubscriber;
   readonly outbox: Outbox;

@@ -76,7 +76,7 @@ export class CachedEvent implements MemoryOwner {
 }
 
 /** The state of a client, which can outlast its connection. */
-export class Session {
+export class MqttSession {
   /** The subscriptions by topic filter. */
   readonly subscriptions = new Map<string, SessionSubscription>();
   /**
@@ -129,7 +129,7 @@ export interface Will {
 
 /** The session of an offline client. */
 interface OfflineSession {
-  readonly session: Session;
+  readonly session: MqttSession;
   /** When the connection has closed, in milliseconds since 1970. */
   readonly disconnectedAt: number;
   /** The will, until it is published. */
@@ -180,13 +180,13 @@ export class Sessions {
     name: string,
     owner: SessionOwner,
     { isClean, lifetimeMs }: { readonly isClean: boolean; readonly lifetimeMs: number },
-  ): Promise<{ readonly session: Session; readonly isPresent: boolean }> {
+  ): Promise<{ readonly session: MqttSession; readonly isPresent: boolean }> {
     // Check again after each wait, since another connection may have taken the session first.
     for (let other; (other = this.#owners.get(name)) !== undefined;) await other.takeOver();
     this.#owners.set(name, owner);
     await this.#expire(name, isClean ? Infinity : Date.now());
     const offline = this.#takeOfflineSession(name);
-    const session = offline?.session ?? new Session();
+    const session = offline?.session ?? new MqttSession();
     session.lifetimeMs = lifetimeMs;
     return { session, isPresent: offline !== undefined };
   }
@@ -196,7 +196,7 @@ export class Sessions {
    *
    * @param will is published after its delay, or when the session ends, unless the client has resumed the session
    */
-  async release(name: string, session: Session, will?: Will): Promise<void> {
+  async release(name: string, session: MqttSession, will?: Will): Promise<void> {
     const { subscriptions, awaitingPubrel, inFlight } = session;
     const size = 1 + subscriptions.size + awaitingPubrel.size + inFlight.size + Math.floor((will?.bytes ?? 0) / 1024);
     this.#offline.set(name, { session, disconnectedAt: Date.now(), will, size });

@@ -13,7 +13,7 @@ import { isLiteral } from "../../../core/filter/filter.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../../platform/time/clock.ts";
-import { ConnectionLostError, FORBIDDEN_REPLY, isErrorReply } from "../errors.ts";
+import { FORBIDDEN_REPLY, isErrorReply, RedisConnectionError } from "../errors.ts";
 import type { RedisConnection, RedisServer } from "../redis_server.ts";
 import { replyToText, toUint8Array } from "../reply.ts";
 import { decodeChannelMessage } from "./message.ts";
@@ -202,7 +202,7 @@ class ChannelInterest extends Interest<ChannelEntry> {
   /**
    * Subscribes again, on another connection.
    *
-   * @throws {ConnectionLostError} If it is lost, too.
+   * @throws {RedisConnectionError} If it is lost, too.
    * @throws {BusError} If the server refuses a subscription that it has accepted before.
    */
   async resubscribe(connection: RedisConnection): Promise<void> {
@@ -235,7 +235,7 @@ class ChannelInterest extends Interest<ChannelEntry> {
     try {
       await this.#sendSubscribe(connection, name);
     } catch (error) {
-      if (!(error instanceof ConnectionLostError)) throw error;
+      if (!(error instanceof RedisConnectionError)) throw error;
       // The next connection subscribes to it, and a gap is reported. If the server was only busy, this connection is
       // still open.
       connection.close();

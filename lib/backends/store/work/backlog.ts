@@ -22,7 +22,7 @@ const ID_LANE_PREFIX = "/";
 type OrderedGroup = GroupCursor & { readonly order: WorkOrder };
 
 /** The backlogs of the groups of one bus. Call its methods in a transaction. */
-export class Backlog {
+export class JobBacklog {
   readonly #sql: Sqlite;
   readonly #host: GroupHost;
 

@@ -56,7 +56,7 @@ import {
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
-import { addJobs, Backlog, chooseQueueState, toQueueRank } from "./backlog.ts";
+import { addJobs, chooseQueueState, JobBacklog, toQueueRank } from "./backlog.ts";
 import type { BacklogEvent, GroupCursor, GroupDatabase, GroupHost } from "./group_host.ts";
 
 const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
@@ -255,7 +255,7 @@ export class JobStore {
   readonly #host: GroupHost;
   readonly #database: GroupDatabase;
   readonly #sql: Sqlite;
-  readonly #backlog: Backlog;
+  readonly #backlog: JobBacklog;
   /** The number of the current transaction. */
   #transaction = 0;
   /** The groups as the current transaction has read them. */
@@ -271,7 +271,7 @@ export class JobStore {
     this.#host = host;
     this.#database = database;
     this.#sql = database.sql;
-    this.#backlog = new Backlog(database.sql, host);
+    this.#backlog = new JobBacklog(database.sql, host);
   }
 
   /** Applies a change in the transaction that the caller has begun. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Connection } from "../../../backends/sqlite/connection.ts";
+import { DatabaseConnection } from "../../../backends/sqlite/connection.ts";
 import { describeError } from "../../../backends/sqlite/files.ts";
 import { SCHEMA_VERSION } from "../../../backends/sqlite/schema.ts";
 import { lstatIfExists } from "../../../platform/files/paths.ts";
@@ -18,7 +18,7 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
     return [problem("database", `there is no file ${path}`, "check the path, or publish an event to create it")];
   }
   try {
-    await using connection = await Connection.open(path, "maintenance");
+    await using connection = await DatabaseConnection.open(path, "maintenance");
     const { table, writeError } = connection;
     const { walBytes } = connection.checkFiles();
     checkIntegrity(connection);
@@ -42,7 +42,7 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
   }
 }
 
-function checkIntegrity(connection: Connection): void {
+function checkIntegrity(connection: DatabaseConnection): void {
   try {
     if (!connection.table.isConsistent()) throw new CorruptDatabaseError("its integrity check fails");
   } catch (error) {

@@ -78,7 +78,7 @@ export interface TailSubscriber {
 export class Tails<Offset> {
   readonly #follow: FollowLog<Offset>;
   readonly #filtersAtServer: boolean;
-  readonly #runningTails = new Set<Tail<Offset>>();
+  readonly #runningTails = new Set<LogTail<Offset>>();
   readonly #backlog = new Backlog(MAX_QUEUE_BYTES);
 
   /**
@@ -102,18 +102,18 @@ export class Tails<Offset> {
     return new TailReader(tail, subscriber, filters, order);
   }
 
-  #start(filters: readonly string[]): Tail<Offset> {
+  #start(filters: readonly string[]): LogTail<Offset> {
     const isFiltered = this.#filtersAtServer && !filters.includes("*") && filters.length <= MAX_COMPARED_FILTERS &&
       this.#runningTails.size < MAX_TAILS;
     const onStop = () => this.#runningTails.delete(tail);
-    const tail: Tail<Offset> = new Tail(this.#follow, isFiltered ? filters : [">"], this.#backlog, onStop);
+    const tail: LogTail<Offset> = new LogTail(this.#follow, isFiltered ? filters : [">"], this.#backlog, onStop);
     this.#runningTails.add(tail);
     return tail;
   }
 }
 
 /** Follows a log for several readers. */
-class Tail<Offset> implements TailListener<Offset> {
+class LogTail<Offset> implements TailListener<Offset> {
   readonly readers: SharedReaders<TailReader<Offset>>;
   /** The offset up to which the readers have received all entries. It is set before `started` resolves. */
   reached!: Offset;
@@ -196,14 +196,19 @@ export class TailReader<Offset> implements BudgetedQueue {
   hasDropped = false;
   bufferedBytes = 0;
   readonly subscriber: TailSubscriber;
-  readonly #tail: Tail<Offset>;
+  readonly #tail: LogTail<Offset>;
   readonly #filters: readonly string[];
   readonly #order: OffsetOrder<Offset>;
   readonly #queue = new Queue<TailEntry<Offset>>();
   /** The offset of the subscription, if the tail cannot supply it: while it is detached, or ahead of the tail. */
   #ownOffset: Offset | undefined;
 
-  constructor(tail: Tail<Offset>, subscriber: TailSubscriber, filters: readonly string[], order: OffsetOrder<Offset>) {
+  constructor(
+    tail: LogTail<Offset>,
+    subscriber: TailSubscriber,
+    filters: readonly string[],
+    order: OffsetOrder<Offset>,
+  ) {
     this.#tail = tail;
     this.subscriber = subscriber;
     this.#filters = filters;

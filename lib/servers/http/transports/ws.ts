@@ -91,7 +91,7 @@ export function serveOnWs(
 }
 
 /** A connection, with the state for its timeouts. */
-class Connection extends NodeStream {
+class HttpConnection extends NodeStream {
   readonly handle: Handler<WsSocket>;
   /** Number of requests that have not been answered. */
   pendingRequests = 0;
@@ -151,9 +151,9 @@ class Connection extends NodeStream {
 /** Speaks HTTP and WebSocket on connections that the caller has accepted. */
 export class WsConnections {
   readonly #options: WsOptions;
-  readonly #connections = new Set<Connection>();
+  readonly #connections = new Set<HttpConnection>();
   /** The connections that are not WebSockets, in the order of their last responses. */
-  readonly #httpConnections = new Set<Connection>();
+  readonly #httpConnections = new Set<HttpConnection>();
   readonly #sendBudget = new SendBufferBudget(SEND_BUDGET_BYTES);
   /** Pays for each request until its login, so that a thousand connections do not get a thousand times the turns. */
   readonly #newcomers = new Account();
@@ -219,8 +219,8 @@ export class WsConnections {
     this.#enqueue(this.#addConnection(adaptNodeSocket(incoming.socket), handle), incoming, undefined);
   }
 
-  #addConnection(stream: DuplexStream, handle: Handler<WsSocket>): Connection {
-    const connection = new Connection(stream, this.#sendBudget, handle);
+  #addConnection(stream: DuplexStream, handle: Handler<WsSocket>): HttpConnection {
+    const connection = new HttpConnection(stream, this.#sendBudget, handle);
     connection.client = new Client(this.#newcomers);
     this.#connections.add(connection);
     this.#httpConnections.add(connection);
@@ -251,14 +251,14 @@ export class WsConnections {
     this.#server.close();
   }
 
-  #removeConnection(connection: Connection): void {
+  #removeConnection(connection: HttpConnection): void {
     this.#connections.delete(connection);
     this.#httpConnections.delete(connection);
     if (this.#connections.size === 0) this.#closing?.resolve();
   }
 
   /** Responds to a request once the one before has been answered, since each response may be large. */
-  #enqueue(connection: Connection, incoming: IncomingMessage, outgoing: ServerResponse | undefined): void {
+  #enqueue(connection: HttpConnection, incoming: IncomingMessage, outgoing: ServerResponse | undefined): void {
     const respond = () => runFor(connection.client, () => this.#respond(connection, incoming, outgoing));
     if (++connection.pendingRequests > MAX_PIPELINED_REQUESTS) {
       return void connection.dropConnection("the client sent too many requests at once");
@@ -269,7 +269,7 @@ export class WsConnections {
 
   /** Responds to a request. A request for a WebSocket has no `outgoing`. */
   async #respond(
-    connection: Connection,
+    connection: HttpConnection,
     incoming: IncomingMessage,
     outgoing: ServerResponse | undefined,
   ): Promise<void> {
@@ -339,9 +339,9 @@ function refuseUpgrade(): Response {
   return createBadRequestResponse("it is not a WebSocket handshake");
 }
 
-function asConnection(stream: Duplex): Connection {
+function asConnection(stream: Duplex): HttpConnection {
   // The server has no other streams.
-  return stream as Connection;
+  return stream as HttpConnection;
 }
 
 function createBadRequestResponse(reason: string): Response {

@@ -40,7 +40,7 @@ export interface TextMessage {
 export class WsUpgrader {
   readonly #server: Ws.WebSocketServer;
   readonly #memory: MemoryBudget;
-  readonly #frames = new FrameCache();
+  readonly #frames = new WebSocketFrameCache();
   #protocol: string | undefined;
 
   /**
@@ -80,7 +80,7 @@ export class WsSocket implements MemoryOwner {
   /** Its connection. */
   readonly stream: NodeStream;
   readonly #memory: MemoryBudget;
-  readonly #frames: FrameCache;
+  readonly #frames: WebSocketFrameCache;
   /** When a check last found that the client had sent something, and how much it had sent by then. */
   #lastActivityAt = performance.now();
   #bytesReadAtLastCheck = 0;
@@ -90,7 +90,7 @@ export class WsSocket implements MemoryOwner {
   /** When a check first found that message. */
   #incompleteSince: number | undefined;
 
-  constructor(socket: Ws.WebSocket, stream: NodeStream, memory: MemoryBudget, frames: FrameCache) {
+  constructor(socket: Ws.WebSocket, stream: NodeStream, memory: MemoryBudget, frames: WebSocketFrameCache) {
     this.socket = socket;
     this.stream = stream;
     this.#memory = memory;
@@ -199,7 +199,7 @@ export class WsSocket implements MemoryOwner {
 }
 
 /** Encodes messages as frames. The sockets of a server share the results, so none may change them. */
-class FrameCache {
+class WebSocketFrameCache {
   readonly #frames = new WeakMap<TextMessage, Buffer>();
   /** The last list of several messages, and its frames. */
   #lastMessages: readonly TextMessage[] = [];

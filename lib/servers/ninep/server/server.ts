@@ -13,7 +13,7 @@ import type { Timer } from "../../../platform/time/clock.ts";
 import { ServerEndingError } from "../../../protocols/ninep/error.ts";
 import type { Message } from "../../../protocols/ninep/message.ts";
 import type { Directory } from "../tree/file.ts";
-import { Session } from "./session.ts";
+import { NinepSession } from "./session.ts";
 
 /** Options of a {@linkcode NinepServer}. */
 export interface NinepServerOptions {
@@ -67,12 +67,12 @@ const VERSION_TIMEOUT_MS = 10_000;
 export class NinepServer {
   readonly #root: Directory;
   readonly #options: NinepServerOptions;
-  readonly #sessions = new Set<Session>();
+  readonly #sessions = new Set<NinepSession>();
   /** Sessions without a version, the oldest first, and the timers that close them. */
-  readonly #versionTimers = new Map<Session, Timer>();
+  readonly #versionTimers = new Map<NinepSession, Timer>();
   readonly #messageMemory = new MemoryBudget(MESSAGE_BUDGET_BYTES);
   readonly #fileMemory = new MemoryBudget(FILE_BUDGET_BYTES);
-  readonly #stateQuota = new Quota<Session>({
+  readonly #stateQuota = new Quota<NinepSession>({
     max: STATE_QUOTA_KILOBYTES,
     clients: () => this.#sessions,
     measureUsage: ({ kilobytes }) => kilobytes,
@@ -111,7 +111,7 @@ export class NinepServer {
   async serve(stream: ByteStream): Promise<void> {
     const { maxMessageBytes = 1024 * 1024, maxFids = 16_384, trace } = this.#options;
     const connectionId = ++this.#lastConnectionId;
-    const session = new Session(stream, {
+    const session = new NinepSession(stream, {
       root: this.#root,
       maxMessageBytes,
       maxFids,
@@ -153,7 +153,7 @@ export class NinepServer {
     return true;
   }
 
-  #clearVersionTimer(session: Session): void {
+  #clearVersionTimer(session: NinepSession): void {
     clearTimeout(this.#versionTimers.get(session));
     this.#versionTimers.delete(session);
   }

@@ -57,7 +57,7 @@ import { PendingCalls, type ReplySink } from "./calls.ts";
 import { DirectoryReads, ListingMutex } from "./directory_reads.ts";
 import { type Fid, FidTable, getFile, getStat, type Walk } from "./fids.ts";
 
-/** Options of a {@linkcode Session}. */
+/** Options of a {@linkcode NinepSession}. */
 export interface SessionOptions {
   /** The directory to serve. */
   readonly root: Directory;
@@ -115,7 +115,7 @@ const LONG_REQUEST_BYTES = 8 * 1024;
 const utf8 = new TextEncoder();
 
 /** One connection. */
-export class Session implements ReplySink, MemoryOwner {
+export class NinepSession implements ReplySink, MemoryOwner {
   readonly #stream: ByteStream;
   readonly #options: SessionOptions;
   readonly #frames: FrameReader;

@@ -51,7 +51,7 @@ export interface EventSource {
 }
 
 /** The events that one fid reads. */
-export class EventStream implements OpenFile {
+export class NinepEventStream implements OpenFile {
   readonly #bus: Bus;
   readonly #format: EventFormat;
   readonly #counters: Counters;
@@ -79,8 +79,12 @@ export class EventStream implements OpenFile {
    *
    * @throws {NinepError} If the bus cannot be subscribed to.
    */
-  static open(source: EventSource, format: EventFormat, openMode: OpenMode): EventStream | Promise<EventStream> {
-    const stream = new EventStream(source, format, openMode);
+  static open(
+    source: EventSource,
+    format: EventFormat,
+    openMode: OpenMode,
+  ): NinepEventStream | Promise<NinepEventStream> {
+    const stream = new NinepEventStream(source, format, openMode);
     return openMode.write ? stream : stream.#ensureSubscribed().then(() => stream);
   }
 

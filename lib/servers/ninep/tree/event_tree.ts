@@ -38,7 +38,7 @@ import { createStandardError, Errno, NinepError } from "../../../protocols/ninep
 import type { Stat } from "../../../protocols/ninep/message.ts";
 import { FixedContent } from "./content.ts";
 import type { Counters } from "./counters.ts";
-import { type EventFormat, EventStream } from "./event.ts";
+import { type EventFormat, NinepEventStream } from "./event.ts";
 import { createEventFile, toEventStat } from "./event_file.ts";
 import type { Directory, File, OpenFile, OpenMode, StaticEntries } from "./file.ts";
 import { FILE_NAMES, type FileName } from "./file_names.ts";
@@ -216,7 +216,7 @@ export class EventTree {
 
   #openEvents(format: EventFormat, openMode: OpenMode, writeOnlyMessage: string): OpenFile | Promise<OpenFile> {
     if (!openMode.read) throw new NinepError(writeOnlyMessage, Errno.EACCES);
-    return EventStream.open({ bus: this.#bus, counters: this.counters }, format, openMode);
+    return NinepEventStream.open({ bus: this.#bus, counters: this.counters }, format, openMode);
   }
 
   #formatStats(serverStats: Readonly<Record<string, number>> = {}): string {

@@ -5,7 +5,7 @@ import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts"
 import type { Message } from "../../../../lib/protocols/ninep/message.ts";
 import { NinepBus } from "../../../../lib/servers/ninep/mod.ts";
 import { NinepServer } from "../../../../lib/servers/ninep/server/server.ts";
-import { Session } from "../../../../lib/servers/ninep/server/session.ts";
+import { NinepSession } from "../../../../lib/servers/ninep/server/session.ts";
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";
 import type { Published } from "../../../../mod.ts";
 import { encodeMessage } from "../../../servers/ninep/encode_message.ts";
@@ -229,7 +229,7 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
   const memory = new MemoryBudget(350_000);
   const connect = (bytes: Uint8Array) => {
     const stream = new Sent(encoded('Tversion tag NOTAG msize 1000000 version "9P2000"'), bytes);
-    const session = new Session(stream, {
+    const session = new NinepSession(stream, {
       root: new EventTree(new ScriptedBus()).root,
       maxMessageBytes: 1_000_000,
       maxFids: 1,
@@ -267,7 +267,7 @@ Deno.test("fids, filters and requests that wait count for the memory of a connec
   const stream = new Sent(...requests.map((message) => encodeMessage(message, "9P2000")));
   const memory = new MemoryBudget(1000);
   let received = 0;
-  const session = new Session(stream, {
+  const session = new NinepSession(stream, {
     root: new EventTree(new ScriptedBus()).root,
     maxMessageBytes: 8192,
     maxFids: 10,
