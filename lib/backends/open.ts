@@ -9,6 +9,7 @@ import type { Bus } from "../core/bus/bus.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { findCaProblem } from "../platform/network/certificates.ts";
 import "../platform/time/register_croner.ts";
+import { isDeno } from "../platform/runtime/system.ts";
 import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.ts";
 
 /**
@@ -66,5 +67,5 @@ export async function openBus(address: string, options: BusOptions = {}): Promis
 }
 
 function runsHere({ runsOn }: Pick<Backend, "runsOn">): boolean {
-  return runsOn === "all" || "Deno" in globalThis || (runsOn === "servers" && "process" in globalThis);
+  return runsOn === "all" || isDeno || (runsOn === "servers" && "process" in globalThis);
 }

@@ -78,23 +78,6 @@ export async function connectThrough(access: Access, bus: Bus, stack: AsyncDispo
   return stack.use(access.connect(bus, server.port));
 }
 
-function wrapInServer(name: string, access: Access, backend: Backend): Backend {
-  return {
-    name: `${name} on ${backend.name}`,
-    open: async (stack) => await connectThrough(access, await backend.open(stack), stack),
-  };
-}
-
-/** Returns a hub that serves another backend. */
-export function wrapInHub(backend: Backend): Backend {
-  return wrapInServer("a hub", hub, backend);
-}
-
-/** Returns a 9P server that serves another backend. */
-export function wrapInNinep(backend: Backend): Backend {
-  return wrapInServer("a 9P server", ninep, backend);
-}
-
 /** Registers a test with `Deno.test`, or with `node:test` in Node and Bun. Its stack is disposed at its end. */
 export function registerTest(name: string, run: (stack: AsyncDisposableStack) => Promise<void>): void {
   const runWithStack = async () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Bus } from "../core/bus/bus.ts";
 import type { JobLease } from "../core/work/job.ts";
-import { JOB_STATES, type WorkGroups, type WorkOptions } from "../core/work/work.ts";
+import type { WorkGroups, WorkOptions } from "../core/work/work.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { until, within } from "./support/deadline.ts";
@@ -278,37 +278,6 @@ export function testWork(backend: Backend): void {
       assert.equal((await takeJob(second)).text(), "x");
     },
   );
-}
-
-/** Tests that NATS refuses the features that it lacks. */
-export function testEngineWork(backend: Backend): void {
-  test(backend, "a worker is refused with an option that the engine cannot honour", async (bus) => {
-    for (
-      const options of [{ rate: { jobs: 1, periodMs: 1000 } }, { announce: true }, { history: 10 }, { sync: true }]
-    ) {
-      const refusal = new RegExp(`cannot work on the group g with the option ${Object.keys(options)}: NATS `);
-      assert.throws(() => bus.work("g", "n", options), refusal);
-    }
-    await using jobs = bus.work("g", "n", { rate: null, limit: null, announce: false, history: 0, sync: false });
-    await jobs.ready;
-  });
-
-  test(backend, "an operator who asks for a finished job learns that the engine keeps none", async (bus) => {
-    await using jobs = bus.work("g", "n");
-    const { id } = await bus.publish("n", "x");
-    await (await takeJob(jobs)).ack();
-    await assert.rejects(bus.groups.job("g", id), /keeps no finished jobs/);
-    await assert.rejects(bus.groups.payload("g", id), /keeps no finished jobs/);
-    await assert.rejects(bus.groups.jobs("g", ["dead", "done"]), /list the done jobs .* keeps no finished jobs/);
-    await assert.rejects(bus.groups.jobs("g", ["cancelled"]), /keeps no finished jobs/);
-  });
-
-  test(backend, "a list of all jobs has those that the engine keeps", async (bus) => {
-    await using jobs = bus.work("g", "n");
-    for (const payload of ["1", "2"]) await bus.publish("n", payload);
-    await (await takeJob(jobs)).ack();
-    assert.deepEqual((await bus.groups.jobs("g", JOB_STATES)).map(({ state }) => state), ["waiting"]);
-  });
 }
 
 /** Tests a backend that keeps the order of jobs. */

@@ -1,10 +1,10 @@
 /** The conformance suite on `mem:`. */
-import { wrapInHub, wrapInNinep } from "../../lib/conformance/backend.ts";
 import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testRetained } from "../../lib/conformance/retained.ts";
 import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
 import { iroh, memory } from "./memory_backends.ts";
+import { wrapInHub, wrapInNinep } from "../support/served_backends.ts";
 
 for (const backend of [memory, wrapInHub(memory), wrapInNinep(memory), iroh]) {
   testEvents(backend);

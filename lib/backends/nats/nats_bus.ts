@@ -185,7 +185,6 @@ export class NatsBus extends AbstractBus {
       options,
       (sources, { signal }) => source = sources.select(signal),
     );
-    if (options.signal?.aborted) subscription.return();
     return Object.assign(subscription, {
       add: (filter: string) => source?.add(filter),
       delete: (filter: string) => source?.delete(filter),

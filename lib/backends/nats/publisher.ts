@@ -21,7 +21,7 @@ import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import { CLUSTER_UNAVAILABLE, STREAM_OFFLINE } from "./cluster.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
-import { formatEventId } from "./event_id.ts";
+import { type EventIdParts, formatEventId } from "./event_id.ts";
 import {
   appendHeaders,
   encodeHeaders,
@@ -92,14 +92,6 @@ interface PendingEvent {
   readonly result: PromiseWithResolvers<Published>;
 }
 
-/** The position of an event that was published. */
-export interface PublishedPosition {
-  /** Its number in the stream. */
-  readonly sequence: number;
-  /** The id of the stream. It changes if the stream is created again. */
-  readonly streamId: string;
-}
-
 /** JetStream's answer to an event. */
 interface PubAck {
   readonly seq?: number;
@@ -134,7 +126,7 @@ export class NatsPublisher {
   /** Whether events wait until the stream answers. */
   #isPaused = false;
   /** The last event that the stream has acknowledged. */
-  #lastAcknowledged: PublishedPosition | undefined;
+  #lastAcknowledged: EventIdParts | undefined;
 
   /**
    * @param stream the stream that acknowledges events; without one, the server's answer to the next ping does
@@ -164,7 +156,7 @@ export class NatsPublisher {
   }
 
   /** The last event that the stream has acknowledged. */
-  get lastAcknowledged(): PublishedPosition | undefined {
+  get lastAcknowledged(): EventIdParts | undefined {
     return this.#lastAcknowledged;
   }
 

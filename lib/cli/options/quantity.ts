@@ -11,14 +11,13 @@ import { UsageError } from "../errors.ts";
  *
  * @param text For example, `10`.
  * @param option the option, for the error
- * @param minimum the smallest number that it takes
- * @returns a whole number
- * @throws {UsageError} If the text is not one, or the number is too small.
+ * @returns a whole number from 1
+ * @throws {UsageError} If the text is not one.
  */
-export function parseCount(text: string, option: string, minimum = 1): number {
+export function parseCount(text: string, option: string): number {
   const count = /^\d+$/.test(text) ? Number(text) : -1;
-  if (!Number.isSafeInteger(count) || count < minimum) {
-    throw new UsageError(`${option} takes a whole number from ${minimum}, not ${JSON.stringify(text)}`);
+  if (!Number.isSafeInteger(count) || count < 1) {
+    throw new UsageError(`${option} takes a whole number from 1, not ${JSON.stringify(text)}`);
   }
   return count;
 }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isDeno } from "../runtime/system.ts";
 import { acceptConnection } from "./accept.ts";
 import type { DuplexStream } from "./byte_stream.ts";
 import { setListenerNoDelay } from "./socket_calls.ts";
@@ -52,7 +53,7 @@ export interface Listener {
  * Whether Deno can listen with `SO_REUSEPORT`. It needs `--unstable-net` for that, and exits without it. Other runtimes
  * load this module, too.
  */
-const canSharePort = "Deno" in globalThis && "listenDatagram" in Deno;
+const canSharePort = isDeno && "listenDatagram" in Deno;
 
 /** Options of `Deno.listen`, `Deno.listenTls` and `Deno.serve`. */
 type BindOptions = TcpOptions | TcpOptions & Certificate;

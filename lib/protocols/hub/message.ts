@@ -185,11 +185,6 @@ export type ClientPayload<Type extends ClientMessageType> = Payload<typeof CLIEN
 export type HubMessageType = keyof typeof HUB_MESSAGES;
 export type HubPayload<Type extends HubMessageType> = Payload<typeof HUB_MESSAGES[Type]>;
 
-/** A control message of a client. */
-export type ClientMessage = {
-  [Type in ClientMessageType]: { readonly type: Type; readonly payload: ClientPayload<Type> };
-}[ClientMessageType];
-
 /** A control message of a hub. */
 export type HubMessage = {
   [Type in HubMessageType]: { readonly type: Type; readonly payload: HubPayload<Type> };

@@ -16,7 +16,7 @@
  */
 export { createHubHandler, type HubControls, type HubHandler } from "./handler.ts";
 export { type ServedHub, serveHub, type ServeHubOptions } from "./serve.ts";
-export * from "../shared/essentials.ts";
+export * from "../shared/common_exports.ts";
 export { Access, type AccessOptions, type TokenVerifier } from "../auth/access.ts";
 export { Hub } from "./hub.ts";
 export type { AddConnectionOptions, HubConnection, HubHandlerOptions, HubOptions, HubTransport } from "./options.ts";

@@ -4,6 +4,7 @@
  * @module
  */
 import { isLoopback } from "../../platform/network/address.ts";
+import { isDeno } from "../../platform/runtime/system.ts";
 import type { Access, TokenVerifier } from "../auth/access.ts";
 import type { ClientLimiter } from "../auth/limiter.ts";
 import type { HubSocket } from "./transports/socket.ts";
@@ -19,7 +20,7 @@ export type HubTransport = "deno" | "ws";
 
 /** Returns the transport of a hub whose operator names none: `ws` in Node and Bun, or for untrusted clients. */
 export function chooseDefaultTransport(hostname: string, trustedProxies: readonly string[]): HubTransport {
-  return "Deno" in globalThis && isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws";
+  return isDeno && isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws";
 }
 
 /** How long connections may take to close, in milliseconds. */

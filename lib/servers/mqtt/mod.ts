@@ -13,6 +13,6 @@
  * @module
  */
 export { type ServedMqtt, serveMqtt, type ServeMqttOptions } from "./serve.ts";
-export * from "../shared/essentials.ts";
+export * from "../shared/common_exports.ts";
 export type { Served, ServeOptions } from "../shared/listening.ts";
 export type { Access, TokenVerifier } from "../auth/access.ts";

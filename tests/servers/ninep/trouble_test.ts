@@ -7,7 +7,7 @@ import { formatEventText } from "../../../lib/core/event/text.ts";
 import { MemoryBudget } from "../../../lib/platform/runtime/memory_budget.ts";
 import { formatMessage } from "../../../lib/protocols/ninep/format.ts";
 import { ORDWR, OREAD, OWRITE } from "../../../lib/protocols/ninep/message.ts";
-import { NinepEventStream } from "../../../lib/servers/ninep/tree/event.ts";
+import { FidEventStream } from "../../../lib/servers/ninep/tree/event.ts";
 import { LinePublisher } from "../../../lib/servers/ninep/tree/pub.ts";
 import { BusError, MemoryBus, type Published } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
@@ -315,7 +315,7 @@ Deno.test("no read returns an event of the old filter after the new one was writ
     const counters = { subscriptions: 0, published: 0, delivered: 0 };
     const how = openMode({ read: true });
     const source = { bus, counters };
-    const stream = await NinepEventStream.open(source, {
+    const stream = await FidEventStream.open(source, {
       formatRecord: (event) => formatEventText(event),
       checkRequest() {},
     }, how);

@@ -12,9 +12,15 @@ import type { Tails } from "../../../core/bus/subscription/tail.ts";
 import type { GapError } from "../../../core/event/errors.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { formatEpochMs, parseEpochMs } from "../../../platform/time/clock.ts";
-import { createOffset, formatPosition, type Offset, parseEventId, parsePosition } from "../event_id.ts";
+import {
+  createOffset,
+  type EventIdParts,
+  formatPosition,
+  type Offset,
+  parseEventId,
+  parsePosition,
+} from "../event_id.ts";
 import { toEventOffset } from "../message.ts";
-import type { PublishedPosition } from "../publisher.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
 import { createRemovedGap, toPage } from "./gap.ts";
 import { findLatest, type LatestEvents } from "./latest.ts";
@@ -46,7 +52,7 @@ export interface NatsLogOptions extends StreamSource {
   readonly stream: Stream;
   readonly retained: NatsRetainedEvents;
   /** The newest event that this bus has published. A subscription with `from: "now"` begins after it. */
-  readonly published: PublishedPosition | undefined;
+  readonly published: EventIdParts | undefined;
 }
 
 /** The log of a stream, for one subscription. */

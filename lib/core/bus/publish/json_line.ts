@@ -11,15 +11,9 @@ import { parseDuration } from "../../../platform/time/duration.ts";
 import { normalizeTime, parseDue } from "../../../platform/time/parse.ts";
 import { type EventContent, type EventHeaders, jsonToPayload, markText } from "../../event/event.ts";
 import { addPriorityHeader, isHeaders, isPriority, PRIORITY_RANGE } from "../../event/headers.ts";
-import type { PublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
+import type { SeriesEvent } from "./batch.ts";
 import { decodeProducer, isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";
-
-/** An event that is to be published. */
-export interface EventLine extends PublishOptions {
-  readonly topic: string;
-  readonly payload: Uint8Array | string;
-}
 
 /** A line is not an event. The message says why. */
 export class EventLineError extends Error {
@@ -38,7 +32,7 @@ const FORMAT_HINT = 'an event is {"topic": ..., "payload": ...}, or has "payload
  * @returns the event; its topic has not been checked
  * @throws {EventLineError} If the line is not JSON, or a member is missing or wrong.
  */
-export function parseEventLine(line: string): EventLine {
+export function parseEventLine(line: string): SeriesEvent {
   let parsed: unknown;
   try {
     parsed = parsePlainJson(line);

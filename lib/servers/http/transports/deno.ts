@@ -12,6 +12,7 @@ import { createDropLog, type DropLog } from "../../../platform/network/drop_log.
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { type Certificate, ReplaceableListener } from "../../../platform/network/listener.ts";
 import { errorReason, isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
+import { isDeno } from "../../../platform/runtime/system.ts";
 import {
   type HttpServer,
   type HttpServerOptions,
@@ -32,9 +33,9 @@ const RETRY_DELAY_MS = 100;
 export function createDenoPeer(request: Request, info?: Pick<ByteStream, "remoteAddr">): Peer<WebSocket> {
   return {
     // The servers of Bun and Node pass no such `info`, and listen at every address by default.
-    address: info?.remoteAddr?.hostname ?? ("Deno" in globalThis ? undefined : "unknown"),
+    address: info?.remoteAddr?.hostname ?? (isDeno ? undefined : "unknown"),
     upgrade(protocol, onSocket) {
-      if (!("Deno" in globalThis)) {
+      if (!isDeno) {
         throw new HttpError(501, "cannot open a WebSocket for a Request: that needs Deno; use the hub's handleUpgrade");
       }
       // Deno would report nothing, and the client would wait for ever.

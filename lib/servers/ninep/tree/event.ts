@@ -51,7 +51,7 @@ export interface EventSource {
 }
 
 /** The events that one fid reads. */
-export class NinepEventStream implements OpenFile {
+export class FidEventStream implements OpenFile {
   readonly #bus: Bus;
   readonly #format: EventFormat;
   readonly #counters: Counters;
@@ -79,12 +79,8 @@ export class NinepEventStream implements OpenFile {
    *
    * @throws {NinepError} If the bus cannot be subscribed to.
    */
-  static open(
-    source: EventSource,
-    format: EventFormat,
-    openMode: OpenMode,
-  ): NinepEventStream | Promise<NinepEventStream> {
-    const stream = new NinepEventStream(source, format, openMode);
+  static open(source: EventSource, format: EventFormat, openMode: OpenMode): FidEventStream | Promise<FidEventStream> {
+    const stream = new FidEventStream(source, format, openMode);
     return openMode.write ? stream : stream.#ensureSubscribed().then(() => stream);
   }
 

@@ -20,8 +20,7 @@
 import type { Bus } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import type { EventCatalog } from "../../../core/bus/catalog.ts";
-import type { BatchEvent, PublishResult } from "../../../core/bus/publish/batch.ts";
-import type { EventLine } from "../../../core/bus/publish/json_line.ts";
+import type { BatchEvent, PublishResult, SeriesEvent } from "../../../core/bus/publish/batch.ts";
 import { isScheduled } from "../../../core/bus/publish/options.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { computeRemainingMs, findExpiry } from "../../../core/event/headers.ts";
@@ -38,7 +37,7 @@ import { createStandardError, Errno, NinepError } from "../../../protocols/ninep
 import type { Stat } from "../../../protocols/ninep/message.ts";
 import { FixedContent } from "./content.ts";
 import type { Counters } from "./counters.ts";
-import { type EventFormat, NinepEventStream } from "./event.ts";
+import { type EventFormat, FidEventStream } from "./event.ts";
 import { createEventFile, toEventStat } from "./event_file.ts";
 import type { Directory, File, OpenFile, OpenMode, StaticEntries } from "./file.ts";
 import { FILE_NAMES, type FileName } from "./file_names.ts";
@@ -216,7 +215,7 @@ export class EventTree {
 
   #openEvents(format: EventFormat, openMode: OpenMode, writeOnlyMessage: string): OpenFile | Promise<OpenFile> {
     if (!openMode.read) throw new NinepError(writeOnlyMessage, Errno.EACCES);
-    return NinepEventStream.open({ bus: this.#bus, counters: this.counters }, format, openMode);
+    return FidEventStream.open({ bus: this.#bus, counters: this.counters }, format, openMode);
   }
 
   #formatStats(serverStats: Readonly<Record<string, number>> = {}): string {
@@ -227,7 +226,7 @@ export class EventTree {
 }
 
 /** Parses a line of `pub`: the topic, a space and the payload. */
-function parseTextLine(line: Uint8Array): EventLine {
+function parseTextLine(line: Uint8Array): SeriesEvent {
   const space = line.indexOf(SPACE);
   const end = space < 0 ? line.length : space;
   return { topic: decodeClientText(line.subarray(0, end), "the topic"), payload: line.subarray(end + 1) };

@@ -5,8 +5,8 @@
  */
 import type { Bus, Published } from "../../../core/bus/bus.ts";
 import type { Capabilities } from "../../../core/bus/capabilities.ts";
-import { publishInOrder } from "../../../core/bus/publish/batch.ts";
-import { type EventLine, EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
+import { publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
+import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import { limitProducer } from "../../../core/bus/publish/options.ts";
 import { adaptTextMark } from "../../../core/event/event.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
@@ -54,7 +54,7 @@ function splitLines(first: Uint8Array, others: Uint8Array): Iterable<Uint8Array>
 /** The publisher of one fid. */
 export class LinePublisher implements OpenFile {
   readonly #bus: Pick<Bus, "publishBatch">;
-  readonly #parse: (line: Uint8Array) => EventLine;
+  readonly #parse: (line: Uint8Array) => SeriesEvent;
   readonly #counters: Counters;
   readonly #reads: RecordReads | undefined;
   readonly #results: PublishResults;
@@ -71,7 +71,7 @@ export class LinePublisher implements OpenFile {
    */
   constructor(
     bus: Pick<Bus, "publishBatch">,
-    parse: (line: Uint8Array) => EventLine,
+    parse: (line: Uint8Array) => SeriesEvent,
     mode: OpenMode,
     counters: Counters,
     memory: MemoryBudget,
@@ -161,7 +161,7 @@ export class LinePublisher implements OpenFile {
    * Checks all lines, then publishes them in order. Stops at the first failure, whose error counts the events before.
    */
   async #publishAfter(previousWrites: Promise<void>, lines: Iterable<Uint8Array>): Promise<void> {
-    const events: EventLine[] = [];
+    const events: SeriesEvent[] = [];
     let count = 0;
     let published = 0;
     try {
@@ -273,7 +273,7 @@ export class PublishResults implements MemoryOwner {
  * @param line JSON in UTF-8
  * @throws {NinepError} If it is not an event, or too complex.
  */
-export function parseJsonLine(line: Uint8Array, capabilities: Capabilities): EventLine {
+export function parseJsonLine(line: Uint8Array, capabilities: Capabilities): SeriesEvent {
   try {
     const event = parseEventLine(decodeClientText(line, "the line"));
     return {

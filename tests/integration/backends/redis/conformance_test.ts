@@ -1,12 +1,13 @@
 /** The conformance suite on Redis. */
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
-import { defineStoringBackend, wrapInHub } from "../../../../lib/conformance/backend.ts";
+import { defineStoringBackend } from "../../../../lib/conformance/backend.ts";
 import { testEvents } from "../../../../lib/conformance/events.ts";
 import { testGaps } from "../../../../lib/conformance/gaps.ts";
 import { testModel } from "../../../../lib/conformance/model/property.ts";
 import { testPeriods } from "../../../../lib/conformance/periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "../../../../lib/conformance/retained.ts";
 import { TestRedis } from "./redis_server.ts";
+import { wrapInHub } from "../../../support/served_backends.ts";
 
 const redis = defineStoringBackend("a Redis stream", async (stack) => {
   const server = stack.use(await TestRedis.start());
