@@ -33,11 +33,6 @@ export const options = {
     help:
       "resume where the last run with FILE ended; options that say where to begin apply only if FILE does not exist",
   },
-  speed: {
-    value: "SPEED",
-    suggestions: ["max", "1x", "10x"],
-    help: "replay stored events at SPEED (default: max); 1x is as fast as they happened, 10x is faster and 0.5x slower",
-  },
   format: {
     short: "f",
     value: "FORMAT",

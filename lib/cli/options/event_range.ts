@@ -9,7 +9,7 @@ import { UsageError } from "../errors.ts";
 import { parseCount } from "./quantity.ts";
 import { parsePastTimeOption } from "./time.ts";
 
-/** The given options that select events. `ollie events` lacks the last four. */
+/** The given options that select events. `ollie events` lacks the last three. */
 export interface RangeOptions {
   readonly all: boolean;
   readonly count: string | undefined;
@@ -23,7 +23,6 @@ export interface RangeOptions {
   readonly monitor?: boolean;
   readonly historic?: boolean;
   readonly new?: boolean;
-  readonly speed?: string;
 }
 
 /** The selected events. */
@@ -47,7 +46,7 @@ export interface EventRange {
  * @throws {UsageError} If one of them cannot be read, or two do not go together.
  */
 export function parseRange(options: RangeOptions): EventRange {
-  const { monitor, latest, retained, last, since, until, cursor, speed } = options;
+  const { monitor, latest, retained, last, since, until, cursor } = options;
   const from = parseStartPosition(options);
   const end = until === undefined || until === "now" ? until : { before: parsePastTimeOption(until, "--until") };
   if (typeof from === "object" && "since" in from && typeof end === "object" && end.before < from.since) {
@@ -75,13 +74,9 @@ export function parseRange(options: RangeOptions): EventRange {
   if (snapshotFlag !== undefined && typeof end === "object") {
     throwConflict(snapshotFlag, "--until", `${snapshotFlag} prints the last events that there are now`);
   }
-  if (speed !== undefined && options.new) throwConflict("--speed", "--new", "--speed replays stored events");
-  if (speed !== undefined && count === 1) {
-    throw new UsageError("--speed needs several events: add --all, or --monitor to continue with live ones");
-  }
   return {
     // Only a directory or a database is sure to keep events, so ask for stored ones only with these options.
-    from: from ?? (isStored || speed !== undefined || cursor !== undefined ? "start" : undefined),
+    from: from ?? (isStored || cursor !== undefined ? "start" : undefined),
     until: isAll && !isPast ? "now" : end,
     count,
     isStored,

@@ -20,7 +20,6 @@ import { parseTimeout } from "../options/quantity.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { createEventWriter, type EventWriter, type WriterOptions } from "./event_writer.ts";
 import { logLine, printError } from "./failure.ts";
-import type { ReplayPace } from "./replay_pace.ts";
 import { BufferedStdout } from "./stdout.ts";
 import { waitForStdoutClose } from "./stdout_close.ts";
 import { ProgressBar, TerminalHint } from "./terminal.ts";
@@ -60,7 +59,6 @@ export async function printEvents(
   const stop = new AbortController();
   const output = new BufferedStdout(() => stop.abort());
   // These may load modules or a library, for which the process still has the permissions here.
-  const pace = values.speed === undefined ? undefined : await loadPace(values.speed);
   const reportReady = values["ready-fd"] === undefined ? () => {} : await loadReadyNotifier(values["ready-fd"]);
   const stdoutClosed = waitForStdoutClose();
   const timedOut = timeout === undefined ? new Promise<never>(() => {}) : abortAfter(timeout, stop);
@@ -115,7 +113,6 @@ export async function printEvents(
     count,
     output,
     writer,
-    pace,
     signal: stop.signal,
     isDurable: values.cursor !== undefined,
     verbose: values.verbose,
@@ -137,13 +134,6 @@ function abortAfter(milliseconds: number, stop: AbortController): Promise<number
   });
 }
 
-async function loadPace(speed: string): Promise<ReplayPace | undefined> {
-  const { ReplayPace }: typeof import("./replay_pace.ts") = await importModule(
-    new URL("./replay_pace.ts", import.meta.url),
-  );
-  return ReplayPace.parse(speed, "--speed");
-}
-
 async function loadReadyNotifier(descriptor: string): Promise<() => void> {
   const { createReadyNotifier }: typeof import("./ready_descriptor.ts") = await importModule(
     new URL("./ready_descriptor.ts", import.meta.url),
@@ -159,8 +149,6 @@ interface PrintLoopOptions {
   readonly writer: EventWriter;
   /** Called when the next event has not arrived yet. The result is disposed when it arrives. */
   readonly onIdle: () => Disposable | undefined;
-  /** When to print each event; `undefined` if at once. */
-  readonly pace: ReplayPace | undefined;
   /** Aborted when the time is up, or the output fails. */
   readonly signal: AbortSignal;
   /** Whether the subscription has a cursor. */
@@ -170,7 +158,7 @@ interface PrintLoopOptions {
 
 /** Prints events until it has printed `count` of them or the subscription ends. Returns the exit status. */
 async function runPrintLoop(subscription: Subscription, printing: PrintLoopOptions): Promise<number> {
-  const { count, output, writer, onIdle, pace, signal, isDurable, verbose } = printing;
+  const { count, output, writer, onIdle, signal, isDurable, verbose } = printing;
   let printed = 0;
   try {
     while (printed < count) {
@@ -182,11 +170,6 @@ async function runPrintLoop(subscription: Subscription, printing: PrintLoopOptio
       }
       const event = await next;
       if (event === undefined) break;
-      if (pace !== undefined && pace.computeDelay(event.time) > 0) {
-        output.startFlush();
-        await pace.waitUntilDue(event.time, signal);
-        if (signal.aborted) break;
-      }
       if (verbose) printError(toSingleLine(Deno.stderr.isTerminal() ? toPrintable(event.id) : event.id));
       await writer.write(event);
       if (isDurable) {

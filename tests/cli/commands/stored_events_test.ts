@@ -121,37 +121,6 @@ Deno.test("a template prints each event on a line, and with --null ends each wit
   assert.equal(await print("-0", "-f", "{payload}"), "red\0blue\0");
 });
 
-Deno.test("sub --speed waits between two events for the difference of their times, and exits after its timeout", async () => {
-  using directory = temporaryDirectory();
-  publishDaily(directory.path, ...COLORS);
-  const { code, stdout } = await ollie(["sub", "--all", "--speed", "10x", "-W", "1s", directory.path]);
-  assert.equal(code, 124);
-  // A slow machine may not print any event in that time.
-  assert(["", "red\n"].includes(stdout), stdout);
-});
-
-Deno.test("sub --speed exits at once on an interrupt, and when its reader leaves", async () => {
-  using directory = temporaryDirectory();
-  publishDaily(directory.path, ...COLORS);
-  await using sub = await Running.sub("-m", "--speed", "1x", directory.path);
-  assert.equal(await sub.stdout.next(), "red");
-  sub.signal("SIGINT");
-  assert.equal((await sub.status).code, 130);
-  const { stdout } = await shell(`ollie sub -m --speed 1x "$BUS" | head -n 1; echo "\${PIPESTATUS[0]}"`, {
-    env: { BUS: directory.path },
-  });
-  assert.equal(stdout, "red\n0\n");
-});
-
-Deno.test("sub --speed prints all events when it is fast enough", async () => {
-  using directory = temporaryDirectory();
-  publishDaily(directory.path, ...COLORS);
-  for (const speed of ["max", "10000000x"]) {
-    const { code, stdout } = await callOllie(["sub", "--all", "--speed", speed, directory.path]);
-    assert.deepEqual([code, stdout], [0, "red\none\nblue\ngreen\n"], speed);
-  }
-});
-
 Deno.test("sub --ready-fd writes a line and closes the descriptor once no event can be missed", async () => {
   using directory = temporaryDirectory();
   const { stdout, stderr } = await shell(

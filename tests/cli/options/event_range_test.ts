@@ -15,7 +15,6 @@ const NONE: RangeOptions = {
   after: undefined,
   until: undefined,
   cursor: undefined,
-  speed: undefined,
 };
 
 const PAST = "2026-01-01T00:00Z";
@@ -45,7 +44,6 @@ Deno.test("parseRange returns where the events start and end, how many there are
     [{ all: true, until: FUTURE }, "start", "now", Infinity, true],
     [{ until: PAST }, "start", { before: SINCE.since }, Infinity, true],
     [{ until: "now" }, "start", "now", Infinity, true],
-    [{ speed: "1x", monitor: true }, "start", undefined, Infinity, false],
     [{ after: "7", all: true }, { after: "7" }, "now", Infinity, true],
   ];
   for (const [options, ...expected] of ranges) {
@@ -81,8 +79,6 @@ Deno.test("contradictory options are refused with the reason", () => {
       { latest: true, until: PAST },
       "--latest and --until do not go together: --latest prints the last events that there are now",
     ],
-    [{ speed: "1x", new: true, monitor: true }, "--speed and --new do not go together: --speed replays stored events"],
-    [{ speed: "1x" }, "--speed needs several events: add --all, or --monitor to continue with live ones"],
     [{ last: "0" }, '--last takes a whole number from 1, not "0"'],
     [
       { since: "10" },
