@@ -54,13 +54,8 @@ const SUBCOMMANDS: Subcommands = {
     load: () => importPath("./lib/cli/commands/tick.ts"),
   },
 
-  mqtt: {
-    heading: "Other protocols and buses",
-    summary: "serve a bus to MQTT clients",
-    load: () => importPath("./lib/cli/commands/mqtt.ts"),
-  },
-  ntfy: { summary: "serve a bus to ntfy clients", load: () => importPath("./lib/cli/commands/ntfy.ts") },
   "9p": {
+    heading: "Other protocols and buses",
     summary: "read and write files of a 9P server",
     load: () => importPath("./lib/cli/commands/ninep.ts"),
   },
@@ -190,8 +185,10 @@ async function runTopLevel(name: string | undefined, rest: readonly string[]): P
     }
     default: {
       const names = [...Object.keys(SUBCOMMANDS), "help", "--help", "--version"];
-      // Other programs spell out `publish` and `subscribe`.
-      const suggestion = findClosestMatch(name, names) ?? names.find((short) => name.startsWith(short));
+      // Other programs spell out `publish` and `subscribe`. MQTT and ntfy are options of the hub.
+      const suggestion = ["mqtt", "ntfy"].includes(name)
+        ? `hub --${name} PORT`
+        : findClosestMatch(name, names) ?? names.find((short) => name.startsWith(short));
       const argumentKind = name.startsWith("-") ? "option" : "subcommand";
       const subcommands = `the subcommands are ${formatList(Object.keys(SUBCOMMANDS), "and")}`;
       const hint = suggestion === undefined ? subcommands : `did you mean ${suggestion}?`;

@@ -76,7 +76,7 @@ const REFUSED: readonly (readonly [line: string, hint: string, status?: number])
   ["sub ./bus color.>", "write ollie sub -t 'color.>' ./bus"],
   ["events color ./bus", "write ollie events -t color ./bus"],
   ["sub -h localhost -t color", "-h shows the help, and takes no value; name a server by its address"],
-  ["mqtt -h 0.0.0.0", "write -l "],
+  ["hub -h 0.0.0.0", "write -l "],
   ["sub -s nats://localhost color", "in the place of BUS, such as ws://HOST:PORT or nats://HOST:PORT"],
   ["pub -p 1883 -t color", "unknown option -p; name a server by its address"],
   ["sub -u ann ./bus", "write :TOKEN@ or USER:PASSWORD@ before the host"],

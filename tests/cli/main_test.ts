@@ -64,6 +64,7 @@ Deno.test("a wrong command line is reported in one line that names the remedy, w
   const bus = directory.path;
   const mistakes: [args: string[], message: string | RegExp][] = [
     [["publish"], 'ollie: unknown subcommand "publish"; did you mean pub?'],
+    [["mqtt", bus], 'ollie: unknown subcommand "mqtt"; did you mean hub --mqtt PORT?'],
     [["frobnicate"], /^ollie: unknown subcommand "frobnicate"; the subcommands are pub, sub, [^"]*\w and \w+ \(/],
     [["help", "frobnicate"], 'ollie: unknown subcommand "frobnicate"; the subcommands are pub, sub, '],
     [["hlep"], 'ollie: unknown subcommand "hlep"; did you mean help?'],

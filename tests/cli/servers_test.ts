@@ -1,24 +1,28 @@
 /** Each server as a process, on a directory and on `mem:`, with a client of its protocol. */
 import assert from "node:assert/strict";
 import { TestClient } from "../servers/mqtt/mqtt_client.ts";
-import { OLLIE, Running, startListening, succeed } from "../support/ollie.ts";
+import { OLLIE, Running, startHubWith, startListening, succeed } from "../support/ollie.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 for (const kind of ["a directory", "mem:"]) {
   /** Registers a test that gets the address of a server, which runs until the test ends. */
   const test = (
-    subcommand: Parameters<typeof startListening>[0],
+    server: "hub" | "serve9p" | "mqtt" | "ntfy",
     name: string,
     run: (address: string) => Promise<void>,
-  ) =>
-    Deno.test(`ollie ${subcommand} on ${kind} ${name}`, async () => {
+  ) => {
+    const isHubOption = server === "mqtt" || server === "ntfy";
+    Deno.test(`ollie ${isHubOption ? `hub --${server}` : server} on ${kind} ${name}`, async () => {
       using directory = temporaryDirectory();
-      const listen = subcommand === "serve9p" ? `unix:${directory.path}/s` : kind === "mem:" ? "tcp:0" : ":0";
+      const listen = server === "serve9p" ? `unix:${directory.path}/s` : kind === "mem:" ? "tcp:0" : ":0";
       const bus = kind === "mem:" ? kind : `${directory.path}/bus`;
-      const { running, address } = await startListening(subcommand, ["--listen", listen, bus]);
+      const { running, address } = isHubOption
+        ? await startHubWith(server, [bus])
+        : await startListening(server, ["--listen", listen, bus]);
       await using _server = running;
-      await run(subcommand === "hub" ? address.replace("http", "ws") : address);
+      await run(server === "hub" ? address.replace("http", "ws") : address);
     });
+  };
 
   test("hub", "passes a request to ollie sub and ollie work, and the reply back", async (address) => {
     await using sub = await Running.sub("-m", "-e", "echo", "-f", "text", address);

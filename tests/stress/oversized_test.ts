@@ -14,7 +14,7 @@ import { HubProcess } from "../servers/hub/hub_process.ts";
 import { RawWebSocket } from "../servers/hub/raw_websocket.ts";
 import { serve } from "../servers/ninep/transcript.ts";
 import { within } from "../support/deadline.ts";
-import { OLLIE, ollie, shell, startListening } from "../support/ollie.ts";
+import { OLLIE, ollie, shell, startHubWith } from "../support/ollie.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import assert from "node:assert/strict";
@@ -327,18 +327,18 @@ Deno.test("ollie 9p reports an event of 600 MB, prints the next one, and exits w
   assert.match(stderr, REPORT);
 });
 
-Deno.test("ollie ntfy logs an event of 600 MB, and sends the next one", async () => {
+Deno.test("ollie hub --ntfy logs an event of 600 MB, and sends the next one", async () => {
   using directory = temporaryDirectory();
   await (await poisoned(directory.path)).bus.close();
-  const { running, address } = await startListening("ntfy", ["-l", "127.0.0.1:0", directory.path]);
+  const { running, address } = await startHubWith("ntfy", [directory.path]);
   await using _ = running;
   assert.equal(await (await fetch(new URL("/n,huge/raw?poll=1", address))).text(), "before\nafter\n");
   assert.match(await running.stderr.next() ?? "", REPORT);
 });
 
-Deno.test("ollie mqtt logs an event of 600 MB, and sends the next one", async () => {
+Deno.test("ollie hub --mqtt logs an event of 600 MB, and sends the next one", async () => {
   using directory = temporaryDirectory();
-  const { running, address } = await startListening("mqtt", ["-l", "127.0.0.1:0", directory.path]);
+  const { running, address } = await startHubWith("mqtt", [directory.path]);
   await using _ = running;
   const client = await connectAsync(address);
   const received = new Promise((resolve) => client.once("message", resolve));

@@ -200,7 +200,7 @@ export async function end(running: Running): Promise<string[]> {
 
 /** Starts a server, such as `ollie hub`, and waits until it listens. Also returns its address. */
 export async function startListening(
-  subcommand: "serve9p" | "hub" | "mqtt" | "ntfy",
+  subcommand: "serve9p" | "hub",
   args: readonly string[],
 ): Promise<{ running: Running; address: string }> {
   const running = new Running([...OLLIE, subcommand, ...args]);
@@ -210,6 +210,15 @@ export async function startListening(
     await running[Symbol.asyncDispose]();
     throw error;
   }
+}
+
+/** Starts `ollie hub` with `--mqtt` or `--ntfy`, and waits until it listens. Also returns that address. */
+export async function startHubWith(
+  protocol: "mqtt" | "ntfy",
+  args: readonly string[],
+): Promise<{ running: Running; address: string }> {
+  const { running } = await startListening("hub", ["--listen", "0", `--${protocol}`, "0", ...args]);
+  return { running, address: await running.listening() };
 }
 
 /** Starts `ollie serve9p` and waits until it listens. Also returns its address. */

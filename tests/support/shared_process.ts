@@ -12,7 +12,7 @@ import type { Call, CallResult } from "./shared_process_main.ts";
 const MAIN = fileURLToPath(new URL("shared_process_main.ts", import.meta.url));
 
 /** Subcommands that start threads or programs, which write to the real standard streams. */
-const UNSHARED_SUBCOMMANDS = ["hub", "serve9p", "mqtt", "ntfy", "work", "doctor"];
+const UNSHARED_SUBCOMMANDS = ["hub", "serve9p", "work", "doctor"];
 
 let shared: Running | undefined;
 let lastCall: Promise<unknown> = Promise.resolve();

@@ -117,16 +117,6 @@ export const PERMISSION_CASES: readonly PermissionCase[] = [
     flags: { read: "lib,/home/me", write: "/home/me" },
   },
   {
-    args: "mqtt --listen 1883 /tmp/a",
-    retained: "nothing; its worker: read and write `/tmp/a`, and use `127.0.0.1:1883`",
-    flags: { read: "lib,/tmp/a", write: "/tmp/a", net: "127.0.0.1:1883" },
-  },
-  {
-    args: "ntfy --listen 2586 /tmp/a",
-    retained: "nothing; its worker: read and write `/tmp/a`, and use `127.0.0.1:2586`",
-    flags: { read: "lib,/tmp/a", write: "/tmp/a", net: "127.0.0.1:2586" },
-  },
-  {
     args: "link /tmp/b ws://HOST:8080",
     retained: "read and write files, and use the network",
     flags: { read: "lib,/tmp/b", write: "/tmp/b", net: "HOST:8080" },

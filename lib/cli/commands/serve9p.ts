@@ -77,6 +77,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const listeners = values.listen.map((text) => ({ protocol: "9P", ...parseListen("--listen", text) } as const));
   const mode = parseMode("--mode", values.mode, { option: "--listen", addresses: listeners });
   const maxFids = parseCount(values["max-fids"] ?? "16384", "--max-fids");
+  const { anonymous, "max-connections": connections } = values;
+  const maxConnections = connections === undefined ? undefined : parseCount(connections, "--max-connections");
   const server = await prepareServer("ollie serve9p", parsed, listeners);
-  return await runServer(server, { options: { maxFids }, mode, debug: values.debug });
+  return await runServer(server, { options: { anonymous, maxConnections, maxFids }, mode, debug: values.debug });
 }

@@ -59,7 +59,7 @@ export function explainForeignWildcard(filter: string): string | undefined {
   const levels = filter.split(/[./]/);
   const mqttWildcard = levels.find((level) => level === "+" || level === "#");
   if (mqttWildcard !== undefined) {
-    // As `ollie mqtt` does, write an empty level as `%`.
+    // As the MQTT server does, write an empty level as `%`.
     const segments = levels.map((level, index) =>
       level === "#" && index === levels.length - 1 ? ">" : level === "#" || level === "+" ? "*" : level || "%"
     );

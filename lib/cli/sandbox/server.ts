@@ -1,5 +1,5 @@
 /**
- * Runs a server: one process that serves one bus at a list of listeners. `ollie hub`, `serve9p`, `mqtt` and `ntfy` are
+ * Runs a server: one process that serves one bus at a list of listeners. `ollie hub` and `ollie serve9p` are
  * command lines for it. This thread reads the files and owns the sockets' paths. `server_worker.ts` serves the clients.
  *
  * @module
@@ -16,24 +16,18 @@ import { raiseOpenFileLimit } from "../../platform/runtime/libc.ts";
 import { formatNinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { SocketFile } from "../../servers/ninep/server/socket_file.ts";
 import { UsageError } from "../errors.ts";
-import { type BackendFlags, checkOperands, HELP_OPTION } from "../options/args.ts";
+import { type BackendFlags, checkOperands } from "../options/args.ts";
 import { readCa } from "../options/backend.ts";
 import { parseBusOperand } from "../options/bus.ts";
-import { LIMIT_OPTION, parseClientLimits } from "../options/client_limits.ts";
-import type { OptionTable, OptionValues } from "../options/command.ts";
 import { readOptionalEnv } from "../options/environment.ts";
-import { RETENTION_OPTION } from "../options/limits.ts";
-import { parseOrigin } from "../options/network.ts";
-import { parseBytes, parseCount } from "../options/quantity.ts";
-import { NO_SYNC_OPTION } from "../options/sync.ts";
 import { logLine } from "../output/failure.ts";
-import { LOG_OPTION } from "../output/log.ts";
+import type { LogFormat } from "../output/log.ts";
 import { waitForSignal } from "../signals.ts";
 import { dropPermissionsExcept } from "./permissions.ts";
 import { notifyReady } from "./sd_notify.ts";
 import {
   checkFileFlags,
-  FILE_OPTIONS,
+  type FileFlags,
   findTokenFlag,
   getJwksUrl,
   listFilePaths,
@@ -41,51 +35,23 @@ import {
   reloadOnChange,
   reservePort,
 } from "./server_files.ts";
-import type { Listener, ReadyReport, ServerOptions, ServerSettings } from "./server_worker.ts";
-import { readServedBus, runSandboxed } from "./supervisor.ts";
+import type { Listener, ReadyReport, ServerSettings } from "./server_worker.ts";
+import { readServedBus, runSandboxed, type ServedBusFlags } from "./supervisor.ts";
 import type { ServedBus } from "./worker.ts";
 
-/** The options of the servers whose clients have tokens. */
-export const ACCESS_OPTIONS = {
-  ...FILE_OPTIONS,
-  ...LIMIT_OPTION,
-  anonymous: { help: "also accept clients without a token; beside tokens, they are one restricted name" },
-  "allow-origin": {
-    value: "ORIGIN",
-    many: true,
-    help: "accept pages of ORIGIN, such as https://example.com; repeat it for several",
-  },
-} as const satisfies OptionTable;
-
-/** The options of `ollie mqtt` and `ollie ntfy`. The other servers have some of them. */
-export const SERVER_OPTIONS = {
-  listen: {
-    short: "l",
-    value: "[HOST:]PORT",
-    help: "listen at this address; without HOST, only this machine can connect",
-  },
-  ...ACCESS_OPTIONS,
-  "max-connections": { value: "N", help: "accept at most N connections (default: 10000)" },
-  "max-message": { value: "BYTES", help: "refuse messages longer than BYTES (default: 1M)" },
-  ...RETENTION_OPTION,
-  ...NO_SYNC_OPTION,
-  ...LOG_OPTION,
-  verbose: { short: "v", help: "report on standard error what the server refuses" },
-  ...HELP_OPTION,
-} as const satisfies OptionTable;
-
-/** The parsed command line of a server. */
-export interface ServerArgs {
-  readonly values: Partial<Omit<OptionValues<typeof SERVER_OPTIONS>, "listen">> & { readonly "9p-anonymous"?: boolean };
-  readonly backendFlags: BackendFlags;
-  readonly operands: readonly string[];
-}
+/** The options that a server reads here. Its subcommand parses the others. */
+type ServerFlags = FileFlags & ServedBusFlags & {
+  readonly log?: LogFormat;
+  readonly verbose?: boolean;
+  readonly anonymous?: boolean;
+  readonly "9p-anonymous"?: boolean;
+};
 
 /** A server whose command line is valid. */
-export interface PreparedServer extends Pick<ServerSettings, "listeners" | "options" | "keysCa"> {
+export interface PreparedServer extends Pick<ServerSettings, "listeners" | "keysCa"> {
   /** The program and subcommand, such as `ollie hub`, for standard error. */
   readonly commandName: string;
-  readonly values: ServerArgs["values"];
+  readonly values: ServerFlags;
   readonly bus: ServedBus;
 }
 
@@ -100,24 +66,13 @@ export interface PreparedServer extends Pick<ServerSettings, "listeners" | "opti
  */
 export async function prepareServer(
   commandName: string,
-  args: ServerArgs,
+  args: { readonly values: ServerFlags; readonly backendFlags: BackendFlags; readonly operands: readonly string[] },
   requestedListeners: readonly Listener[],
 ): Promise<PreparedServer> {
   const { values, backendFlags, operands } = args;
   const address = parseServerBusOperand(operands);
   checkFileFlags(values);
   checkListeners(requestedListeners, address, values);
-  if (values.limit?.length && findTokenFlag(values) === undefined) {
-    throw new UsageError("--limit needs --tokens, --jwks or --jwt-secret-file: it limits the names of tokens");
-  }
-  const { "max-connections": connections, "max-message": message } = values;
-  const options: ServerOptions = {
-    anonymous: values.anonymous,
-    limits: parseClientLimits(values.limit ?? []),
-    allowedOrigins: values["allow-origin"]?.map(parseOrigin),
-    maxConnections: connections === undefined ? undefined : parseCount(connections, "--max-connections"),
-    maxMessageBytes: message === undefined ? undefined : parseBytes(message, "--max-message"),
-  };
   const keysUrl = getJwksUrl(values);
   const keysCa = keysUrl && await readCa(backendFlags);
   if (keysUrl !== undefined) freezeProxySettings(keysUrl);
@@ -131,7 +86,7 @@ export async function prepareServer(
     listeners.push(isFixed ? listener : { ...listener, port: await reservePort(listener.hostname, listener.port) });
   }
   raiseOpenFileLimit();
-  return { commandName, values, bus, listeners, options, keysCa };
+  return { commandName, values, bus, listeners, keysCa };
 }
 
 /**
@@ -148,7 +103,7 @@ export function parseServerBusOperand(operands: readonly string[]): string {
   return parseBusOperand(operand, { defaultAddress: "mem:" });
 }
 
-function checkListeners(listeners: readonly Listener[], bus: string, values: ServerArgs["values"]): void {
+function checkListeners(listeners: readonly Listener[], bus: string, values: ServerFlags): void {
   const lacksAccessPolicy = findTokenFlag(values) === undefined && !values.anonymous;
   const usedAddresses = new Set<string>();
   for (const listener of listeners) {
@@ -181,10 +136,8 @@ function isBusAtListener(bus: string, listener: Listener): boolean {
   return isLoopback(url.hostname) && formatUrlHostPort(url).endsWith(`:${listener.port}`);
 }
 
-/** Options of {@linkcode runServer}, which only some command lines have. */
-export interface RunOptions extends Pick<ServerSettings, "debug" | "clients"> {
-  /** Options of the interfaces, besides those that {@linkcode prepareServer} has read. */
-  readonly options?: ServerOptions;
+/** Options of {@linkcode runServer}. */
+export interface RunOptions extends Pick<ServerSettings, "options" | "debug" | "clients"> {
   /** Permissions of Unix sockets, as `chmod` takes them. `@default {0o600}` */
   readonly mode?: number;
   /** Called once clients can connect to all listeners. */
@@ -198,9 +151,9 @@ export interface RunOptions extends Pick<ServerSettings, "debug" | "clients"> {
  * @throws {CommandError} If a file cannot be read, or the worker cannot be started.
  * @throws {BusError} If a Unix socket cannot be made.
  */
-export async function runServer(server: PreparedServer, runOptions: RunOptions = {}): Promise<number> {
+export async function runServer(server: PreparedServer, runOptions: RunOptions): Promise<number> {
   const { commandName, values, bus, keysCa } = server;
-  const { debug, clients, mode = 0o600 } = runOptions;
+  const { options, debug, clients, mode = 0o600 } = runOptions;
   const managerSocket = readOptionalEnv("NOTIFY_SOCKET");
   const socketCalls = serveSocketCalls();
   // If this program was loaded over the network, so is the worker. Landlock needs the C library.
@@ -228,7 +181,6 @@ export async function runServer(server: PreparedServer, runOptions: RunOptions =
     }
   }
 
-  const options = { ...server.options, ...runOptions.options };
   const files = await readServerFiles(commandName, values);
   return await runSandboxed<ServerSettings, ReadyReport>({
     commandName,
@@ -255,7 +207,7 @@ export async function runServer(server: PreparedServer, runOptions: RunOptions =
       logLine(commandName, `serving ${displayAddress}${describeBusLimitations(bus.address, busInfo)}`, {
         bus: displayAddress,
       });
-      logListeners({ ...server, options }, addresses);
+      logListeners(server, addresses, options.transport);
     },
   });
 }
@@ -270,11 +222,15 @@ function describeBusLimitations(address: string, { capabilities }: Omit<ReadyRep
   return `${remark}, and loses retained events and jobs at exit; name a directory to keep them`;
 }
 
-function logListeners({ commandName, listeners, options }: PreparedServer, addresses: readonly string[]): void {
+function logListeners(
+  { commandName, listeners }: PreparedServer,
+  addresses: readonly string[],
+  transport?: string,
+): void {
   const isHub = listeners[0].protocol === "hub";
   for (const [i, { protocol }] of listeners.entries()) {
     const address = addresses[i];
-    const details = protocol === "hub" ? `transport ${options.transport}` : protocol;
+    const details = protocol === "hub" ? `transport ${transport}` : protocol;
     logLine(commandName, `listening on ${address}${isHub ? ` (${details})` : ""}`, { address, protocol });
   }
 }

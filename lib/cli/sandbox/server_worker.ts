@@ -11,7 +11,6 @@ import type { Bus } from "../../core/bus/bus.ts";
 import { trySubscribe } from "../../core/bus/subscription/probe.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { joinHostPort } from "../../platform/network/address.ts";
 import { formatNinepAddress, type NinepAddress } from "../../protocols/ninep/address.ts";
 import { chainVerifiers, type TokenVerifier } from "../../servers/auth/access.ts";
 import { ClientLimiter, type ClientLimiterOptions } from "../../servers/auth/limiter.ts";
@@ -25,7 +24,6 @@ import type { Served } from "../../servers/shared/listening.ts";
 import { CommandError } from "../errors.ts";
 import type { TcpAddress } from "../options/network.ts";
 import { logLine, printError } from "../output/failure.ts";
-import { describePortOwner } from "./port_owner.ts";
 import type { ServerFiles } from "./server_files.ts";
 import { RemoteStream } from "./stream_port.ts";
 import { serveSandboxed } from "./worker.ts";
@@ -245,19 +243,15 @@ class Interfaces implements AsyncDisposable {
     const addresses: string[] = [];
     const ninep: NinepListener[] = [];
     for (const listener of this.#settings.listeners) {
-      try {
-        if (listener.protocol === "9P") {
-          const listening = listen(listener);
-          ninep.push(listening);
-          addresses.push(formatNinepAddress(listening.address));
-        } else {
-          const served = await this.#serve(listener);
-          this.#started.push(served);
-          this.reloadable.push(served);
-          addresses.push(served.url);
-        }
-      } catch (error) {
-        throw await explainListenError(listener, error);
+      if (listener.protocol === "9P") {
+        const listening = listen(listener);
+        ninep.push(listening);
+        addresses.push(formatNinepAddress(listening.address));
+      } else {
+        const served = await this.#serve(listener);
+        this.#started.push(served);
+        this.reloadable.push(served);
+        addresses.push(served.url);
       }
     }
     // One server has all listeners of 9P, so that they share its limits and its counts.
@@ -297,20 +291,6 @@ class Interfaces implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#started.map((served) => served[Symbol.asyncDispose]()));
   }
-}
-
-/** Returns the error of an interface that has not started. If its port is in use, the error describes the owner. */
-async function explainListenError(listener: Listener, error: unknown): Promise<unknown> {
-  if (listener.transport === "unix") return error;
-  const { protocol, hostname, port } = listener;
-  if (!(error instanceof BusError)) return error;
-  if (error.cause instanceof Deno.errors.PermissionDenied && port < 1024) {
-    return new CommandError(`${error.message}; choose a port from 1024 on`, { cause: error });
-  }
-  if (!(error.cause instanceof Deno.errors.AddrInUse)) return error;
-  const address = protocol === "9P" ? formatNinepAddress(listener) : joinHostPort(hostname, port);
-  const owner = await describePortOwner(hostname, port);
-  return new CommandError(`cannot listen at ${address}: the address is in use, ${owner}`, { cause: error });
 }
 
 /** Returns the callbacks of a hub with `--verbose`. */

@@ -30,6 +30,9 @@ import { hasExposedFile, listWrittenFiles } from "./written_files.ts";
  */
 const SHUTDOWN_TIMEOUT_MS = 10_000;
 
+/** The options of a subcommand that apply to the bus that it serves. */
+export type ServedBusFlags = { readonly retention?: readonly string[]; readonly "no-sync"?: boolean };
+
 /**
  * Reads the options for the bus of a server.
  *
@@ -41,7 +44,7 @@ const SHUTDOWN_TIMEOUT_MS = 10_000;
 export async function readServedBus(
   address: string,
   backendFlags: BackendFlags,
-  values: { readonly retention?: readonly string[]; readonly "no-sync"?: boolean } = {},
+  values: ServedBusFlags = {},
 ): Promise<ServedBus> {
   const options: BusOptions = await readBusOptions(address, backendFlags);
   return {

@@ -1,5 +1,5 @@
 /**
- * A bus for MQTT clients 3.1.1 and 5, over TCP and WebSocket: {@linkcode serveMqtt} does what `ollie mqtt` does.
+ * A bus for MQTT clients 3.1.1 and 5, over TCP and WebSocket: {@linkcode serveMqtt} does what `ollie hub --mqtt` does.
  *
  * ```ts
  * import { openBus } from "@ollie/ollie";

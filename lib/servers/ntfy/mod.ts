@@ -1,5 +1,5 @@
 /**
- * A bus for ntfy clients, over HTTP: {@linkcode serveNtfy} does what `ollie ntfy` does.
+ * A bus for ntfy clients, over HTTP: {@linkcode serveNtfy} does what `ollie hub --ntfy` does.
  *
  * ```ts
  * import { openBus } from "@ollie/ollie";

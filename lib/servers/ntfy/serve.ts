@@ -24,7 +24,7 @@ export type ServeNtfyOptions = ServeOptions;
 export type ServedNtfy = Served;
 
 /**
- * Serves a bus to ntfy clients, as `ollie ntfy` does: they publish and subscribe to its topics over HTTP.
+ * Serves a bus to ntfy clients, as `ollie hub --ntfy` does: they publish and subscribe to its topics over HTTP.
  *
  * @param bus the bus to serve; it stays the caller's
  * @param options where to listen, authentication, and limits

@@ -143,10 +143,14 @@ export function startListening<Options extends Address, Server>(
 
 /** Returns the error of a server that cannot listen at an address. */
 export function createListenError({ hostname, port }: Address, error: unknown): BusError {
-  const reason = hasCode(error, "EADDRINUSE")
-    ? "address already in use; stop the program there or choose another port"
-    : explainOwnCertificateError(error) ?? errorReason(error);
-  return wrapError(error, `cannot listen at ${joinHostPort(hostname, port)}: ${reason}`);
+  return wrapError(error, `cannot listen at ${joinHostPort(hostname, port)}: ${explainListenError(error, port)}`);
+}
+
+/** Returns why a server cannot listen at a TCP port, with the remedy if there is one. */
+export function explainListenError(error: unknown, port: number): string {
+  if (hasCode(error, "EADDRINUSE")) return "address already in use; stop the program there or choose another port";
+  if (hasCode(error, "EACCES") && port < 1024) return `${errorReason(error)}; choose a port from 1024 on`;
+  return explainOwnCertificateError(error) ?? errorReason(error);
 }
 
 /**

@@ -155,7 +155,7 @@ Deno.test("ollie pub escapes an id from a hub on a terminal", async () => {
   assert.equal(await printed, `${SHOWN}\n`);
 });
 
-for (const subcommand of ["hub", "mqtt", "ntfy", "serve9p"]) {
+for (const subcommand of ["hub", "serve9p"]) {
   const listen = subcommand === "serve9p" ? "tcp:127.0.0.1:0" : "127.0.0.1:0";
   Deno.test(`ollie ${subcommand} ends when its terminal closes`, async () => {
     // The shell of script(1) has a separate terminal, which closes with it.

@@ -42,7 +42,6 @@ async function stage(use: string): Promise<Stage> {
     "5640": String(await freePort()),
     "8080": String(await freePort()),
     "1883": String(await freePort()),
-    "2586": String(await freePort()),
   };
   if (!isServer(use.split(" ")[0])) {
     const { running } = await startServer("--listen", `unix:${there["/run/ollie"]}`, "--listen", "tcp:0", bus);
@@ -106,7 +105,7 @@ async function publishRed(address: string): Promise<void> {
 }
 
 function isServer(subcommand: string): boolean {
-  return ["hub", "serve9p", "mqtt", "ntfy"].includes(subcommand);
+  return ["hub", "serve9p"].includes(subcommand);
 }
 
 /** Returns the same flags with one value removed, for each value. */

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { ServerListener } from "../../../lib/platform/network/listener.ts";
 import { TlsConnections } from "../../../lib/platform/network/tls_connections.ts";
 import { until, within } from "../../support/deadline.ts";
-import { startListening } from "../../support/ollie.ts";
+import { startHubWith, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "./certificate.ts";
 
@@ -17,12 +17,11 @@ async function closed(connection: Deno.Conn): Promise<void> {
 Deno.test("servers accept a client while others never finish their handshakes, and close those", async () => {
   using directory = temporaryDirectory();
   const [cert, key] = await certificate(directory.path, "server");
-  const args = ["-l", `${hostname}:0`, "--cert", cert, "--key", key, "--max-connections", "10", "mem:"];
-  await Promise.all((["hub", "mqtt", "ntfy"] as const).map(async (subcommand) => {
-    const { running, address } = await startListening(
-      subcommand,
-      subcommand === "hub" ? ["--transport=ws", ...args] : args,
-    );
+  const args = ["--transport=ws", "--cert", cert, "--key", key, "--max-connections", "10", "mem:"];
+  await Promise.all((["hub", "mqtt", "ntfy"] as const).map(async (protocol) => {
+    const { running, address } = protocol === "hub"
+      ? await startListening("hub", ["--listen", "0", ...args])
+      : await startHubWith(protocol, args);
     await using _ = running;
     const port = Number(new URL(address).port);
     using held = new DisposableStack();

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { until } from "../../support/deadline.ts";
-import { startListening } from "../../support/ollie.ts";
+import { startHubWith } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate, getOverTls } from "./certificate.ts";
 
@@ -42,14 +42,14 @@ for (const transport of ["deno", "ws"]) {
   });
 }
 
-for (const subcommand of ["mqtt", "ntfy"] as const) {
-  Deno.test(`ollie ${subcommand} uses a new certificate once its key has changed, too`, async () => {
+for (const protocol of ["mqtt", "ntfy"] as const) {
+  Deno.test(`ollie hub --${protocol} uses a new certificate once its key has changed, too`, async () => {
     using directory = temporaryDirectory();
     const [cert, key] = await certificate(directory.path, "old");
     const [newCert, newKey] = await certificate(directory.path, "new");
     const [before, after] = [cert, newCert].map((path) => Deno.readTextFileSync(path));
-    const args = ["-l", "127.0.0.1:0", "--cert", cert, "--key", key, "mem:"];
-    const { running, address } = await startListening(subcommand, args);
+    const args = ["--cert", cert, "--key", key, "mem:"];
+    const { running, address } = await startHubWith(protocol, args);
     await using _ = running;
     const shakeHands = async (caCert: string) => {
       const port = Number(new URL(address).port);
@@ -68,7 +68,7 @@ for (const subcommand of ["mqtt", "ntfy"] as const) {
 
     // The server notices a changed file without a signal.
     Deno.copyFileSync(newCert, cert);
-    assert.equal(await running.stderr.next(), `ollie ${subcommand}: new connections get the new certificate`);
+    assert.equal(await running.stderr.next(), "ollie hub: new connections get the new certificate");
     await until("a connection with the new certificate", () => shakeHands(after).then(() => true, () => false));
     await assert.rejects(shakeHands(before), { message: /invalid peer certificate/ });
   });

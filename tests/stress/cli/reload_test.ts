@@ -6,7 +6,7 @@ import { EventStream } from "../../servers/hub/event_stream.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { until } from "../../support/deadline.ts";
-import { Running, startListening } from "../../support/ollie.ts";
+import { Running, startHubWith, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const bearer = (token: string) => ({ Authorization: `Bearer ${token}` });
@@ -162,8 +162,6 @@ Deno.test("clients report that their token was revoked, and do not reconnect", a
 /** The servers, each with an option that lets it listen at any free port. */
 const SERVERS = [
   { subcommand: "hub", listen: "127.0.0.1:0" },
-  { subcommand: "mqtt", listen: "127.0.0.1:0" },
-  { subcommand: "ntfy", listen: "127.0.0.1:0" },
   { subcommand: "serve9p", listen: "tcp:127.0.0.1:0" },
 ] as const;
 
@@ -183,15 +181,15 @@ for (const { subcommand, listen } of SERVERS) {
   });
 }
 
-for (const subcommand of ["mqtt", "ntfy"] as const) {
-  Deno.test(`at SIGHUP, ollie ${subcommand} reads its tokens again`, async () => {
+for (const protocol of ["mqtt", "ntfy"] as const) {
+  Deno.test(`at SIGHUP, ollie hub --${protocol} reads its tokens again`, async () => {
     using directory = temporaryDirectory();
     const tokens = `${directory.path}/tokens`;
     Deno.writeTextFileSync(tokens, "a alice\n");
-    const { running, address } = await startListening(subcommand, ["-l", "127.0.0.1:0", "--tokens", tokens, "mem:"]);
+    const { running, address } = await startHubWith(protocol, ["--tokens", tokens, "mem:"]);
     await using _ = running;
     running.signal("SIGHUP");
-    assert.equal(await running.stderr.next(), `ollie ${subcommand}: reloaded ${tokens}`);
+    assert.equal(await running.stderr.next(), `ollie hub: reloaded ${tokens}`);
     await connectTo(address);
   });
 }

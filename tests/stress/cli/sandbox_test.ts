@@ -42,7 +42,7 @@ async function attacked(
 ): Promise<string[]> {
   await using server = new Running([...program, ...args]);
   const address = args[0] === "work" ? await server.stderr.next() ?? "" : await server.listening();
-  const touching = touch(address);
+  const touching = touch(args.includes("--mqtt") ? await server.listening() : address);
   const lines = [];
   while (lines.length < ATTEMPT_COUNT) {
     const line = await server.stderr.next();
@@ -88,7 +88,7 @@ async function attackAll(program: readonly string[]): Promise<void> {
     }),
   );
   assertRefused(
-    await attacked(program, ["mqtt", "--listen", "127.0.0.1:0", bus], async (address) => {
+    await attacked(program, ["hub", "--listen", "0", "--mqtt", "0", bus], async (address) => {
       using client = await Deno.connect({ hostname: "127.0.0.1", port: Number(address.replace(/^.*:/, "")) });
       await client.write(new Uint8Array([0x10, 12, 0, 4, 77, 81, 84, 84, 4, 2, 0, 0, 0, 0]));
       const answer = new Uint8Array(4);
@@ -149,7 +149,12 @@ Deno.test("a server loads only the interfaces that its command line names", asyn
     const start = /^(async )?function serve(Hub|OnListeners|Mqtt|Ntfy)\(/gm;
     Deno.writeTextFileSync(path, Deno.readTextFileSync(path).replace(start, 'console.log("$2"); $&'));
   }
-  const cases = { "hub": ["Hub"], "serve9p": ["OnListeners"], "ntfy": ["Ntfy"], "hub --mqtt 0": ["Hub", "Mqtt"] };
+  const cases = {
+    "hub": ["Hub"],
+    "serve9p": ["OnListeners"],
+    "hub --ntfy 0": ["Hub", "Ntfy"],
+    "hub --mqtt 0": ["Hub", "Mqtt"],
+  };
   for (const [command, loaded] of Object.entries(cases)) {
     const args = [...getBundleArguments(bundle.path), ...command.split(" "), "--listen", "0"];
     await using server = new Running([Deno.execPath(), "run", "--quiet", ...args]);

@@ -4,8 +4,7 @@
  * @module
  */
 import { RESERVED_DESCRIPTORS } from "../../../platform/network/accept.ts";
-import { AddressRange, joinHostPort } from "../../../platform/network/address.ts";
-import { explainCertificateError, isNonTlsResponse } from "../../../platform/network/certificates.ts";
+import { AddressRange } from "../../../platform/network/address.ts";
 import { formatNinepAddress } from "../../../protocols/ninep/address.ts";
 import {
   chooseDefaultTransport,
@@ -13,34 +12,27 @@ import {
   type HubTransport,
   MAX_CONNECTIONS,
 } from "../../../servers/hub/options.ts";
-import { CommandError, UsageError } from "../../errors.ts";
-import { type BackendFlags, HELP_OPTION, parseArgs } from "../../options/args.ts";
-import { BACKEND_OPTIONS, readCa } from "../../options/backend.ts";
+import { UsageError } from "../../errors.ts";
+import { HELP_OPTION, parseArgs } from "../../options/args.ts";
+import { BACKEND_OPTIONS } from "../../options/backend.ts";
+import { LIMIT_OPTION, parseClientLimits } from "../../options/client_limits.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
-import { readOptionFile } from "../../options/file.ts";
 import { RETENTION_OPTION } from "../../options/limits.ts";
-import { parseListen, parseListenPort, parseMode } from "../../options/network.ts";
+import { parseListen, parseListenPort, parseMode, parseOrigin } from "../../options/network.ts";
 import { parseBytes, parseCount } from "../../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../../options/sync.ts";
 import { logLine } from "../../output/failure.ts";
 import { LOG_OPTION, setLogFormat } from "../../output/log.ts";
-import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
-import { probeHealth } from "../../sandbox/port_owner.ts";
-import { ACCESS_OPTIONS, parseServerBusOperand, prepareServer, runServer } from "../../sandbox/server.ts";
-import { findTokenFlag, reservePort } from "../../sandbox/server_files.ts";
-import type { Listener } from "../../sandbox/server_worker.ts";
+import { parseServerBusOperand, prepareServer, runServer } from "../../sandbox/server.ts";
+import { FILE_OPTIONS, findTokenFlag, reservePort } from "../../sandbox/server_files.ts";
+import type { Listener, ServerOptions } from "../../sandbox/server_worker.ts";
+import { checkHealth } from "./health_check.ts";
 import { forwardIrohClients, IROH_OPTIONS, parseIrohOptions } from "./iroh_clients.ts";
 
 const COMMAND_NAME = "ollie hub";
 
 /** Files that the server opens besides its connections, with a reserve. */
 const SPARE_FILES = 2 * RESERVED_DESCRIPTORS;
-
-/** Maximum time for the answer to `--check`, in milliseconds. Docker's limit for a health check is the same. */
-const HEALTH_CHECK_TIMEOUT_MS = 30_000;
-
-/** Maximum time to find out whether a server that has failed `--check` speaks TLS, in milliseconds. */
-const TLS_PROBE_TIMEOUT_MS = 1000;
 
 const TRANSPORTS = ["deno", "ws"] as const satisfies readonly HubTransport[];
 
@@ -54,7 +46,14 @@ const options = {
   },
   mqtt: { value: "[HOST:]PORT", help: "also serve MQTT, at this address; its usual port is 1883" },
   ntfy: { value: "[HOST:]PORT", help: "also serve ntfy clients, at this address; their usual port is 2586" },
-  ...ACCESS_OPTIONS,
+  ...FILE_OPTIONS,
+  ...LIMIT_OPTION,
+  anonymous: { help: "also accept clients without a token; beside tokens, they are one restricted name" },
+  "allow-origin": {
+    value: "ORIGIN",
+    many: true,
+    help: "accept pages of ORIGIN, such as https://example.com; repeat it for several",
+  },
   check: {
     help:
       "exit with 0 if a hub answers at --listen, else with 1; this starts no hub; add --cert or --ca if the hub speaks TLS",
@@ -114,8 +113,8 @@ A client sends {"type":"__subscribe","payload":{"topic":FILTER}} and receives th
 sending {"type":TOPIC,"payload":...}. There are POST /pub/TOPIC, GET /sub/FILTER (Server-Sent Events),
 GET /last/TOPIC, /healthz, /readyz and /metrics, too.
 
-With --9p, --mqtt and --ntfy, this process also does the work of ollie serve9p, ollie mqtt and ollie ntfy, on the same
-bus. MQTT and ntfy use the hub's tokens, certificate and origins. 9P has neither tokens nor TLS.`,
+With --9p, --mqtt and --ntfy, the hub also serves its bus over those protocols.
+ MQTT and ntfy use the hub's tokens, certificate and origins. 9P has neither tokens nor TLS.`,
   options,
   examples: [
     ["ollie hub /tmp/a", "serve the directory /tmp/a to this machine"],
@@ -148,9 +147,7 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   const otherListeners = parseOtherListeners(values);
   const mode = parseMode("--9p-mode", values["9p-mode"], { option: "--9p", addresses: otherListeners });
-  const maxQueueBytes = parseBytes(values["max-buffer"] ?? "1M", "--max-buffer");
-  const { "max-subscriptions": filters } = values;
-  const maxSubscriptions = filters === undefined ? undefined : parseCount(filters, "--max-subscriptions");
+  const clientOptions = parseClientOptions(values);
   const trustedProxies = values["trust-proxy"].map(checkProxy);
   if (trustedProxies.length > 0 && findTokenFlag(values) === undefined && !values.anonymous) {
     throw new UsageError(
@@ -166,19 +163,40 @@ export async function run(args: readonly string[]): Promise<number> {
     { protocol: "hub", transport: "tcp", hostname, port },
     ...otherListeners,
   ]);
-  const { maxConnections = MAX_CONNECTIONS } = server.options;
+  const { maxConnections = MAX_CONNECTIONS } = clientOptions;
   const maxTcpConnections = computeConnectionLimit(maxConnections, transport === "ws" ? values.cert : undefined);
   const reusePort = values["reuse-port"];
   const clients = new MessageChannel();
   // The library of Iroh can be loaded only before the process drops its permissions, and not in the worker.
   await using iroh = irohOptions && await forwardIrohClients(clients.port1, irohOptions);
   return await runServer(server, {
-    options: { transport, reusePort, trustedProxies, maxQueueBytes, maxSubscriptions, maxTcpConnections },
+    options: { ...clientOptions, transport, reusePort, trustedProxies, maxTcpConnections },
     mode,
     clients: clients.port2,
     // The address contains a secret, so do not print it on standard error.
     onListening: () => iroh && console.log(iroh.address),
   });
+}
+
+/**
+ * Parses the options that decide which clients the hub accepts, and how much each may use.
+ *
+ * @throws {UsageError} If one is invalid, or needs another option.
+ */
+function parseClientOptions(values: OptionValues<typeof options>): ServerOptions {
+  if (values.limit.length > 0 && findTokenFlag(values) === undefined) {
+    throw new UsageError("--limit needs --tokens, --jwks or --jwt-secret-file: it limits the names of tokens");
+  }
+  const { "max-connections": connections, "max-message": message, "max-subscriptions": filters } = values;
+  return {
+    anonymous: values.anonymous,
+    allowedOrigins: values["allow-origin"].map(parseOrigin),
+    limits: parseClientLimits(values.limit),
+    maxConnections: connections === undefined ? undefined : parseCount(connections, "--max-connections"),
+    maxMessageBytes: message === undefined ? undefined : parseBytes(message, "--max-message"),
+    maxQueueBytes: parseBytes(values["max-buffer"] ?? "1M", "--max-buffer"),
+    maxSubscriptions: filters === undefined ? undefined : parseCount(filters, "--max-subscriptions"),
+  };
 }
 
 /**
@@ -203,36 +221,10 @@ function parseOtherListeners(values: OptionValues<typeof options>): Listener[] {
   if (values["reuse-port"] && listeners.length > 0) {
     throw new UsageError(
       `cannot use --reuse-port with --${listeners[0].protocol.toLowerCase()}: two hubs can share only the port of ` +
-        "--listen; serve the other protocols in a process of their own",
+        "--listen; serve the other protocols with another hub, at another --listen",
     );
   }
   return listeners;
-}
-
-/**
- * Runs `ollie hub --check`. It speaks TLS if it is given a certificate to trust.
- *
- * @throws {CommandError} If no hub answers.
- */
-async function checkHealth(hostname: string, port: number, cert: string | undefined, backendFlags: BackendFlags) {
-  const ownCertificates = cert === undefined ? [] : [await readOptionFile("--cert", cert)];
-  const trusted = cert === undefined && backendFlags.ca === undefined
-    ? undefined
-    : [...ownCertificates, await readCa(backendFlags)].join("\n");
-  dropPermissionsExcept("net");
-  const { isHub, error } = await probeHealth(hostname, port, HEALTH_CHECK_TIMEOUT_MS, trusted);
-  if (isHub) return 0;
-  const address = joinHostPort(hostname, port);
-  let problem = explainCertificateError(error);
-  if (isNonTlsResponse(error)) problem = "the server there does not speak TLS; leave out --cert and --ca";
-  else if (trusted === undefined && error !== undefined) {
-    const overTls = await probeHealth(hostname, port, TLS_PROBE_TIMEOUT_MS, "");
-    const hasTls = overTls.isHub || explainCertificateError(overTls.error) !== undefined;
-    if (hasTls) problem = "the server there requires TLS; add its --cert, or --ca with the certificate of the issuer";
-  }
-  throw new CommandError(
-    problem === undefined ? `no hub answers at ${address}` : `cannot check ${address}: ${problem}`,
-  );
 }
 
 /**

@@ -199,7 +199,7 @@ const ENVIRONMENT: Choices = {
   OLLIE_BUS: "the address of the bus that a subcommand uses, unless its BUS gives one",
   OLLIE_9P: "the address of the 9P server that ollie 9p uses, unless --address gives one",
   OLLIE_TRUSTED_PATHS: "paths to treat as your own, although other users can change them, separated by colons",
-  NOTIFY_SOCKET: "where ollie hub, serve9p, mqtt and ntfy notify a service manager, such as systemd, that they listen",
+  NOTIFY_SOCKET: "where ollie hub and ollie serve9p notify a service manager, such as systemd, that they listen",
   "OLLIE_TOPIC, OLLIE_ID": "the topic and the id of the event that a command of ollie work handles",
   "OLLIE_GROUP, OLLIE_ATTEMPT": "the work group of that command, and the number of the attempt, from 1 on",
   TZ: "the time zone of local times: a name such as Europe/Berlin, or the path of its file",

@@ -7,6 +7,7 @@ import { wrapError } from "../../../platform/errors/bus_error.ts";
 import { acceptConnection } from "../../../platform/network/accept.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { formatNinepAddress, type NinepAddress } from "../../../protocols/ninep/address.ts";
+import { explainListenError } from "../../shared/listening.ts";
 import { SocketFile } from "./socket_file.ts";
 
 /** A listener of either kind. Disposing of it stops accepting connections. */
@@ -48,7 +49,8 @@ export function listen(address: NinepAddress): NinepListener {
   try {
     return address.transport === "unix" ? listenAtPath(address.path) : listenAtPort(address);
   } catch (error) {
-    throw wrapError(error, `cannot listen at ${formatNinepAddress(address)}: ${errorReason(error)}`);
+    const reason = address.transport === "tcp" ? explainListenError(error, address.port) : errorReason(error);
+    throw wrapError(error, `cannot listen at ${formatNinepAddress(address)}: ${reason}`);
   }
 }
 

@@ -39,23 +39,20 @@ async function useEverything(machine: Machine, user: User, before: readonly User
     await using _answerer = start("work -g answers -e question --reply $bus -- cat");
     assert.equal(await succeed("ollie request -d $user $bus question"), user);
   }
-  for (const server of ["hub", "ntfy"]) {
-    await using running = start(`${server} --listen 127.0.0.1:0 $bus`);
-    const address = await running.listening();
-    const url = new URL(server === "hub" ? "/pub/served" : "/served", address);
-    const response = await fetch(url, { method: "POST", body: user, headers: { "x-github-delivery": user } });
-    assert(response.ok, await response.text());
-    if (server !== "hub") continue;
+  {
+    await using hub = start("hub --listen 0 --mqtt 0 --ntfy 0 $bus");
+    const [address, mqtt, ntfy] = [await hub.listening(), await hub.listening(), await hub.listening()];
+    for (const url of [new URL("/pub/served", address), new URL("/served", ntfy)]) {
+      const response = await fetch(url, { method: "POST", body: user, headers: { "x-github-delivery": user } });
+      assert(response.ok, await response.text());
+    }
+    await succeed(`mosquitto_pub -q 1 -r -L ${mqtt}/served -m $user`);
     const repeated = { method: "POST", body: `${user}\n`, headers: { "x-github-delivery": "same" } };
     await fetch(new URL("/pub/hook", address), repeated).then((response) => response.text());
     assert.equal(await succeed("ollie events -e hook $bus"), lines(all.slice(0, 1)));
     await succeed(`ollie clients ${address.replace("http", "ws")}`);
   }
   {
-    await using mqtt = start("mqtt --listen 127.0.0.1:0 $bus");
-    await succeed(
-      `mosquitto_pub -q 1 -r -L ${await mqtt.listening().then((url) => url.replace(/\/?$/, "/served"))} -m $user`,
-    );
     await using ninep = start("serve9p --listen unix:socket $bus");
     await ninep.listening();
     await succeed(`echo "served $user" | ollie 9p -a unix:socket write pub`);

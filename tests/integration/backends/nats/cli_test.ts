@@ -273,8 +273,8 @@ Deno.test("the first line of a server reports that NATS keeps no events without 
   const address = `nats://127.0.0.1:${server.port}/app`;
   const withoutStream = ", but it keeps no events, since no stream stores app.>; create one with --create-stream";
   for (const [remark, ...args] of [[withoutStream], ["", "--create-stream"]]) {
-    await using ntfy = new Running([...OLLIE, "ntfy", "--listen", "0", ...args, address]);
-    assert.equal(await ntfy.stderr.next(), `ollie ntfy: serving ${address}${remark}`);
+    await using hub = new Running([...OLLIE, "hub", "--listen", "0", ...args, address]);
+    assert.equal(await hub.stderr.next(), `ollie hub: serving ${address}${remark}`);
   }
 });
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { openBus } from "../../../../mod.ts";
 import { publishMany, temporaryDatabase } from "../../../backends/sqlite/database.ts";
 import { until } from "../../../support/deadline.ts";
-import { end, ollie, Running, shell, startListening, succeed } from "../../../support/ollie.ts";
+import { end, ollie, Running, shell, startHubWith, startListening, succeed } from "../../../support/ollie.ts";
 
 Deno.test("the subcommands share a database behind a symbolic link, with nothing running in between", async () => {
   using database = temporaryDatabase();
@@ -81,7 +81,7 @@ Deno.test("an event crosses between MQTT, ntfy, 9P and other processes", async (
   await using hub = (await startListening("hub", options)).running;
   const ninep = await hub.listening();
   const [mqtt, ntfy] = await Promise.all(
-    (["mqtt", "ntfy"] as const).map((name) => startListening(name, ["-l", "0", database.address])),
+    (["mqtt", "ntfy"] as const).map((name) => startHubWith(name, [database.address])),
   );
   await using _mqtt = mqtt.running, _ntfy = ntfy.running;
   await using subscriber = await Running.sub("-m", "-f", "{payload}", ninep);

@@ -140,7 +140,7 @@ for (
   const [subcommand, mistake] of [
     ["hub", "cp backup.db bus.db"],
     ["serve9p", "mv backup.db bus.db"],
-    ["mqtt", "rm bus.db-wal"],
+    ["hub", "rm bus.db-wal"],
   ] as const
 ) {
   Deno.test(`ollie ${subcommand} exits with an error after ${mistake}`, async () => {

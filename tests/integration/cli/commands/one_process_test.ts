@@ -131,7 +131,7 @@ Deno.test("a hub exits with 1 and leaves no socket if one of its ports is in use
     assert.equal(code, 1);
     assert.match(
       stderr,
-      new RegExp(`^ollie hub: cannot listen at \\S+:${other.addr.port}: the address is in use.*\n$`),
+      new RegExp(`^ollie hub: cannot listen at \\S+:${other.addr.port}: address already in use; .* another port\n$`),
     );
   }));
   assert.deepEqual([...Deno.readDirSync(directory.path)], []);

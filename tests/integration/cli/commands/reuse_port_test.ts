@@ -17,7 +17,7 @@ Deno.test("a second hub takes over the clients of the first one, and they receiv
 
   // A hub without the option does not share its port.
   const other = await ollie(["hub", "--listen", listen]);
-  assert.match(other.stderr, /^ollie hub: cannot listen at \S+: the address is in use/);
+  assert.match(other.stderr, /^ollie hub: cannot listen at \S+: address already in use/);
 
   await using second = await HubProcess.start("--listen", listen, "--reuse-port", path);
   first.running.signal("SIGTERM");

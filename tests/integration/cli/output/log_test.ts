@@ -29,19 +29,17 @@ Deno.test("ollie hub --log json writes each message as an object with what it is
   assert.equal((await next(hub)).message, "connection 1 has gone");
 });
 
-for (const subcommand of ["mqtt", "ntfy"]) {
-  Deno.test(`ollie ${subcommand} --log json writes each message as an object`, async () => {
-    await using server = new Running([...OLLIE, subcommand, "-v", "--log", "json", "--listen", "127.0.0.1:0", "mem:"]);
-    const program = `ollie ${subcommand}`;
-    const { message: _, ...first } = await next(server);
-    assert.deepEqual(first, { level: "info", program, bus: "mem:" });
-    const { address, message } = await next(server);
-    assert.equal(message, `listening on ${address}`);
-    // The worker of the other server reports that it cannot listen there.
-    const listen = `${address}`.replace(/^.*\/\//, "");
-    const { stderr } = await ollie([subcommand, "--log", "json", "--listen", listen, "mem:"]);
-    const refused = JSON.parse(stderr);
-    assert.deepEqual([refused.level, refused.program], ["error", program]);
+for (const protocol of ["MQTT", "ntfy"]) {
+  const option = `--${protocol.toLowerCase()}`;
+  Deno.test(`ollie hub ${option} --log json reports the address, or that it is in use, as an object`, async () => {
+    const args = ["hub", "--log", "json", "--listen", "0", option];
+    await using hub = new Running([...OLLIE, ...args, "0"]);
+    assert.deepEqual([(await next(hub)).bus, (await next(hub)).protocol], ["mem:", "hub"]);
+    const { address, message } = await next(hub);
+    assert.equal(message, `listening on ${address} (${protocol})`);
+    // The worker of the other hub reports that it cannot listen there.
+    const refused = JSON.parse((await ollie([...args, new URL(`${address}`).host])).stderr);
+    assert.deepEqual([refused.level, refused.program], ["error", "ollie hub"]);
     assert.match(refused.message, /^cannot listen at /);
   });
 }

@@ -5,7 +5,7 @@ import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
 import { freePort } from "../../../support/ports.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
-const SERVERS = ["hub", "serve9p", "mqtt", "ntfy"];
+const SERVERS = ["hub", "serve9p"];
 
 async function firstLine(subcommand: string, ...bus: string[]): Promise<string | undefined> {
   await using server = new Running([...OLLIE, subcommand, "--listen", "0", ...bus]);
@@ -31,6 +31,17 @@ Deno.test("the first line of a server names its bus without the login, and wheth
     `ollie serve9p: serving ${at(stored)}`,
     `ollie serve9p: serving ${at(memory)}, which keeps no events to replay`,
     `ollie serve9p: serving ${at(stored)}`,
+  ]);
+});
+
+Deno.test("each server exits with 1 and names a remedy if its port is in use", async () => {
+  using other = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const address = `127.0.0.1:${other.addr.port}`;
+  const refused = await Promise.all(SERVERS.map((name) => ollie([name, "--listen", address])));
+  const reason = "address already in use; stop the program there or choose another port";
+  assert.deepEqual(refused.map(({ code, stderr }) => [code, stderr]), [
+    [1, `ollie hub: cannot listen at ${address}: ${reason}\n`],
+    [1, `ollie serve9p: cannot listen at tcp:${address}: ${reason}\n`],
   ]);
 });
 

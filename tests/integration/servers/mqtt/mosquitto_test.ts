@@ -1,13 +1,13 @@
-/** `ollie mqtt` with the clients of Mosquitto. */
+/** `ollie hub --mqtt` with the clients of Mosquitto. */
 import assert from "node:assert/strict";
-import { ollie, Running, shell, startListening } from "../../../support/ollie.ts";
+import { ollie, Running, shell, startHubWith } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { readCommands } from "../../docs/client_commands.ts";
 
 Deno.test("the commands in docs/reference/mqtt.md do what they say", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/a`;
-  const { running, address } = await startListening("mqtt", ["-l", "127.0.0.1:0", bus]);
+  const { running, address } = await startHubWith("mqtt", [bus]);
   await using _ = running;
   const { stdout, stderr } = await shell(readCommands("mqtt.md", new URL(address).port).replaceAll("/tmp/a", bus));
   assert.deepEqual([stdout, stderr], ["home/kitchen 21.5\n", ""]);
@@ -17,7 +17,7 @@ Deno.test("the commands in docs/reference/mqtt.md do what they say", async () =>
 for (const version of ["311", "5"]) {
   Deno.test(`mosquitto_sub -V ${version} resumes its session`, async () => {
     using directory = temporaryDirectory();
-    const { running, address } = await startListening("mqtt", ["-l", "127.0.0.1:0", directory.path]);
+    const { running, address } = await startHubWith("mqtt", [directory.path]);
     await using _ = running;
     const { port } = new URL(address);
     const expiry = version === "5" ? ["-x", "3600"] : [];
@@ -49,11 +49,11 @@ for (const version of ["311", "5"]) {
   });
 }
 
-Deno.test("ollie mqtt accepts the tokens of a hub as passwords", async () => {
+Deno.test("ollie hub --mqtt accepts its tokens as passwords", async () => {
   using directory = temporaryDirectory();
   const tokens = `${directory.path}/tokens`;
   Deno.writeTextFileSync(tokens, "s3cret sensor pub=home.> sub=home.>\n");
-  const { running, address } = await startListening("mqtt", ["-v", "-l", "127.0.0.1:0", "--tokens", tokens]);
+  const { running, address } = await startHubWith("mqtt", ["-v", "--tokens", tokens]);
   await using _ = running;
   const publish = async (password: string, topic: string) => {
     const args = [
@@ -80,10 +80,10 @@ Deno.test("ollie mqtt accepts the tokens of a hub as passwords", async () => {
   assert.match(await publish("s3cret", "away/a"), /Not authorized/i);
   assert.equal(
     await running.stderr.next(),
-    "ollie mqtt: closed a connection from 127.0.0.1: this server does not know that password",
+    "ollie hub: MQTT: closed a connection from 127.0.0.1: this server does not know that password",
   );
   Deno.writeTextFileSync(tokens, "0ther sensor\n");
-  for (let line; (line = await running.stderr.next()) !== `ollie mqtt: reloaded ${tokens}`;) {
+  for (let line; (line = await running.stderr.next()) !== `ollie hub: reloaded ${tokens}`;) {
     assert(line !== undefined);
   }
   assert.match(await publish("s3cret", "home/a"), /Bad User Name or Password/i);

@@ -1,8 +1,8 @@
-/** `ollie ntfy` with the client of ntfy, and the commands of docs/reference/ntfy.md. */
+/** `ollie hub --ntfy` with the client of ntfy, and the commands of docs/reference/ntfy.md. */
 import assert from "node:assert/strict";
 import { parseMessages, serveDirectory } from "../../../servers/ntfy/served_directory.ts";
 import { within } from "../../../support/deadline.ts";
-import { ollie, Running, shell, startListening } from "../../../support/ollie.ts";
+import { ollie, Running, shell, startHubWith } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { readCommands } from "../../docs/client_commands.ts";
 import { parseExamples } from "../../docs/page.ts";
@@ -32,7 +32,7 @@ Deno.test("the command of ntfy publishes and subscribes", async () => {
 Deno.test("the commands in docs/reference/ntfy.md do what they say", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/a`;
-  const { running, address } = await startListening("ntfy", ["-l", "127.0.0.1:0", bus]);
+  const { running, address } = await startHubWith("ntfy", [bus]);
   await using _ = running;
   const { stderr } = await shell(readCommands("ntfy.md", new URL(address).port).replaceAll("/tmp/a", bus));
   assert.doesNotMatch(stderr, /ollie|bash/);

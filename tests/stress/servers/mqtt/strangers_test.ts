@@ -20,7 +20,7 @@ import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 import { CONNECT, ending, open, read } from "../../../servers/mqtt/raw_client.ts";
 import { createStream } from "../../../support/byte_stream.ts";
 import { within } from "../../../support/deadline.ts";
-import { startListening } from "../../../support/ollie.ts";
+import { startHubWith } from "../../../support/ollie.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { steppedClock, TurnCounter, turnsDuring } from "../../../support/turns.ts";
@@ -153,7 +153,7 @@ Deno.test("a subscriber that does not read delays no other, and gets all events 
 
 Deno.test("clients that announce large packets and never send them do not block the server", async () => {
   // In a process of its own, since a server that is blocked would block the test, too.
-  const { running, address } = await startListening("mqtt", ["--listen", "127.0.0.1:0", "mem:"]);
+  const { running, address } = await startHubWith("mqtt", ["mem:"]);
   await using _server = running;
   const connections = new DisposableStack();
   using _ = connections;
