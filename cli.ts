@@ -28,7 +28,7 @@ const SUBCOMMANDS: Subcommands = {
     load: () => importPath("./lib/cli/commands/serve9p.ts"),
   },
   hub: {
-    summary: "serve a bus to browsers and services, over WebSocket and HTTP",
+    summary: "serve a bus over WebSocket and HTTP; also MQTT, ntfy and 9P",
     load: () => importPath("./lib/cli/commands/hub/mod.ts"),
   },
 
@@ -42,20 +42,20 @@ const SUBCOMMANDS: Subcommands = {
     load: () => importPath("./lib/cli/commands/work/mod.ts"),
   },
   jobs: {
-    summary: "look up jobs and their output; cancel, retry or pause them",
+    summary: "list, cancel and retry jobs, and print their output",
     load: () => importPath("./lib/cli/commands/jobs/mod.ts"),
   },
   later: {
-    summary: "list and cancel delayed and recurring events",
+    summary: "list and cancel delayed and recurring (cron) events",
     load: () => importPath("./lib/cli/commands/later.ts"),
   },
   tick: {
-    summary: "publish the delayed events that are due",
+    summary: "publish the delayed and recurring events that are due",
     load: () => importPath("./lib/cli/commands/tick.ts"),
   },
 
   "9p": {
-    heading: "Other protocols and buses",
+    heading: "Work with other servers and buses",
     summary: "read and write files of a 9P server",
     load: () => importPath("./lib/cli/commands/ninep.ts"),
   },
@@ -73,22 +73,22 @@ const SUBCOMMANDS: Subcommands = {
     summary: "list the topics of the stored events",
     load: () => importPath("./lib/cli/commands/topics.ts"),
   },
-  stat: { summary: "describe a bus", load: () => importPath("./lib/cli/commands/stat.ts") },
+  stat: { summary: "print statistics of a bus", load: () => importPath("./lib/cli/commands/stat.ts") },
   clients: { summary: "list the clients of a hub", load: () => importPath("./lib/cli/commands/clients.ts") },
   doctor: {
     summary: "check a bus for problems",
     load: () => importPath("./lib/cli/commands/doctor/mod.ts"),
   },
   prune: {
-    summary: "remove old events",
+    summary: "remove old events (retention)",
     load: () => importPath("./lib/cli/commands/prune.ts"),
   },
   token: {
-    summary: "add, list and revoke the tokens of a hub",
+    summary: "add, list and revoke the authentication tokens of a hub",
     load: () => importPath("./lib/cli/commands/token.ts"),
   },
   completions: {
-    summary: "print what a shell needs to complete ollie's command lines",
+    summary: "print the tab completion script for bash, zsh or fish",
     load: () => importPath("./lib/cli/commands/completions/mod.ts"),
   },
   manual: { summary: "print the manual page", load: () => importPath("./lib/cli/commands/manual/mod.ts") },

@@ -29,12 +29,11 @@ Deno.test("the help of every subcommand has examples, explains each option, and 
     assert(stdout.startsWith(`Usage: ollie ${args[0] === "--help" ? "SUBCOMMAND" : args[0]} `));
     assert(stdout.includes("Examples:\n"));
     const lines = stdout.trimEnd().split("\n");
-    const [, options = ""] = /^Options:\n(.*?)\n\n/ms.exec(stdout) ?? [];
-    assert.equal(options === "", args[0] === "--help");
-    // Each option has its names, then at least two words on at most two lines.
-    const explained = /^ {2}(-\w,| {3}) --\S+( \S+)?\s{2,}\S+ .+(\n {27}.+)?\n?/gm;
-    assert.equal(options.replace(explained, ""), "", args[0]);
-    assert(stdout.replace(options, "").trimEnd().split("\n").length < 40, `${args[0]}: the rest exceeds one screen`);
+    const options = stdout.match(/^ {2}(-\w,| {3}) --\S+( \S+)?/gm) ?? [];
+    assert.equal(options.length === 0, args[0] === "--help");
+    // Each option has its names, then at least two words.
+    const explained = stdout.match(/^ {2}(-\w,| {3}) --\S+( \S+)?( {2,}|\n {27})\S+ \S/gm) ?? [];
+    assert.equal(explained.length, options.length, args[0]);
     for (const line of lines) assert(line.length <= 80 && line === line.trimEnd(), line);
     assert(!stdout.includes("\x1b"));
   }

@@ -63,9 +63,9 @@ export const PERMISSION_CASES: readonly PermissionCase[] = [
     flags: { read: "lib,/usr/bin/ldd", ffi: "", env: "NAPI_RS_NATIVE_LIBRARY_PATH,NAPI_RS_FORCE_WASI" },
   },
   {
-    args: "9p read stats",
+    args: "9p -a unix:/run/ollie read stats",
     retained: "read and write files, and use the network",
-    flags: { read: "lib,/run/ollie", write: "/run/ollie", net: "unix:/run/ollie", env: "OLLIE_9P" },
+    flags: { read: "lib,/run/ollie", write: "/run/ollie", net: "unix:/run/ollie" },
   },
   {
     args: "serve9p --listen unix:/run/ollie /tmp/a",

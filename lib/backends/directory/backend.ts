@@ -16,12 +16,11 @@ export interface DirectoryOptions {
 /** A directory as a bus. */
 export const directory: Backend<DirectoryOptions> = {
   name: "directory",
-  summary: "a directory, which needs nothing running",
+  summary: "a directory, which needs no server",
   addresses: ["PATH", "dir:PATH"],
   pattern: /^dir:|^(?![A-Za-z][A-Za-z0-9+.-]+:)/,
-  description: `An event is a file in PATH/events. The directory is made when the first event is published, and keeps
-all events until they are removed, for example by ollie prune. A PATH that looks like another address is written
-dir:PATH.
+  description: `Each event is a file in PATH/events. The first publisher creates the directory. It keeps all events
+until they are removed, for example by ollie prune. If PATH looks like another kind of address, write dir:PATH.
 
 Only a directory and a database take --no-sync.`,
   runsOn: "Deno",

@@ -13,11 +13,11 @@ export const hub: Backend<{ readonly ca?: string }> = {
   summary: "a hub, such as ollie hub",
   addresses: ["ws://HOST:PORT", "wss://HOST"],
   pattern: /^(ws|http)s?:/i,
-  description: `wss:// is for a hub that speaks TLS. Where the hub asks for a token, write it before the host, as in
-ws://:TOKEN@HOST:PORT. http:// stands for ws://, and https:// for wss://.
+  description: `Use wss:// for a hub with TLS. If the hub requires authentication, write the token before the host:
+ws://:TOKEN@HOST:PORT. You can also write http:// for ws://, and https:// for wss://.
 
-ws:// goes through the proxy in $HTTP_PROXY, and wss:// through that in $HTTPS_PROXY; without it, through that in $ALL_PROXY. This
-machine and the hosts in $NO_PROXY are reached directly.`,
+ws:// uses the proxy in $HTTP_PROXY, and wss:// the one in $HTTPS_PROXY. Both fall back to $ALL_PROXY. ollie connects
+directly to this machine and to the hosts in $NO_PROXY.`,
   runsOn: "all",
   isShared: true,
   options: { ca: CA_OPTION },

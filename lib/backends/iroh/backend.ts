@@ -15,11 +15,10 @@ export const iroh: Backend = {
   summary: "a hub without a public address, such as ollie hub --iroh",
   addresses: ["iroh://SECRET@ENDPOINT"],
   pattern: /^iroh:/i,
-  description:
-    `ollie hub --iroh prints the address. It names no host: Iroh connects the two machines by QUIC, also where the hub has no
-public address. Where the hub asks for a token, write it after the secret, as in iroh://SECRET:TOKEN@ENDPOINT.
+  description: `ollie hub --iroh prints the address. Iroh connects the two machines peer-to-peer over QUIC, so the
+address needs no host name. If the hub requires authentication, add the token: iroh://SECRET:TOKEN@ENDPOINT.
 
-The executable has no library for Iroh: docs/reference/iroh.md shows where to put it.`,
+Iroh needs a native library, which the executable does not include. docs/reference/iroh.md shows how to install it.`,
   runsOn: "Deno",
   isShared: true,
   options: {},

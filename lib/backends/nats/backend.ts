@@ -17,15 +17,14 @@ export const nats: Backend<NatsOptions> = {
   summary: "a NATS server or cluster",
   addresses: ["nats://HOST:PORT/PREFIX", "tls://HOST:PORT/PREFIX"],
   pattern: /^(nats|tls):/i,
-  description:
-    `A topic is a subject below PREFIX. With several HOSTs, separated by commas, ollie uses any that answers. USER:PASSWORD@ may
-stand before the first. tls:// refuses a server that does not speak TLS.
+  description: `Each topic is a NATS subject below PREFIX. For a cluster, list several HOSTs with commas, and ollie uses
+any that answers. To log in, write USER:PASSWORD@ before the first HOST. tls:// requires TLS.
 
-NATS keeps events only in a JetStream stream. ollie uses the stream that stores PREFIX.>. Without one, only new events
-can be read.
+NATS stores events only in a JetStream stream, and ollie uses the stream that stores PREFIX.>. Without such a stream,
+subscribers receive only new events.
 
-Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-creds are for TO, and --from-stream and
---from-creds for FROM.`,
+When ollie link copies from NATS to NATS, --stream, --create-stream and --nats-creds apply to TO. For FROM, use
+--from-stream and --from-creds.`,
   runsOn: "Deno",
   isShared: true,
   options: {
@@ -39,12 +38,12 @@ Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-
     replicas: {
       flag: "replicas",
       value: "N",
-      help: "create the stream on N nodes, and refuse one on fewer (default: 3 for a new one in a cluster)",
+      help: "create the stream with N replicas (default: 3 in a cluster), and refuse an existing one with fewer",
     },
     credentials: {
       flag: "nats-creds",
       value: "FILE",
-      help: "show the credentials in FILE to the server (default: $NATS_CREDS)",
+      help: "authenticate with the credentials in FILE (default: $NATS_CREDS)",
       variable: "NATS_CREDS",
       fromFlag: "from-creds",
     },

@@ -13,8 +13,8 @@ export const ninep: Backend = {
   addresses: ["unix:PATH", "tcp:HOST:PORT"],
   // Plan 9 writes ! for :. Such an address must not be taken for the name of a directory.
   pattern: /^(unix|tcp)[:!]/,
-  description: `The server listens at the Unix socket PATH, or at PORT. Without HOST, that is on this machine. 9P has no
-authentication here: every client that can connect can read and publish.`,
+  description: `The server listens at the Unix socket PATH, or at a TCP port. The default HOST is this machine. There is
+no authentication: every client that can connect can read and publish.`,
   runsOn: "Deno",
   isShared: true,
   options: {},

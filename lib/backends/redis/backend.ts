@@ -22,24 +22,23 @@ export const redis: Backend<RedisOptions> = {
     "redis+unix:///PATH?key=KEY",
   ],
   pattern: /^rediss?([+-](sentinel|unix|socket))?:/i,
-  description:
-    `The events are in the stream KEY, which is made if it is missing. USER:PASSWORD@ may stand before HOST, and the number of a
-database before KEY, as in redis://HOST/2/KEY. rediss:// connects with TLS. The server must be Redis 7 or later, or Valkey. In a
-cluster, HOST is any of its servers, or several with commas between them. For jobs and delayed events, use NATS, a
-directory or a database.
+  description: `The events are in the Redis stream KEY, which ollie creates if it is missing. To log in, write
+USER:PASSWORD@ before HOST. To select a database, write its number before KEY: redis://HOST/2/KEY. rediss:// connects
+with TLS. The server must be Redis 7 or later, or Valkey. For a cluster, name one of its servers, or several with
+commas. For jobs and delayed events, use NATS, a directory or a database.
 
-With redis+sentinel:// or rediss+sentinel://, HOST is one Sentinel or several, and NAME is their name for the primary server. With
-redis+unix://, PATH is a Unix socket, and &db=2 chooses a database.
+With redis+sentinel:// or rediss+sentinel://, HOST is one or more Sentinels, and NAME is the name of the primary
+(master) that they monitor. With redis+unix://, PATH is a Unix socket, and &db=2 selects a database.
 
-Without KEY, events go through the channels of Redis, which keep none: a topic is a channel, and a payload is JSON, as in GraphQL
-Yoga's event target.`,
+Without KEY, ollie uses Redis Pub/Sub, which stores no events. Each topic is then a channel, and each payload is JSON,
+as in GraphQL Yoga's event target.`,
   runsOn: "Deno",
   isShared: true,
   options: {
     keepEvents: {
       flag: "keep-events",
       value: "LIMIT",
-      help: "remove old events while publishing; LIMIT is a number of events, or an age such as 7d (default: keep all)",
+      help: "remove old events while publishing, beyond a number of events or an age such as 7d (default: keep all)",
     },
     channels: { flag: "channels", help: "publish each event on the Redis channel of its topic, too" },
     ca: CA_OPTION,

@@ -9,12 +9,12 @@ import type { Backend } from "../../core/bus/backend.ts";
 /** A SQLite database as a bus. */
 export const sqlite: Backend<{ readonly sync?: boolean }> = {
   name: "sqlite",
-  summary: "a database in one file, which needs nothing running",
+  summary: "a database in one file, which needs no server",
   addresses: ["sqlite:FILE"],
   pattern: /^sqlite:/,
-  description:
-    `An event is a row of a SQLite database. That takes many times as many events a second as a directory, in less room.
-The first publisher, subscriber or server creates FILE. Any number of processes on this machine can use it at once.
+  description: `Each event is a row of a SQLite database, which is many times faster than a directory and needs less
+disk space. The first publisher, subscriber or server creates FILE. Any number of processes on this machine can use it
+at once.
 
 It keeps all events until ollie prune or the --retention of a server removes them. It takes --no-sync, too.`,
   runsOn: "servers",

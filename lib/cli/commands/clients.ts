@@ -33,7 +33,7 @@ const COLUMNS: Columns = {
 };
 
 const options = {
-  watch: { short: "w", help: "show a table that follows changes, until Ctrl-C" },
+  watch: { short: "w", help: "keep the table up to date, until Ctrl-C" },
   ...createFormatOptions("an object for each client, on a line"),
   ca: { value: CA_OPTION.value, help: CA_OPTION.help },
   ...HELP_OPTION,
@@ -43,17 +43,16 @@ const options = {
 export const command: Command = {
   name: "clients",
   operands: [{ value: "HUB", backends: ["hub"], optional: true }],
-  description:
-    `List the clients of HUB (default: $OLLIE_BUS): the kind of each connection, the name of its token, its address, for
-how long it has been connected, how far it is behind, and its filters and work groups. If the output is not a terminal,
-tabs separate the columns. Two of them then show the time when each client connected, and its delay in milliseconds.
+  description: `List the clients of HUB (default: $OLLIE_BUS). Each line shows the kind of connection, the name of its
+token, its address, how long it has been connected, its lag, and its filters and work groups. In a pipe or a file, tabs
+separate the columns, the time of connecting replaces the duration, and the lag is in milliseconds.
 
-HUB is an address such as ws://HOST:PORT. If the hub has tokens, HUB needs one that allows everything. A client that
-polls is listed until ten seconds after its last request.`,
+HUB is an address such as ws://HOST:PORT. If the hub has tokens, the address needs a token that allows everything. A
+client that polls is listed until ten seconds after its last request.`,
   options,
   examples: [
     ["ollie clients ws://127.0.0.1:8080", "list the clients of a hub on this machine"],
-    ["ollie clients -w ws://:TOKEN@hub.example", "watch who comes and goes"],
+    ["ollie clients -w ws://:TOKEN@hub.example", "watch clients connect and disconnect"],
     ["ollie clients --json ws://127.0.0.1:8080 | jq 'select(.behindMs > 1000)'", "find slow clients"],
   ],
 };

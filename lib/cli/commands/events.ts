@@ -12,32 +12,29 @@ import { options as all } from "./sub.ts";
 
 const options = {
   event: all.event,
-  count: all.count,
-  timeout: all.timeout,
+  ...HELP_OPTION,
+  since: { ...all.since, heading: all.new.heading },
+  last: all.last,
   latest: all.latest,
   retained: all.retained,
-  last: all.last,
-  since: all.since,
   after: all.after,
-  until: all.until,
   cursor: all.cursor,
+  count: all.count,
+  until: all.until,
+  timeout: all.timeout,
   format: {
     ...all.format,
-    help: "print raw, text, json or a template; without it, a newline ends each payload that lacks one",
+    help: "print each event as raw, text, json or a template (default: its payload, on a line)",
   },
   json: all.json,
   null: all.null,
-  ...HELP_OPTION,
 } as const;
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "events",
   operands: [{ value: "BUS", optional: true }],
-  description: `Print the payload of each stored event on a line, and exit. With -f raw, this is ollie sub --all, which
-has more options.
-
-BUS is a directory, a database, or another address whose bus keeps events (default: $OLLIE_BUS, or .).`,
+  description: `Print the payload of each stored event on a line, and exit. To wait for new events, use ollie sub.`,
   options,
   examples: [
     ["ollie events /tmp/a", "print all events"],

@@ -21,8 +21,8 @@ import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {
-  topic: { short: "t", value: "TOPIC", help: "take only the events of TOPIC, since several topics may have one KEY" },
-  author: { value: "NAME", help: "take only the events that the token NAME has scheduled; without an ID, cancel all" },
+  topic: { short: "t", value: "TOPIC", help: "select only events of TOPIC; several topics may use the same KEY" },
+  author: { value: "NAME", help: "select only events scheduled by the user NAME; cancel then needs no ID" },
   ...createFormatOptions(
     "an object for each event, on a line, with id, time, topic and author, and cron and tz if it recurs",
   ),
@@ -31,7 +31,7 @@ const options = {
 
 const ACTIONS = {
   list: "list the events (default)",
-  cancel: "cancel each event that an ID names; an ID may be the KEY of ollie pub --id",
+  cancel: "cancel events by their IDs, or by the KEY of ollie pub --id",
 } as const;
 
 const COLUMNS: Columns = { DUE: "text", TOPIC: "text", ID: "text" };
@@ -46,15 +46,14 @@ export const command: Command = {
     { value: "BUS", backends: ["directory", "sqlite", "hub", "iroh", "nats"], optional: true },
     { value: "ID...", optional: true },
   ],
-  description: `List the events of BUS (default: $OLLIE_BUS, or .) that ollie pub --in, --at and --cron have added. Each
-line has the time when the event is due next, its topic and its id. A recurring event keeps its id, and also has its
-expression and its time zone. Last comes the author: the name of the token that has scheduled the event. If the
-output is not a terminal, tabs separate them.`,
+  description: `List or cancel the events scheduled with ollie pub --in, --at or --cron. Each line shows when the event
+is due next, its topic and its id. For a recurring event, it also shows the cron expression and the time zone. The last
+column is the name of the token that scheduled the event. In a pipe or a file, tabs separate the columns.`,
   options,
   examples: [
-    ["ollie later /tmp/a", "list the events that wait"],
+    ["ollie later /tmp/a", "list the scheduled events"],
     ["id=$(ollie pub -v --in 10m -d up /tmp/a alarm)", "publish an event later, and remember its id"],
-    ['ollie later cancel /tmp/a "$id"', "cancel it"],
+    ['ollie later cancel /tmp/a "$id"', "cancel that event"],
     ["ollie later cancel -t backup /tmp/a nightly", "cancel the event of a topic by its key"],
     ["ollie later cancel --author ann /tmp/a", "cancel all events of one user"],
   ],

@@ -24,10 +24,10 @@ import { confineIfExposed, hasExposedFile, listWrittenFiles } from "../sandbox/w
 import { toServiceStatus, waitForSignal } from "../signals.ts";
 
 const options = {
-  event: { ...FILTER_OPTION, help: "copy only matching events; repeat it to match several" },
+  event: { ...FILTER_OPTION, help: "copy only events whose topic matches FILTER; can be repeated" },
   cursor: {
     value: "FILE",
-    help: "resume where the last run with FILE ended; the first run begins with the stored events",
+    help: "save the position in FILE, and resume there in the next run; the first run starts with the stored events",
   },
   ...NO_SYNC_OPTION,
   ...HELP_OPTION,
@@ -37,17 +37,16 @@ const options = {
 export const command: Command = {
   name: "link",
   operands: [{ value: "FROM" }, { value: "TO" }],
-  description: `Copy new events from one bus to another, until SIGINT or SIGTERM. With --cursor, copy the stored
-events, too.
+  description: `Copy (replicate) new events from the bus FROM to the bus TO, until SIGINT or SIGTERM. With --cursor,
+copy the stored events, too.
 
-FROM and TO are each a BUS. ollie creates a missing database, and a missing directory TO. It waits for a missing
-directory FROM.
+ollie creates a missing database. It creates TO if that is a missing directory, and waits for FROM if that is one.
 
-TO receives each event at least once. If TO is a directory or a database, the event keeps its time. With --cursor, ollie
-misses no event between two runs. After a kill, it repeats a few, which a directory, a database and a stream of NATS or
-Redis recognize. While TO is away, ollie retries.
+TO receives each event at least once, and ollie retries while TO is unreachable. If TO is a directory or a database, the
+event keeps its time. With --cursor, no event is missed between two runs. After a crash, ollie sends a few events again.
+A directory, a database and a stream of NATS or Redis drop these duplicates.
 
-Links may form a circle: an event carries the buses that it has been on, and ollie copies it to none of them again.`,
+Links may form a loop: each event records the buses that it has been on, and is never copied back to one of them.`,
   options,
   examples: [
     [

@@ -7,7 +7,7 @@ import { ninep } from "../../backends/ninep/backend.ts";
 import { NinepClient, type RemoteFile } from "../../backends/ninep/client.ts";
 import { createChunkEscaper, toPrintable } from "../../platform/encoding/printable.ts";
 import { wrapError } from "../../platform/errors/bus_error.ts";
-import { errorReason } from "../../platform/runtime/errors.ts";
+import { ConnectionLostError } from "../../protocols/ninep/address.ts";
 import { parseGap } from "../../protocols/ninep/bus_error.ts";
 import { NinepError } from "../../protocols/ninep/error.ts";
 import { DMDIR, type Stat } from "../../protocols/ninep/message.ts";
@@ -25,24 +25,26 @@ import { print } from "../output/stdout.ts";
 import { waitForStdoutClose } from "../output/stdout_close.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
+const DEFAULT_ADDRESS = "unix:/run/ollie";
+
 const options = {
   address: {
     short: "a",
     value: "ADDRESS",
     backends: ["9p"],
-    help: "connect to ADDRESS (default: $OLLIE_9P, or $OLLIE_BUS); it is unix:PATH or tcp:[HOST:]PORT",
+    help: `connect to unix:PATH or tcp:[HOST:]PORT (default: $OLLIE_9P, else $OLLIE_BUS if that is a 9P server, else
+${DEFAULT_ADDRESS})`,
   },
   ...HELP_OPTION,
 } as const;
 
 const ACTION_HELP = {
-  read: "print it to its end, or as it comes",
-  write: "write standard input into it",
-  rdwr: "print one event or job, then write a line of standard input, and so on",
-  rdwrs: "write all of standard input, then print what the file returns: " +
-    "for the file event, write a filter to get the events that match",
+  read: "print the file; for the file event, print events as they arrive",
+  write: "write standard input into the file",
+  rdwr: "alternate between printing one event or job, and writing one line of standard input",
+  rdwrs: "write all of standard input, such as a filter, then print all that the same open file returns",
   ls: "list a directory (default: the root)",
-  stat: "print its attributes",
+  stat: "print the attributes of the file",
 } as const;
 type ActionName = keyof typeof ACTION_HELP;
 
@@ -53,13 +55,14 @@ export const command: Command = {
     { value: "ACTION", words: ACTION_HELP },
     { value: "PATH", optional: true, suggestions: FILE_NAMES },
   ],
-  description: "Use a file of a 9P server, such as ollie serve9p.",
+  description: `Read and write the files of a 9P server, such as ollie serve9p, without mounting it. This is the client
+that is elsewhere called ollie-9p: for ollie-9p read event, write ollie 9p read event.`,
   options,
   examples: [
-    ["ollie 9p -a unix:/run/ollie read event", "print every event as it comes"],
-    ["echo 'session.*.state' | ollie 9p -a unix:/run/ollie rdwrs event", "print the events that match"],
-    ["echo 'since=7d until=now' | ollie 9p -a unix:/run/ollie rdwrs event", "print the events of the last week"],
-    ["echo 'color red' | OLLIE_9P=unix:/run/ollie ollie 9p write pub", "publish an event"],
+    ["ollie 9p read event", "print each event as it arrives"],
+    ["echo 'session.*.state' | ollie 9p rdwrs event", "print the events that match"],
+    ["echo 'since=7d until=now' | ollie 9p rdwrs event", "print the events of the last week"],
+    ["echo 'color red' | ollie 9p -a tcp:5640 write pub", "publish an event, at another address"],
   ],
 };
 
@@ -135,15 +138,16 @@ export async function run(args: readonly string[]): Promise<number> {
   const action = parseChoice(ACTION_HELP, operands[0], "ACTION");
   const path = operands[1] ?? (action === "ls" ? "/" : undefined);
   if (path === undefined) throw new UsageError(`name the file: ollie 9p ${action} PATH`);
-  const address = values.address ?? (readAddressVariable() || readBusAddress());
-  if (address === undefined || address === "") {
-    throw new UsageError("name the server: --address unix:PATH or tcp:HOST:PORT, or set OLLIE_9P");
-  }
-  const server = parseServerAddress(address);
+  const address = values.address ?? readOptionalEnv("OLLIE_9P") ?? readBusAddress();
+  const server = parseServerAddress(address ?? DEFAULT_ADDRESS);
   const stdoutClosed = waitForStdoutClose();
   dropPermissionsExcept("read", "write", "net");
 
-  await using client = await NinepClient.connect(server);
+  await using client = await NinepClient.connect(server).catch((error) => {
+    if (address !== undefined || !(error instanceof ConnectionLostError)) throw error;
+    const remedy = `start ollie serve9p --listen ${DEFAULT_ADDRESS}, or name another server with --address or OLLIE_9P`;
+    throw wrapError(error, `${error.message}; no server listens at this default address, so ${remedy}`);
+  });
   try {
     let status = 0;
     const done = ACTIONS[action](client, path, ({ message }) => {
@@ -166,16 +170,6 @@ export async function run(args: readonly string[]): Promise<number> {
 function readBusAddress(): string | undefined {
   const address = readOptionalEnv(BUS_VARIABLE);
   return address !== undefined && ninep.pattern.test(address) ? address : undefined;
-}
-
-function readAddressVariable(): string | undefined {
-  try {
-    return Deno.env.get("OLLIE_9P");
-  } catch (error) {
-    throw new CommandError(`cannot read the server's address from OLLIE_9P: ${errorReason(error)}`, {
-      cause: error,
-    });
-  }
 }
 
 /** Warns of the wildcards of other programs in a request for events. The server gets the request as it is. */

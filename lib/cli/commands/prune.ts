@@ -21,18 +21,16 @@ import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { toSignalStatus, waitForSignal } from "../signals.ts";
 
 const options = {
-  event: { ...FILTER_OPTION, help: "count and remove only the events that match FILTER; can be repeated" },
-  "older-than": { value: "DURATION", help: "remove events older than DURATION, such as 12h or 7d" },
+  "older-than": { heading: "Limits", value: "DURATION", help: "remove events older than DURATION, such as 12h or 7d" },
   keep: { value: "N", help: "remove all but the newest N events" },
-  "max-bytes": {
-    value: "BYTES",
-    help: "remove the oldest events until the rest fits in BYTES, such as 64K, 100M or 1G; retained events go last",
-  },
+  "max-bytes": { value: "BYTES", help: "remove the oldest events until the rest fits in BYTES, such as 100M or 1G" },
   "keep-per-topic": { value: "N", help: "remove all but the newest N events of each topic" },
   "max-bytes-per-topic": { value: "BYTES", help: "remove the oldest events of each topic until it fits in BYTES" },
-  "keep-latest": { help: "keep the last event of each topic, like a retained one" },
+
+  "dry-run": { heading: "Other options", help: "remove nothing, and print what would be removed" },
+  event: { ...FILTER_OPTION, help: "count and remove only events whose topic matches FILTER; can be repeated" },
+  "keep-latest": { help: "keep the last event of each topic, unless a byte limit needs its space" },
   force: { help: "also remove events that a work group has not finished" },
-  "dry-run": { help: "remove nothing, and print what would be removed" },
   ...HELP_OPTION,
 } as const;
 
@@ -40,17 +38,19 @@ const options = {
 export const command: Command = {
   name: "prune",
   operands: [{ value: "BUS", backends: PRUNABLE_BACKENDS }],
-  description: `Remove old events from a directory, a database or NATS: those beyond any of the limits. Except on NATS,
-expired events are removed, too, unless they replace a stored event. So are the files that killed writers left in a
-directory's tmp/ over an hour ago.
+  description: `Apply a retention policy once: remove the events that exceed any of the limits. ollie also removes
+events whose time to live (TTL) has ended, except on NATS. In a directory, it removes files that killed publishers left
+in tmp/ over an hour ago.
 
-A subscriber that had yet to receive a removed event gets a gap error, also if it resumes later by --cursor. Events
-dated in the future push out no others. Only a limit of bytes removes the retained event of a topic: see ollie pub -r.
+A subscriber that has not yet received a removed event gets a gap error, also if it resumes later with --cursor. Events
+that a work group has not finished stay, unless you give --force. ollie jobs BUS shows them.
 
-Events that a work group has not finished stay, unless you give --force. \`ollie jobs BUS\` shows them.
+The retained event of a topic (ollie pub --retain) is removed only by a byte limit, after the other events. An expired
+event stays stored while it hides an older value of its topic. Events dated in the future never cause the removal of
+other events.
 
-An event counts as its payload, topic and headers, and 256 bytes. On most disks, each event of a directory takes 4 KB or
-more. So where payloads are small, give --keep as well as --max-bytes.`,
+For the byte limits, the size of an event is that of its payload, topic and headers, plus 256 bytes. On most disks, each
+event of a directory takes 4 KB or more. So if payloads are small, give --keep as well as --max-bytes.`,
   options,
   examples: [
     ["ollie prune --older-than 365d /tmp/a", "keep a year"],

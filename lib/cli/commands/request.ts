@@ -20,17 +20,17 @@ import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { parseHeaders } from "./pub/mod.ts";
 
 const options = {
-  topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; with it, BUS can be left out" },
+  topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; you can then leave out BUS" },
   data: { short: "d", value: "TEXT", help: "send TEXT instead of standard input" },
   timeout: {
     short: "W",
     value: "DURATION",
-    help: "exit with status 124 after DURATION (default: 30s)",
+    help: "exit with status 124 if no answer arrives within DURATION (default: 30s)",
   },
   header: {
     value: "NAME=VALUE",
     many: true,
-    help: "add a header, such as content-type=image/png; repeat it for several",
+    help: "add a header, such as content-type=image/png; can be repeated",
   },
   ...HELP_OPTION,
 } as const;
@@ -39,11 +39,11 @@ const options = {
 export const command: Command = {
   name: "request",
   operands: [{ value: "BUS", optional: true }, { value: "TOPIC", optional: true }],
-  description: `Read standard input to its end, publish it as a request, and print the first answer, byte for byte.
+  description: `Read standard input to its end, publish it as a request, and print the first answer unchanged.
 
-Any worker or subscriber can answer, such as ollie work --reply: it publishes under the topic that the request has in
-its header reply-to. If it adds the header reply-error=REASON, ollie request prints REASON on standard error and exits
-with status 1.`,
+ollie work --reply answers requests. Any other subscriber can answer, too, by publishing to the topic in the request's
+header reply-to. If the answer has the header reply-error=REASON, ollie request prints REASON on standard error and
+exits with status 1.`,
   options,
   examples: [
     ["ollie request /tmp/a resize < photo.png > small.png", "send a photo to a worker, and wait for the result"],

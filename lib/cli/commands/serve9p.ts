@@ -8,7 +8,7 @@ import { HELP_OPTION, parseArgs } from "../options/args.ts";
 import { BACKEND_OPTIONS } from "../options/backend.ts";
 import type { Command } from "../options/command.ts";
 import { RETENTION_OPTION } from "../options/limits.ts";
-import { parseListen, parseMode } from "../options/network.ts";
+import { MODE_OPTION, parseListen, parseMode } from "../options/network.ts";
 import { parseCount } from "../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../options/sync.ts";
 import { LOG_OPTION, setLogFormat } from "../output/log.ts";
@@ -20,37 +20,39 @@ const options = {
     value: "ADDRESS",
     backends: ["9p"],
     many: true,
-    help: "listen at unix:PATH or [HOST:]PORT; without HOST, only this machine can connect; repeat it to " +
-      "listen at several addresses",
+    help: "listen at unix:PATH or [HOST:]PORT (required); without HOST, only this machine can connect. Can be repeated",
   },
-  mode: {
-    value: "MODE",
-    suggestions: ["600", "660", "666"],
-    help: "set the permissions of unix:PATH (default: 600); MODE is as for chmod",
-  },
-  anonymous: { help: "allow an address that other machines can reach; every client there may do everything" },
-  "max-connections": { value: "N", help: "accept at most N connections (default: 1000)" },
-  "max-fids": { value: "N", help: "accept at most N fids a connection (default: 16384)" },
   ...RETENTION_OPTION,
   ...NO_SYNC_OPTION,
-  ...LOG_OPTION,
-  debug: { help: "print each message on standard error" },
   ...HELP_OPTION,
+
+  mode: {
+    ...MODE_OPTION,
+    heading: "Access and limits",
+    help: "set the permissions of the Unix socket, as chmod does (default: 600)",
+  },
+  anonymous: { help: "allow an address that other machines can reach, although 9P has no authentication" },
+  "max-connections": { value: "N", help: "accept at most N connections (default: 1000)" },
+  "max-fids": { value: "N", help: "allow at most N fids (file handles) per connection (default: 16384)" },
+
+  ...LOG_OPTION,
+  debug: { help: "print each 9P message on standard error" },
 } as const;
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "serve9p",
   operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
-  description: `Serve a bus over 9P2000, 9P2000.u and 9P2000.L, until SIGINT or SIGTERM. BUS is a directory, a database,
-another server's address, or mem:, a bus in memory that ends with the server (default: $OLLIE_BUS, or mem:). A missing
-directory or database is created.
+  description: `Serve a bus as files, over 9P2000, 9P2000.u and 9P2000.L, until SIGINT or SIGTERM. Without BUS or
+$OLLIE_BUS, it serves mem:, a bus in memory that is lost at exit. It creates a missing directory or database.
 
-The files are event and event.json (read them for events, write a filter into them first to read only what matches), pub
-(write lines: TOPIC PAYLOAD), pub.json (lines of JSON: {"topic": TOPIC, "payload": PAYLOAD}), stats, capabilities, and
-id, the identity of the bus. If the bus keeps its events, topics/ has the last payload of each topic, and log/ has all
-events by day. A worker reads its jobs from work/GROUP. After a refused write, the file error has the reason. 9P has no
-authentication here: every client that can connect can read, publish and take jobs.`,
+To subscribe, read the file event or event.json. To receive only some topics, first write a filter into the open file.
+To publish, write lines of TOPIC PAYLOAD into pub, or lines of {"topic": TOPIC, "payload": PAYLOAD} into pub.json. After
+a refused write, the file error has the reason. A worker reads its jobs from work/GROUP.
+
+The files stats, capabilities and id describe the bus. If the bus stores events, topics/ has the last payload of each
+topic, and log/ has all events by day. There is no authentication: every client that can connect can read, publish and
+take jobs.`,
   options,
   examples: [
     ["ollie serve9p --listen unix:/run/ollie /tmp/a", "serve the directory /tmp/a"],

@@ -29,12 +29,11 @@ const options = {
 export const command: Command = {
   name: "stat",
   operands: [{ value: "BUS", optional: true }],
-  description: `Describe a bus: its kind and identity, and how many events it keeps, of how many topics, with how many
-bytes of payload, and from when to when. "pruned" is the time of the last event that has been removed. For a directory,
-ollie also lists the cursors of its subscribers on this machine, and when each last moved.
+  description: `Print the kind and the identity of a bus, its numbers of events and topics, the total size of the
+payloads, and the times of the first and the last event. "pruned" is the time of the last event that was removed. For a
+directory, also list the cursors of subscribers on this machine, and when each last advanced.
 
-BUS is a directory, a database, or another address whose bus keeps events (default: $OLLIE_BUS, or .). A server sends
-all of its events for this.`,
+If BUS is a server, ollie downloads all of its events to count them.`,
   options,
   examples: [
     ["ollie stat /tmp/a", "describe a directory"],

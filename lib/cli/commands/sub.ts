@@ -12,60 +12,59 @@ import { FORMATS } from "../output/event_writer.ts";
 
 /** Its options. `ollie events` has some of them, too. */
 export const options = {
-  monitor: { short: "m", help: "continue after the first event" },
-  event: { ...FILTER_OPTION, help: "print only matching events; repeat it to match several" },
-  count: { short: "c", value: "N", help: "exit after N events" },
-  timeout: { short: "W", value: "DURATION", help: "exit with status 124 when DURATION has passed" },
-  all: { short: "a", help: "print the stored events and exit" },
-  historic: { short: "H", help: "begin with the stored events (default: for a directory or a database)" },
-  new: { short: "n", help: "print only new events (default: for all other buses)" },
-  latest: { help: "begin with the last event of each topic" },
-  retained: { help: "begin with the retained event of each topic; see ollie pub --retain" },
-  last: { value: "N", help: "begin with the last N events" },
-  since: {
-    value: "TIME",
-    help: "begin at TIME: 10m (ago), or 2026-12-01T08:00 (local)",
-  },
-  after: { value: "ID", help: "begin with the events that arrived after the event ID" },
-  until: { value: "TIME", help: "print the events before TIME, then exit" },
+  monitor: { short: "m", help: "keep printing events, instead of exiting after the first" },
+  all: { short: "a", help: "print all stored events, then exit" },
+  event: { ...FILTER_OPTION, help: "print only events whose topic matches FILTER, such as 'order.*'; can be repeated" },
+  ...HELP_OPTION,
+
+  new: { heading: "Where to start (choose one)", short: "n", help: "skip the stored events (default for a server)" },
+  historic: { short: "H", help: "start with the oldest stored event (default for a directory or a database)" },
+  since: { value: "TIME", help: "start at TIME, such as 10m (ten minutes ago) or 2026-12-01T08:00 (local time)" },
+  last: { value: "N", help: "start with the last N events" },
+  latest: { help: "start with the last event of each topic" },
+  retained: { help: "start with the retained event of each topic (see ollie pub --retain)" },
+  after: { value: "ID", help: "start after the event with this ID" },
+
   cursor: {
+    heading: "Resuming",
     value: "FILE",
     help:
-      "resume where the last run with FILE ended; options that say where to begin apply only if FILE does not exist",
+      "save the position in FILE, and resume there in the next run; once FILE exists, it overrides the options above",
   },
+
+  count: { heading: "When to stop", short: "c", value: "N", help: "exit after N events" },
+  until: { value: "TIME", help: "print the events before TIME, then exit" },
+  timeout: { short: "W", value: "DURATION", help: "exit with status 124 after DURATION, such as 500ms, 5s, 2m or 1h" },
+
   format: {
+    heading: "Output",
     short: "f",
     value: "FORMAT",
     words: FORMATS,
     takesOthers: true,
-    help: "print raw, text, json or a template (default: raw); a template is such as '{time} {topic} {payload}'",
+    help: "print each event as raw (its payload), text, json, or a template such as '{topic} {payload}' (default: raw)",
   },
   ...JSON_OPTION,
   null: { short: "0", help: "end each event with a NUL character" },
+  verbose: { short: "v", help: "print each event's id on standard error" },
   "ready-fd": {
     value: "N",
     help: "write a line to file descriptor N once subscribed; ollie sub then closes it, and misses no later event",
   },
-  verbose: { short: "v", help: "print each event's id on standard error" },
-  ...HELP_OPTION,
 } as const;
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "sub",
   operands: [{ value: "BUS", optional: true }],
-  description: `Print the first event, or with --monitor every event.
+  description: `Print the first event that matches, and exit. With --monitor, print all events, and wait for new ones.
+With --since, --last, --latest or --retained, print those events and exit, unless you add --monitor.
 
-BUS is a directory, a database or another address (default: $OLLIE_BUS, or .). ollie waits for a missing directory, and
-creates a missing database. From a server, it prints only new events, unless you ask for stored ones. A FILTER is a
-topic in which a segment may be * (any one segment) or name:* (any id), and the last may be > (one segment or more). A
-DURATION is such as 500ms, 5s, 2m or 1h.
+ollie waits for a missing directory, and creates a missing database. TOPICS AND FILTERS, below, explains FILTER. A
+template may have {id}, {time}, {topic}, {payload}, {headers.NAME}, and the escapes \\n, \\t, \\0, \\\\ and \\{.
 
-With --latest, --last or --since, ollie prints these events and exits; with --monitor or --count it continues. A
-template has {id}, {time}, {topic}, {payload}, {headers.NAME}, and the escapes \\n, \\t, \\0, \\\\ and \\{.
-
-ollie reports events that were removed before it could print them, and events that it cannot read, on standard error. It
-prints all others, and then exits with status 1. An event of more than 10 MiB is printed only with -f raw, and only from
+If an event was removed before ollie could print it, or cannot be read, ollie reports that on standard error. It prints
+the other events, and then exits with status 1. An event of more than 10 MiB is printed only with -f raw, and only from
 a directory.`,
   options,
   examples: [

@@ -21,15 +21,14 @@ const options = {
 export const command: Command = {
   name: "tick",
   operands: [{ value: "BUS", backends: ["directory", "sqlite"], optional: true }],
-  description: `Publish the delayed events of BUS (default: $OLLIE_BUS, or .) that are due, and exit. ollie pub --in,
---at and --cron add such events.
+  description: `Publish the events that were scheduled with ollie pub --in, --at or --cron and are now due, then exit.
+Subscribers and servers do that themselves, so you need this only while none of them runs on the bus.
 
-You need this only for a directory or a database that no ollie subscribes to or serves. Then let cron or a systemd
-timer run it. Several processes may run it at once: each event is published once.`,
+Run it from cron or a systemd timer. Several processes may run it at once: each event is published once.`,
   options,
   examples: [
     ["ollie tick /tmp/a", "publish the events that are due"],
-    ["* * * * * ollie tick /tmp/a", "do so each minute, as a line of crontab -e"],
+    ["* * * * * ollie tick /tmp/a", "run it every minute, with this line in your crontab"],
   ],
 };
 

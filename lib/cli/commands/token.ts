@@ -24,28 +24,31 @@ import { confineIfExposed } from "../sandbox/written_files.ts";
 const ACTIONS = {
   add: "create a token for NAME, and print it",
   list: "list the tokens in FILE",
-  revoke: "remove the tokens of NAME; NAME may also be the id of one token",
+  revoke: "remove all tokens of NAME, or the one token whose id is NAME",
 } as const;
 
 const options = {
+  expires: { value: "TIME", help: "let the new token expire at TIME, such as 90d (from now) or 2027-12-24T18:00Z" },
+  ...createFormatOptions("an object for each token of list, on a line, with id, name, permissions, signed and expires"),
+  ...HELP_OPTION,
+
+  pub: {
+    heading: "Permissions of a new token (default: everything)",
+    value: "FILTER",
+    many: true,
+    help: "allow publishing to topics that match FILTER",
+  },
+  sub: { value: "FILTER", many: true, help: "allow subscribing to topics that match FILTER" },
   topics: { aliases: TOPIC_ALIASES, value: "FILTER", many: true, help: "allow both --pub and --sub" },
-  pub: { value: "FILTER", many: true, help: "allow to publish events that match FILTER" },
-  sub: { value: "FILTER", many: true, help: "allow to receive events that match FILTER" },
-  schedule: { value: "FILTER", many: true, help: "allow to delay or repeat events that match FILTER; goes with --pub" },
-  priority: { value: "N", help: "allow priorities of jobs up to N, at most 100 (default: 0); goes with --pub" },
-  groups: { value: "GROUP", many: true, help: "allow jobs of the work group GROUP; * means all groups" },
+  schedule: { value: "FILTER", many: true, help: "allow delayed and recurring events that match FILTER; needs --pub" },
+  priority: { value: "N", help: "allow job priorities up to N, at most 100 (default: 0); needs --pub" },
+  groups: { value: "GROUP", many: true, help: "allow running the jobs of the work group GROUP; * means all groups" },
   link: { help: "allow ollie link to copy events to the hub" },
   "secret-file": {
     value: "FILE",
     many: true,
-    help: "accept only webhooks signed with the secret in FILE, by GitHub or as Standard Webhooks; goes with --pub",
+    help: "require a webhook signature (GitHub or Standard Webhooks) made with the secret in FILE; needs --pub",
   },
-  expires: {
-    value: "TIME",
-    help: "let the token expire at TIME, such as 90d (from now); or 2027-12-24T18:00Z",
-  },
-  ...createFormatOptions("an object for each token of list, on a line, with id, name, permissions, signed and expires"),
-  ...HELP_OPTION,
 } as const;
 
 const COLUMNS: Columns = { ID: "text", NAME: "text", MAY: "text", EXPIRES: "text" };
@@ -54,15 +57,13 @@ const COLUMNS: Columns = { ID: "text", NAME: "text", MAY: "text", EXPIRES: "text
 export const command: Command = {
   name: "token",
   operands: [{ value: "ACTION", words: ACTIONS }, { value: "FILE" }, { value: "NAME", optional: true }],
-  description:
-    `Change the file of ollie hub --tokens. A running hub reads it again within two seconds, and closes the connections of
-revoked tokens.
+  description: `Manage the authentication tokens (API keys) in FILE, which ollie hub --tokens reads. A running hub
+notices a change within two seconds, and closes the connections of revoked tokens.
 
-Without an option that allows something, the token of add allows everything. The file has only a
-hash of the token. So add prints the token once, and no command can show it again.
+FILE stores only a hash of each token. So ollie token add prints the token once, and no command can show it again.
 
-A token with only --pub also works for webhooks, in the URL: /pub/TOPIC?token=TOKEN. With --secret-file, add copies the
-secret into the file of tokens.`,
+A token with only --pub also works for webhooks, in the URL: /pub/TOPIC?token=TOKEN. With --secret-file, ollie copies
+the secret into the token file.`,
   options,
   examples: [
     ["ollie token add tokens alice", "create a token that allows everything"],

@@ -30,8 +30,8 @@ import { formatAlignedTable, formatTsv, LiveText } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {
-  event: { ...FILTER_OPTION, help: "list only matching topics; repeat it to match several" },
-  watch: { short: "w", help: "show a table that follows new events, until Ctrl-C" },
+  event: { ...FILTER_OPTION, help: "list only topics that match FILTER; can be repeated" },
+  watch: { short: "w", help: "keep the table up to date, until Ctrl-C" },
   ...createFormatOptions("an object for each topic, on a line, with topic, events, last and bytes"),
   ...HELP_OPTION,
 } as const;
@@ -40,11 +40,10 @@ const options = {
 export const command: Command = {
   name: "topics",
   operands: [{ value: "BUS", optional: true }],
-  description: `List the topics of the stored events, by name: each with its number of events, the time of the last one,
-and the bytes of all payloads together. Where the output is not a terminal, tabs separate them.
+  description: `List the topics of the stored events, sorted by name. Each line shows the number of events, the time of
+the last one, and the total size of their payloads. In a pipe or a file, tabs separate the columns.
 
-BUS is a directory, a database, or another address whose bus keeps events (default: $OLLIE_BUS, or .). A server sends
-all of its events for this.`,
+If BUS is a server, ollie downloads all of its events to count them.`,
   options,
   examples: [
     ["ollie topics /tmp/a", "list all topics"],

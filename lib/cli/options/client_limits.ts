@@ -1,5 +1,5 @@
 /**
- * The option `--limit` of the servers: what each name with a restricted token may use.
+ * The option `--limit` of the hub: the rate limits and quotas of each user with a restricted token.
  *
  * @module
  */
@@ -13,12 +13,12 @@ const DEFAULTS = "events=1000,bytes=1M,connections=100,schedules=100,scheduled-b
 /** The option, for help and the parser. */
 export const LIMIT_OPTION = {
   limit: {
+    heading: "Rate limits and other limits",
     value: "LIMITS",
     many: true,
-    help: "change the LIMITS of each name with a restricted token, such as events=20 or cpu=10; " +
-      `the defaults are ${DEFAULTS.replaceAll(",", ", ")}. Events and bytes are a second, ` +
-      "cpu is a percentage of the server's time, and none lifts a limit. " +
-      "With name=NAME, LIMITS are for that name alone. Can be repeated",
+    help: `set per-user rate limits, such as events=20 (events a second), for users whose token has limited permissions;
+the defaults are ${DEFAULTS.replaceAll(",", ", ")}. events and bytes count per second, and cpu is a percentage of the
+hub's time. The value none removes a limit. With name=NAME, LIMITS apply only to that user. Can be repeated`,
   },
 } as const satisfies OptionTable;
 

@@ -30,6 +30,8 @@ export interface ValueSpec {
 
 /** One option. Its long name is its key in the table. An option without a `value` takes none. */
 export interface Option extends Partial<ValueSpec> {
+  /** The heading of the group that begins with this option, in the help and the manual. The first group needs none. */
+  readonly heading?: string;
   /** The one-letter name. */
   readonly short?: string;
   /** Further names, with their dashes, such as `-t` and `--topic`. */
@@ -41,10 +43,15 @@ export interface Option extends Partial<ValueSpec> {
   /** Whether it may be repeated, each time with another value. */
   readonly many?: true;
   /**
-   * The help: a first clause that fits on one line and begins with a verb. The manual also shows the text after its
-   * first semicolon.
+   * The explanation, which begins with a verb. The help shows it up to its first semicolon, and the manual shows all
+   * of it.
    */
   readonly help: string;
+}
+
+/** Returns the explanation of an option up to its first semicolon, on one line. */
+export function shortenHelp({ help }: Option): string {
+  return help.replaceAll("\n", " ").split("; ")[0];
 }
 
 /** A subcommand's options, by their long names. */

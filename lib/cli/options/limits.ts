@@ -45,10 +45,9 @@ export const RETENTION_OPTION = {
   retention: {
     value: "RULE",
     many: true,
-    help: "prune BUS by RULE while serving it, such as older-than=7d or keep=100000; " +
-      "BUS is a directory, a database or NATS. RULE has the limits of ollie prune, such as " +
-      "older-than=7d,max-bytes=1G or keep-per-topic=1000, and may have topic=FILTER. " +
-      "Can be repeated: the first rule that matches an event applies",
+    help: `remove old events while serving, by a RULE such as older-than=7d or keep=100000; BUS must be a directory, a
+database or NATS. RULE takes the limits of ollie prune and topic=FILTER, joined by commas: older-than=7d,max-bytes=1G.
+With several rules, the first one that matches an event applies`,
   },
 } as const satisfies OptionTable;
 

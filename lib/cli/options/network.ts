@@ -45,6 +45,9 @@ export function parseListenPort(option: string, text: string, hostname?: string)
   );
 }
 
+/** An option with the permissions of a server's Unix sockets, without its help. */
+export const MODE_OPTION = { value: "MODE", suggestions: ["600", "660", "666"] } as const;
+
 /**
  * Parses the permissions of a server's Unix sockets.
  *

@@ -9,7 +9,7 @@ import type { OptionTable } from "./command.ts";
 
 /** The option. */
 export const NO_SYNC_OPTION = {
-  "no-sync": { help: "do not wait for the disk; a power cut can then lose or empty the last events" },
+  "no-sync": { help: "skip fsync, which is faster, but a power cut can lose or empty the last events" },
 } as const satisfies OptionTable;
 
 /**

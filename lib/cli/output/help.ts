@@ -13,6 +13,7 @@ import {
   type Operand,
   type Option,
   type OptionTable,
+  shortenHelp,
   type Subcommands,
 } from "../options/command.ts";
 
@@ -45,7 +46,7 @@ export function formatCommandHelp(command: Command, backends: readonly Backend[]
     `${heading("Examples:")}\n${formatExamples(command.examples.slice(0, MAX_EXAMPLES))}`,
     wrapAndIndent(purpose, 0),
     ...choices,
-    `${heading("Options:")}\n${formatOptions(command.options, summarizeOption)}`,
+    formatOptions(command.options, heading, summarizeOption),
     formatFooter(command.operands.filter(isBusOperand), backends),
   ].join("\n");
 }
@@ -63,7 +64,7 @@ export function formatBackendHelp(backend: Backend, stream: HelpStream): string 
     `${heading("BUS:")} ${backend.addresses.join("\n  or ")}\n`,
     wrapAndIndent(`This is ${backend.summary}.`, 0),
     ...splitParagraphs(backend.description).map((paragraph) => wrapAndIndent(paragraph, 0)),
-    ...options.length === 0 ? [] : [`${heading("Options:")}\n${formatOptions(Object.fromEntries(options))}`],
+    ...options.length === 0 ? [] : [formatOptions(Object.fromEntries(options), heading)],
     `${heading("Examples:")}\n${formatExamples(backend.examples)}`,
   ].join("\n");
 }
@@ -81,7 +82,7 @@ function formatFooter(buses: readonly Operand[], backends: readonly Backend[]): 
     ? `BUS (default: $OLLIE_BUS, or ${fallback})`
     : buses.map(({ value }) => value).join(" and ");
   return wrapAndIndent(`${value}: ${visible.join(", ")}`, 0) +
-    `More: ollie help ${accepted.at(-1)?.name} (a kind of BUS), ${MANUAL_COMMAND} (everything)\n`;
+    `More: ollie help ${accepted.at(-1)?.name} (explains that backend), ${MANUAL_COMMAND}\n`;
 }
 
 function formatExamples(examples: Command["examples"]): string {
@@ -91,7 +92,6 @@ function formatExamples(examples: Command["examples"]): string {
 /**
  * Writes the operands of a subcommand, as its help shows them.
  *
- * @param operands They are in the order of the command line.
  * @returns such as `[BUS [TOPIC]]`
  */
 export function formatOperands(operands: readonly Operand[]): string {
@@ -102,8 +102,10 @@ export function formatOperands(operands: readonly Operand[]): string {
   return first.optional ? `[${all}]` : all;
 }
 
+type HeadingStyler = (text: string) => string;
+
 /** Headings are bold on a terminal, unless `NO_COLOR` is set. */
-function createHeadingStyler(stream: HelpStream): (text: string) => string {
+function createHeadingStyler(stream: HelpStream): HeadingStyler {
   return stream.isTerminal() && !Deno.noColor ? (text) => `\x1b[1m${text}\x1b[0m` : (text) => text;
 }
 
@@ -111,14 +113,14 @@ function wrapAndIndent(text: string, columns: number): string {
   return wrapText(text, LINE_WIDTH - columns).map((line) => `${" ".repeat(columns)}${line}\n`).join("");
 }
 
-/** Returns the first clause of an option's help, with its words, its default and its aliases. */
-function summarizeOption({ help, words, aliases }: Option): string {
-  const [clause] = help.split("; ");
-  const [fallback = ""] = / \(default: [^()]*\)/.exec(help) ?? [];
+/** Returns the first clause of an option's help, with its words and its aliases. */
+function summarizeOption(option: Option): string {
+  const { words, aliases } = option;
+  const clause = shortenHelp(option);
   const choices = Object.keys(words ?? {}).filter((word) => !clause.includes(word));
   const text = choices.length === 0 ? clause : `${clause}: ${choices.join(", ")}`;
   const aliasNote = aliases === undefined ? "" : ` (also ${aliases.join(", ")})`;
-  return (text.includes(fallback) ? text : text + fallback) + aliasNote;
+  return text + aliasNote;
 }
 
 /** Returns the names of an option, and the placeholder of its value. */
@@ -126,12 +128,13 @@ function formatOptionNames(name: string, { short, value }: Option): string {
   return `${short === undefined ? "   " : `-${short},`} --${name}${value === undefined ? "" : ` ${value}`}`;
 }
 
-function formatOptions(table: OptionTable, explain = (option: Option) => option.help): string {
-  return Object.entries(table)
-    .map(([name, option]) =>
-      formatDefinition(`  ${formatOptionNames(name, option)}`, explain(option), EXPLANATION_COLUMN)
-    )
-    .join("");
+/** Lists options under the headings of their groups. */
+function formatOptions(table: OptionTable, style: HeadingStyler, explain = (option: Option) => option.help): string {
+  return Object.entries(table).map(([name, option], index) => {
+    const heading = option.heading ?? (index === 0 ? "Options" : undefined);
+    const title = heading === undefined ? "" : `\n${style(`${heading}:`)}\n`;
+    return title + formatDefinition(`  ${formatOptionNames(name, option)}`, explain(option), EXPLANATION_COLUMN);
+  }).join("").trimStart();
 }
 
 function formatChoices(words: Choices): string {
@@ -165,7 +168,7 @@ export function formatOverview(subcommands: Subcommands, stream: HelpStream): st
   );
   return [
     `${heading("Usage:")} ollie SUBCOMMAND [OPTIONS] [ARGUMENTS]\n`,
-    "An event bus that needs nothing running: an event is a file in a directory.",
+    "An event bus that needs no server: each event is a file in a directory.",
     groups.join(""),
     heading("Examples:"),
     "  echo red | ollie pub /tmp/a color   # publish an event",

@@ -12,13 +12,14 @@ import { type LogDetails, printError, setLogWriter } from "./failure.ts";
 /** `--log` of the servers. */
 export const LOG_OPTION = {
   log: {
+    heading: "Logging",
     aliases: ["-f", "--format"],
     value: "FORMAT",
     words: {
       text: "lines for people, the default",
       json: "an object on each line, with time, level, program, message and details",
     },
-    help: "log as text or json; the log is on standard error",
+    help: "write the log on standard error as text or json",
   },
   json: { wordOf: "log", help: "use --log json" },
 } as const satisfies OptionTable;

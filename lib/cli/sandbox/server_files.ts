@@ -9,40 +9,13 @@ import type { Certificate } from "../../platform/network/listener.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { JwtOptions } from "../../servers/auth/jwt_tokens.ts";
 import { UsageError } from "../errors.ts";
-import type { OptionTable } from "../options/command.ts";
 import { readOptionFile } from "../options/file.ts";
 import { logLine } from "../output/failure.ts";
 import { exitProcess, onSignal, toSignalStatus } from "../signals.ts";
 
-/** The options that name files, and those that say how a server checks JSON Web Tokens. */
-export const FILE_OPTIONS = {
-  cert: { value: "FILE", help: "speak TLS, with this certificate chain (PEM); goes with --key" },
-  key: { value: "FILE", help: "use this private key of the certificate (PEM)" },
-  tokens: {
-    value: "FILE",
-    help: "accept only clients with a token of FILE; ollie token writes it; a line is TOKEN NAME [pub=FILTER]... " +
-      "[sub=FILTER]... [schedule=FILTER]... [priority=N] [work=GROUP]... [link] [expires=TIME], " +
-      "and TOKEN NAME alone allows everything; # begins a comment",
-  },
-  jwks: {
-    value: "FILE",
-    help: "also accept JSON Web Tokens, signed by keys in FILE; FILE may be a URL; goes with --jwt-audience",
-  },
-  "jwt-secret-file": {
-    value: "FILE",
-    help:
-      "also accept JSON Web Tokens, signed with the secret in FILE; HS256, HS384 or HS512; goes with --jwt-audience",
-  },
-  "jwt-audience": { value: "NAME", help: "require the aud NAME, such as the URL of the hub" },
-  "jwt-issuer": { value: "NAME", help: "require the iss NAME (default: any); --jwks URL needs it" },
-  "jwt-claim": {
-    value: "NAME",
-    help: 'read permissions from the claim NAME (default: ollie); such as "sub=light.> work=resize"',
-  },
-} as const satisfies OptionTable;
-
-/** The values of these options. */
-export type FileFlags = { readonly [Name in keyof typeof FILE_OPTIONS]?: string };
+/** The options of `ollie hub` that name files, and those that say how it checks JSON Web Tokens. */
+export type FileFlags = { readonly [Name in FileFlag]?: string };
+type FileFlag = "cert" | "key" | "tokens" | "jwks" | "jwt-secret-file" | "jwt-audience" | "jwt-issuer" | "jwt-claim";
 
 /** The contents of the files. */
 export interface ServerFiles {

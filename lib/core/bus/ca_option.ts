@@ -12,7 +12,7 @@ export const CA_VARIABLE = "OLLIE_CA";
 export const CA_OPTION = {
   flag: "ca",
   value: "FILE",
-  help: "also trust the certificates in FILE (default: $OLLIE_CA); it is PEM, with the issuer's, or a self-signed one",
+  help: "also trust the CA or self-signed TLS certificates in the PEM file FILE (default: $OLLIE_CA)",
   variable: CA_VARIABLE,
   needs: "a bus at wss://, tls:// or rediss://",
   isForBoth: true,

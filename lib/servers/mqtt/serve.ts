@@ -67,8 +67,8 @@ const MIN_CLIENTS_IN_FILTER_QUOTA = 100;
 const TIMEOUT_CHECK_INTERVAL_MS = 1000;
 
 /**
- * Serves a bus over MQTT 3.1.1 and 5, as `ollie hub --mqtt` does. The topic `home.kitchen` is `home/kitchen` there. After a
- * client has subscribed, it first receives the last retained event of each topic.
+ * Serves a bus over MQTT 3.1.1 and 5, as `ollie hub --mqtt` does. The topic `home.kitchen` is `home/kitchen` there.
+ * After a client has subscribed, it first receives the last retained event of each topic.
  *
  * @param bus the bus to serve; it stays the caller's
  * @param options where to listen, authentication, and limits

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { BACKENDS } from "../../../lib/backends/registry.ts";
+import { formatManualPage } from "../../../lib/cli/commands/manual/mod.ts";
 import type { Command } from "../../../lib/cli/options/command.ts";
 import {
   formatBackendHelp,
@@ -63,6 +64,18 @@ Deno.test("the help of a BUS lists only the backends that the subcommand takes",
   const operands = [{ value: "BUS", backends: ["directory", "redis"], optional: true } as const];
   const help = formatCommandHelp({ ...command, operands }, BACKENDS, STREAM);
   assert(help.includes("\nBUS (default: $OLLIE_BUS, or .): PATH, redis://HOST:PORT/KEY\n"), help);
+});
+
+Deno.test("the help and the manual list options under the headings of their groups", () => {
+  const options = {
+    common: { help: "do the usual" },
+    rare: { heading: "Rare options", help: "do the unusual" },
+    rarer: { help: "do the rest" },
+  };
+  const help = formatCommandHelp({ ...command, options }, BACKENDS, STREAM);
+  assert.match(help, /\n\nOptions:\n +--common .*\n\nRare options:\n +--rare .*\n +--rarer .*\n\nMore/);
+  const page = formatManualPage([{ ...command, options, summary: "try" }], "1.2.3");
+  assert.match(page, /do the usual\n\.PP\n\\fBRare options:\\fR\n\.TP\n.*rare\\fR\ndo the unusual\n\.TP\n/);
 });
 
 Deno.test("the help explains each option, however many there are", () => {

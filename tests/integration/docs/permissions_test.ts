@@ -91,7 +91,7 @@ async function attempt(
   await publishRed(address);
   const { success, stderr } = await new Deno.Command(Deno.execPath(), {
     args: words,
-    env: { NO_COLOR: "1", OLLIE_9P: address },
+    env: { NO_COLOR: "1" },
     stdin: "null",
     stdout: "null",
     stderr: "piped",

@@ -4,7 +4,7 @@
  * @module
  */
 import { HELP_OPTION, listOptionNames } from "../../options/args.ts";
-import type { Choices, DescribedCommand } from "../../options/command.ts";
+import { type Choices, type DescribedCommand, shortenHelp } from "../../options/command.ts";
 import { listCompletions, listSubcommandChoices, quoteForFish as quoted, type ValueCompletions } from "./candidates.ts";
 
 /**
@@ -92,7 +92,8 @@ function formatCompleteCommands(command: DescribedCommand): string[] {
     hasCandidates(slot) ? ` -a ${quoted(`(__ollie_value ${quoted(slot)})`)}` : "";
   return [
     ...Object.entries(options).map(([long, option]) => {
-      const { value, help } = option;
+      const { value } = option;
+      const help = shortenHelp(option);
       const slot = `${name} --${long}`;
       const names = listOptionNames(long, option).map((spelling) =>
         spelling.startsWith("--") ? ` -l ${quoted(spelling.slice(2))}` : ` -s ${quoted(spelling.slice(1))}`

@@ -33,18 +33,18 @@ const options = {
 export const command: Command = {
   name: "completions",
   operands: [{ value: "SHELL", optional: true, words: SHELLS }],
-  description: `Print a script that completes subcommands, options and values of ollie in a shell.
+  description: `Print a script that gives a shell tab completion for the subcommands, options and values of ollie.
 
 Run the script when the shell starts, or save it where the shell finds it. Save it again after an update of ollie.
 
-With --pub, print the function ollie_pub instead. It takes the arguments of ollie pub, and publishes into a directory in a
-fraction of the time. It runs ollie pub only for what it cannot do itself.`,
+With --pub, print the shell function ollie_pub instead. It takes the arguments of ollie pub, and publishes into a
+directory much faster. For other buses, and for options that it does not support, it runs ollie pub.`,
   options,
   examples: [
-    ['eval "$(ollie completions bash)"', "complete in bash; put it into ~/.bashrc"],
-    ['eval "$(ollie completions zsh)"', "complete in zsh; put it into ~/.zshrc, after compinit"],
-    ["ollie completions zsh > ~/.zfunc/_ollie", "the same, where ~/.zfunc is in $fpath before compinit"],
-    ["ollie completions fish > ~/.config/fish/completions/ollie.fish", "complete in fish"],
+    ['eval "$(ollie completions bash)"', "enable completion in bash, with this line in ~/.bashrc"],
+    ['eval "$(ollie completions zsh)"', "enable completion in zsh, with this line after compinit in ~/.zshrc"],
+    ["ollie completions zsh > ~/.zfunc/_ollie", "install it for zsh, if ~/.zfunc is in $fpath before compinit"],
+    ["ollie completions fish > ~/.config/fish/completions/ollie.fish", "install completion for fish"],
     ['eval "$(ollie completions --pub)"; ollie_pub -d red /tmp/a color', "publish from bash or zsh, in a few ms"],
   ],
 };

@@ -4,7 +4,7 @@
  * @module
  */
 import { HELP_OPTION, listOptionNames } from "../../options/args.ts";
-import type { Choices, DescribedCommand, Option } from "../../options/command.ts";
+import { type Choices, type DescribedCommand, type Option, shortenHelp } from "../../options/command.ts";
 import { listCompletions, listSubcommandChoices, quoteForShell, type ValueCompletions } from "./candidates.ts";
 
 /**
@@ -77,13 +77,15 @@ function formatArgumentsCase({ name, options, operands }: DescribedCommand): str
 }
 
 function formatOptionSpec(command: string, long: string, option: Option): string {
-  const { value, many, help } = option;
+  const { value, many } = option;
   const names = listOptionNames(long, option);
   const spellings = value === undefined ? names : names.map((name) => `${name}${name.startsWith("--") ? "=" : "+"}`);
   const alternatives = spellings.length === 1 ? spellings[0] : `{${spellings.join(",")}}`;
   const valueSuffix = value === undefined ? "" : `:${formatValueSpec(command, value, `--${long}`)}`;
   const exclusions = many ? "*" : `(${names.join(" ")})`;
-  return `${quoteForShell(exclusions)}${alternatives}${quoteForShell(`[${escapeSpec(help)}]${valueSuffix}`)}`;
+  return `${quoteForShell(exclusions)}${alternatives}${
+    quoteForShell(`[${escapeSpec(shortenHelp(option))}]${valueSuffix}`)
+  }`;
 }
 
 /** The space before the function keeps zsh from adding its own arguments to the call. */

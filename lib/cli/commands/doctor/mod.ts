@@ -28,7 +28,7 @@ const options = {
   "nats-monitor": {
     value: "URL",
     many: true,
-    help: "read sync_interval at this monitoring URL of a NATS server; may be repeated",
+    help: "check how often a NATS server syncs to disk (sync_interval), at its monitoring URL; can be repeated",
   },
   ...createFormatOptions("an object for each check, on a line, with check, level, found and remedy"),
   ...HELP_OPTION,
@@ -38,15 +38,15 @@ const options = {
 export const command: Command = {
   name: "doctor",
   operands: [{ value: "BUS", optional: true }],
-  description: `Check a bus (default: $OLLIE_BUS, or .), and print a line for each check: ok, note or problem. Notes and
-problems say what to do. The exit status is 1 if there is a problem. ollie doctor repairs nothing but the index of a
-directory: it brings that up to date, and builds it anew if it is damaged.
+  description: `Check a bus, and print a line for each check: ok, note or problem. Notes and problems say what to do.
+The exit status is 1 if there is a problem. The only thing that it repairs is the index of a directory, which it
+updates, or rebuilds if it is damaged.
 
-For a directory, it checks the owner and mode of each file, links that other users could plant, clocks, the
-files of killed publishers, the file system and its free space, and how many directories you may watch. For a database,
-it checks each page, the lock and the write-ahead log. For a server,
-it checks whether the server answers. For a hub, it also checks your token, the clocks and the versions. For NATS and
-Redis, it checks the replicas, and the settings that decide whether an acknowledged event can be lost.`,
+For a directory, it checks file owners and modes, the risk of symbolic links from other users, clocks, files left by
+killed publishers, the file system, free space, and the limit of watched directories. For a database, it checks each
+page, the lock and the write-ahead log. For a server, it checks whether the server answers. For a hub, it also checks
+your token, the clocks and the versions. For NATS and Redis, it checks the replicas, and the settings that decide
+whether an acknowledged event can be lost.`,
   options,
   examples: [
     ["ollie doctor /tmp/a", "check a directory"],

@@ -14,21 +14,16 @@ import { exposeStream } from "../../sandbox/stream_port.ts";
 
 /** The options of `ollie hub` for Iroh. */
 export const IROH_OPTIONS = {
-  iroh: { help: "accept clients over Iroh, too, which needs no public address, and print the address for them" },
-  "iroh-key": {
-    value: "FILE",
-    help: "with --iroh, keep the hub's key in FILE, so that the address stays valid; FILE is made if it is missing",
+  iroh: {
+    heading: "Iroh (peer-to-peer, for a hub without a public address)",
+    help: "also accept clients over Iroh, and print the address that they connect to",
   },
-  "iroh-listen": {
-    value: "[HOST:]PORT",
-    help: "with --iroh, listen at this UDP port (default: that of --listen, at every address)",
-  },
+  "iroh-key": { value: "FILE", help: "create or reuse a key in FILE, so that the address survives a restart" },
+  "iroh-listen": { value: "[HOST:]PORT", help: "use this UDP port (default: the port of --listen, on all interfaces)" },
   "iroh-relay": {
     value: "URL",
     suggestions: ["default"],
-    help:
-      "with --iroh, let clients that cannot connect directly use the relay at URL; the word default stands for the " +
-      "public ones",
+    help: "use the relay at URL for clients that cannot connect directly; the word default selects the public relays",
   },
 } as const satisfies OptionTable;
 

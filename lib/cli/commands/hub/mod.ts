@@ -18,13 +18,13 @@ import { BACKEND_OPTIONS } from "../../options/backend.ts";
 import { LIMIT_OPTION, parseClientLimits } from "../../options/client_limits.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { RETENTION_OPTION } from "../../options/limits.ts";
-import { parseListen, parseListenPort, parseMode, parseOrigin } from "../../options/network.ts";
+import { MODE_OPTION, parseListen, parseListenPort, parseMode, parseOrigin } from "../../options/network.ts";
 import { parseBytes, parseCount } from "../../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../../options/sync.ts";
 import { logLine } from "../../output/failure.ts";
 import { LOG_OPTION, setLogFormat } from "../../output/log.ts";
 import { parseServerBusOperand, prepareServer, runServer } from "../../sandbox/server.ts";
-import { FILE_OPTIONS, findTokenFlag, reservePort } from "../../sandbox/server_files.ts";
+import { findTokenFlag, reservePort } from "../../sandbox/server_files.ts";
 import type { Listener, ServerOptions } from "../../sandbox/server_worker.ts";
 import { checkHealth } from "./health_check.ts";
 import { forwardIrohClients, IROH_OPTIONS, parseIrohOptions } from "./iroh_clients.ts";
@@ -38,83 +38,107 @@ const TRANSPORTS = ["deno", "ws"] as const satisfies readonly HubTransport[];
 
 const options = {
   listen: { short: "l", value: "[HOST:]PORT", help: "listen at this address (default: 127.0.0.1:8080)" },
+  ...RETENTION_OPTION,
+  ...HELP_OPTION,
+
+  tokens: {
+    heading: "Authentication and TLS",
+    value: "FILE",
+    help: `require authentication with a token from FILE, which ollie token writes; each line of FILE is TOKEN NAME
+[pub=FILTER]... [sub=FILTER]... [schedule=FILTER]... [priority=N] [work=GROUP]... [link] [expires=TIME]. TOKEN NAME
+alone allows everything, and # begins a comment`,
+  },
+  anonymous: {
+    help: "allow clients without a token; if the hub has tokens, these clients share the rate limits of one user",
+  },
+  "allow-origin": {
+    value: "ORIGIN",
+    many: true,
+    help: "allow web pages from ORIGIN (CORS), such as https://example.com; can be repeated",
+  },
+  cert: { value: "FILE", help: "serve TLS (HTTPS) with the certificate chain in FILE (PEM); needs --key" },
+  key: { value: "FILE", help: "read the private key of --cert from FILE (PEM)" },
+  "trust-proxy": {
+    value: "ADDRESS",
+    many: true,
+    help: `trust the reverse proxy at ADDRESS, such as 127.0.0.1 or 10.0.0.0/8, and its X-Forwarded-For header; needs
+tokens or --anonymous. Can be repeated`,
+  },
+
+  mqtt: {
+    heading: "Other protocols",
+    value: "[HOST:]PORT",
+    help: "also serve MQTT 3.1.1 and 5, usually at port 1883; that port also takes MQTT over WebSocket",
+  },
+  ntfy: { value: "[HOST:]PORT", help: "also serve the API of ntfy, usually at port 2586" },
   "9p": {
     value: "ADDRESS",
     backends: ["9p"],
     many: true,
-    help: "also serve 9P, at unix:PATH or [HOST:]PORT; repeat it to listen at several addresses",
+    help: "also serve 9P, at unix:PATH or [HOST:]PORT; can be repeated",
   },
-  mqtt: { value: "[HOST:]PORT", help: "also serve MQTT, at this address; its usual port is 1883" },
-  ntfy: { value: "[HOST:]PORT", help: "also serve ntfy clients, at this address; their usual port is 2586" },
-  ...FILE_OPTIONS,
+  "9p-mode": { ...MODE_OPTION, help: "set the permissions of the socket of --9p, as chmod does (default: 600)" },
+  "9p-anonymous": { help: "allow 9P over TCP, which has no authentication; every client there may do everything" },
+
   ...LIMIT_OPTION,
-  anonymous: { help: "also accept clients without a token; beside tokens, they are one restricted name" },
-  "allow-origin": {
-    value: "ORIGIN",
-    many: true,
-    help: "accept pages of ORIGIN, such as https://example.com; repeat it for several",
+  "max-message": { value: "BYTES", help: "refuse events larger than BYTES (default: 1M)" },
+  "max-connections": {
+    value: "N",
+    help: "accept at most N WebSockets and event streams (default: 10000); other requests get 64 more connections",
   },
+  "max-subscriptions": { value: "N", help: "accept at most N filters per connection (default: 10000)" },
+  "max-buffer": { value: "BYTES", help: "disconnect a slow client whose send queue exceeds BYTES (default: 1M)" },
+
+  jwks: {
+    heading: "Authentication with JSON Web Tokens (JWT)",
+    value: "FILE",
+    help: "accept JWTs signed by a key in the key set FILE, which may be a URL; needs --jwt-audience",
+  },
+  "jwt-secret-file": {
+    value: "FILE",
+    help: "accept JWTs signed with the secret in FILE; they may use HS256, HS384 or HS512. Needs --jwt-audience",
+  },
+  "jwt-audience": { value: "NAME", help: "require NAME, such as the URL of the hub, as the audience (claim aud)" },
+  "jwt-issuer": { value: "NAME", help: "require NAME as the issuer (claim iss); --jwks with a URL needs it" },
+  "jwt-claim": {
+    value: "NAME",
+    help: 'read permissions, such as "sub=light.> work=resize", from the claim NAME (default: ollie)',
+  },
+
+  ...IROH_OPTIONS,
+
+  ...LOG_OPTION,
+  verbose: { short: "v", help: "also log connections and refused requests" },
+
   check: {
-    help:
-      "exit with 0 if a hub answers at --listen, else with 1; this starts no hub; add --cert or --ca if the hub speaks TLS",
+    heading: "Operation",
+    help: `run a health check instead of a hub: exit with 0 if a hub answers at --listen, else with 1; add --cert or
+--ca if that hub uses TLS`,
   },
-  "reuse-port": {
-    help:
-      "share the port with other hubs that have this option; to replace a hub without refusing a client, start a new one, then stop the old one",
-  },
+  "reuse-port": { help: "share the port with other hubs that have this option, to replace a hub without downtime" },
   transport: {
     value: "NAME",
     suggestions: TRANSPORTS,
-    help:
-      "serve with deno (HTTP/2) or ws (hardened) (default: ws beyond loopback or with --trust-proxy, else deno); ws withstands hostile clients",
+    help: `choose the HTTP server: deno has HTTP/2, and ws withstands hostile clients (default: ws if other machines can
+connect or with --trust-proxy, else deno)`,
   },
-  "9p-mode": {
-    value: "MODE",
-    suggestions: ["600", "660", "666"],
-    help: "set the permissions of unix:PATH (default: 600); MODE is as for chmod",
-  },
-  "9p-anonymous": {
-    help: "serve 9P on TCP in spite of tokens; every client that can connect there may do everything",
-  },
-  "trust-proxy": {
-    value: "ADDRESS",
-    many: true,
-    help: "accept the proxy at ADDRESS and its X-Forwarded-For; " +
-      "ADDRESS is such as 127.0.0.1 or 10.0.0.0/8; repeat it for several; needs tokens or --anonymous",
-  },
-  "max-buffer": {
-    value: "BYTES",
-    help: "queue at most BYTES a connection (default: 1M); the hub closes a connection that needs more",
-  },
-  "max-connections": {
-    value: "N",
-    help:
-      "accept at most N connections (default: 10000); these are WebSockets and streams; other requests have 64 more",
-  },
-  "max-message": { value: "BYTES", help: "refuse events longer than BYTES (default: 1M)" },
-  "max-subscriptions": { value: "N", help: "accept at most N filters a connection (default: 10000)" },
-  ...IROH_OPTIONS,
-  ...RETENTION_OPTION,
   ...NO_SYNC_OPTION,
-  ...LOG_OPTION,
-  verbose: { short: "v", help: "report connections and refused requests on standard error" },
-  ...HELP_OPTION,
 } as const;
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "hub",
   operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
-  description: `Serve a bus over WebSocket and HTTP, until SIGINT or SIGTERM. BUS is a directory, a database, another
-server's address, or mem:, a bus in memory that ends with the hub (default: $OLLIE_BUS, or mem:). A missing directory or
-database is created. The hub serves a dashboard at /, and describes its HTTP API at /openapi.json.
+  description: `Serve a bus over WebSocket and HTTP, until SIGINT or SIGTERM. The hub has a dashboard at /, and
+describes its HTTP API at /openapi.json. Without BUS or $OLLIE_BUS, it serves mem:, a bus in memory that is lost at
+exit. It creates a missing directory or database.
 
-A client sends {"type":"__subscribe","payload":{"topic":FILTER}} and receives the events that match; it publishes by
-sending {"type":TOPIC,"payload":...}. There are POST /pub/TOPIC, GET /sub/FILTER (Server-Sent Events),
-GET /last/TOPIC, /healthz, /readyz and /metrics, too.
+Over WebSocket, a client subscribes with {"type":"__subscribe","payload":{"topic":FILTER}}, and publishes with
+{"type":TOPIC,"payload":...}. Over HTTP, it uses POST /pub/TOPIC, GET /sub/FILTER (Server-Sent Events) and GET
+/last/TOPIC. For monitoring, there are /healthz, /readyz and /metrics.
 
-With --9p, --mqtt and --ntfy, the hub also serves its bus over those protocols.
- MQTT and ntfy use the hub's tokens, certificate and origins. 9P has neither tokens nor TLS.`,
+MQTT and ntfy use the hub's tokens, certificate and allowed origins. An MQTT client sends its token as its password, and
+sees the topic color.wall as color/wall. 9P has neither authentication nor TLS.`,
   options,
   examples: [
     ["ollie hub /tmp/a", "serve the directory /tmp/a to this machine"],

@@ -27,15 +27,15 @@ import { chooseGroup, ChosenGroup, COMMAND_NAME } from "./chosen_group.ts";
 import { describeJob, formatGroupTable, formatJobJson, formatJobTable } from "./format.ts";
 
 const ACTIONS = {
-  list: "list the jobs of a group, also the finished ones",
+  list: "list the jobs of a group, including finished ones",
   show: "print a job with its payload and attempts (default: the newest)",
   logs: "print the output of a job (default: the newest)",
-  cancel: "cancel a job that waits or runs",
-  retry: "let workers try a job again, now (default: all dead jobs)",
-  drop: "drop a job; its event stays (default: all dead jobs)",
-  pause: "let no job of the group begin; running ones go on",
-  resume: "end a pause",
-  delete: "delete the group; its events stay",
+  cancel: "cancel a waiting or running job",
+  retry: "retry a job now (default: all dead jobs)",
+  drop: "discard a job, but keep its event (default: all dead jobs)",
+  pause: "stop starting jobs of the group, and let running ones finish",
+  resume: "start jobs again after a pause",
+  delete: "delete the group, but keep its events",
 } as const;
 type Action = keyof typeof ACTIONS;
 
@@ -51,27 +51,27 @@ const SKIP_REASONS = {
 
 const STATES = {
   waiting: "waits for a worker",
-  running: "has a worker",
+  running: "is running on a worker",
   retrying: "waits for its next attempt",
-  dead: "has failed, and waits for an operator",
+  dead: "has failed for good (a dead letter), and waits for retry or drop",
   done: "has succeeded",
   cancelled: "was cancelled by an operator",
-  expired: "has waited beyond its time to live",
+  expired: "was still waiting when its time to live (TTL) ended",
 } as const satisfies Record<JobState, string>;
 
 const FORMAT_OPTIONS = createFormatOptions("an object for each group or job, on a line");
 
 const options = {
-  group: { short: "g", value: "GROUP", help: "name the group (default: the only one)" },
+  group: { short: "g", value: "GROUP", help: "select the work group (default: the only one)" },
   state: {
     short: "s",
     value: "STATE",
     words: STATES,
     many: true,
-    help: "take the jobs in STATE; it may be repeated, and takes the place of IDs",
+    help: "select the jobs in STATE; use it instead of IDs. Can be repeated",
   },
-  follow: { short: "f", help: "print new logs until the job has ended; -f json and -f text are --format" },
-  watch: { short: "w", help: "show a table that follows changes, until Ctrl-C" },
+  follow: { short: "f", help: "with logs, keep printing until the job ends; -f json and -f text mean --format" },
+  watch: { short: "w", help: "keep the table up to date, until Ctrl-C" },
   ...FORMAT_OPTIONS,
   // `-f` follows, as in `tail -f`, unless a format is next.
   format: { ...FORMAT_OPTIONS.format, short: undefined },
@@ -87,8 +87,9 @@ export const command: Command = {
     { value: "BUS", backends: ["directory", "sqlite", "hub", "iroh", "nats"], optional: true },
     { value: "ID...", optional: true },
   ],
-  description: `Look up and change the jobs that the IDs name. Without an ACTION, list the work groups of a bus, or
-with -g the jobs of one that are not done, cancelled or expired.
+  description: `Inspect and manage the jobs of ollie work, including dead letters. Select jobs by their IDs, or with
+--state. Without an ACTION, list the work groups. With only -g, list that group's waiting, running, retrying and dead
+jobs.
 
 A group remembers its last 1000 done jobs (ollie work --history), 25 attempts of a job, and the last 65,536 characters
 of an attempt's output. NATS keeps no attempts and no output.`,

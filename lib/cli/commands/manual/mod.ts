@@ -28,8 +28,8 @@ export const command: Command = {
   description: "Print the manual page, in the format that man reads.",
   options,
   examples: [
-    ["ollie manual | man -l -", "read it"],
-    ["ollie manual > /usr/local/share/man/man1/ollie.1", "save it where man finds it"],
+    ["ollie manual | man -l -", "read the manual page"],
+    ["ollie manual > /usr/local/share/man/man1/ollie.1", "install the manual page"],
   ],
 };
 
@@ -71,13 +71,13 @@ export function formatManualPage(commands: readonly DescribedCommand[], version:
     formatSection("DESCRIPTION", text(...DESCRIPTION)),
     formatSection(
       "SUBCOMMANDS",
-      text("Each of them has --help, too; ollie --help lists them, and ollie --version says which ollie this is."),
+      text("ollie --help lists the subcommands, and each of them takes --help. ollie --version prints the version."),
       ...commands.map((command) => formatSubcommand(command, highlighter)),
     ),
     formatSection("TOPICS AND FILTERS", text(TOPICS), table(FILTERS)),
     formatSection(
       "ADDRESSES",
-      text("A BUS is given by its address."),
+      text(ADDRESSES),
       ...BACKENDS.map((backend) => formatBackend(backend, highlighter)),
     ),
     formatSection("EXIT STATUS", table(EXIT_STATUS)),
@@ -129,7 +129,7 @@ function listBackendVariables(): Choices {
   const options = BACKENDS.flatMap(({ options }) => Object.values(options));
   return Object.fromEntries(
     options.flatMap(({ variable, flag, value }) =>
-      variable === undefined ? [] : [[variable, `the ${value} of --${flag}, unless that is given`]]
+      variable === undefined ? [] : [[variable, `the default ${value} for --${flag}`]]
     ),
   );
 }
@@ -138,10 +138,11 @@ function formatOptionList(table: OptionTable, highlighter: Highlighter): string 
   // Every subcommand has --help, which the page explains once.
   const entries = Object.entries(table).filter(([name]) => name !== "help");
   return entries.map(([name, option]) => {
-    const { value, words, help } = option;
+    const { heading, value, words, help } = option;
     const flags = listOptionNames(name, option).map(bold).join(", ");
     const placeholder = value === undefined ? "" : ` ${highlighter.highlight(value)}`;
-    return formatDefinition(flags + placeholder, highlighter.highlight(help)) +
+    const title = heading === undefined ? "" : formatParagraph(bold(`${heading}:`));
+    return title + formatDefinition(flags + placeholder, highlighter.highlight(help)) +
       (words === undefined ? "" : indent(formatChoices(words, highlighter)));
   }).join("");
 }
@@ -156,7 +157,7 @@ function capitalize(text: string): string {
 }
 
 /** The purpose of ollie, in a few words. */
-const TAGLINE = "an event bus that needs nothing running";
+const TAGLINE = "an event bus that needs no server";
 
 /** The purpose of ollie, in paragraphs. */
 const DESCRIPTION: readonly string[] = [
@@ -168,47 +169,49 @@ const DESCRIPTION: readonly string[] = [
 
 /** The definition of a topic. */
 const TOPICS =
-  "A topic is made of segments joined by dots, such as session.abc123.state or message.sent:conv-123. It holds no white " +
-  "space, no control character and no empty segment, is at most 200 bytes long, and does not start with __. A filter picks " +
-  "topics:";
+  `A topic is made of segments joined by dots, such as session.abc123.state or message.sent:conv-123. It has
+no white space, control character or empty segment, is at most 200 bytes long, and does not start with __. A FILTER
+selects topics, and may have these wildcards:`;
 
 /** The forms of a filter, with the topics that they match. */
 const FILTERS: Choices = {
-  "*": "as a segment: exactly one segment",
-  ">": "as the last segment: one segment or more",
-  "name:*": "as the last segment: name:ID, with any ID, also one with dots. Elsewhere: one such segment",
-  "* or >": "alone: every event",
-  "anything else": "itself, exactly",
-  "\\color/#, \\color*":
-    "the topic after the backslash. Without it, ollie refuses a FILTER with a wildcard of MQTT or " +
-    "of a shell, and names the right one",
+  "*": "as a segment, matches exactly one segment",
+  ">": "as the last segment, matches one segment or more",
+  "name:*": "matches one segment that begins with name:. As the last segment, it also matches an ID that has dots",
+  "* or >": "as the whole filter, matches every event",
+  "anything else": "matches exactly that text",
+  "\\color/#, \\color*": `matches exactly the topic after the backslash. Without the backslash, ollie takes such a
+FILTER for a mistaken wildcard of MQTT or of a shell, refuses it, and suggests the right one`,
 };
+
+/** The introduction to the kinds of buses. */
+const ADDRESSES = `A BUS is one of the addresses below. Where BUS is optional, the default is $OLLIE_BUS. Without that
+variable, it is mem: for a server, and the current directory for other subcommands.`;
 
 /** Exit statuses. */
 const EXIT_STATUS: Choices = {
-  "0": "all is well",
-  "1": "something failed; standard error says what",
-  "2": "the command line is wrong; standard error says how",
-  "124": "--timeout has passed",
-  "130": "SIGINT has ended it, as at Ctrl-C",
-  "143": "SIGTERM has ended it; but servers, link, and work without --drain then exit with 0",
+  "0": "success",
+  "1": "a failure, which is explained on standard error",
+  "2": "a mistake in the command line, which is explained on standard error",
+  "124": "the time of --timeout has passed",
+  "130": "stopped by SIGINT (Ctrl-C)",
+  "143": "stopped by SIGTERM. After either signal, the servers, link, and work without --drain exit with 0 instead",
 };
 
 /** Environment variables. Backends have others. */
 const ENVIRONMENT: Choices = {
-  OLLIE_BUS: "the address of the bus that a subcommand uses, unless its BUS gives one",
-  OLLIE_9P: "the address of the 9P server that ollie 9p uses, unless --address gives one",
-  OLLIE_TRUSTED_PATHS: "paths to treat as your own, although other users can change them, separated by colons",
-  NOTIFY_SOCKET: "where ollie hub and ollie serve9p notify a service manager, such as systemd, that they listen",
-  "OLLIE_TOPIC, OLLIE_ID": "the topic and the id of the event that a command of ollie work handles",
-  "OLLIE_GROUP, OLLIE_ATTEMPT": "the work group of that command, and the number of the attempt, from 1 on",
+  OLLIE_BUS: "the default BUS of a subcommand",
+  OLLIE_9P: "the default --address of ollie 9p",
+  OLLIE_TRUSTED_PATHS: "paths, separated by colons, that ollie trusts although other users can change them",
+  NOTIFY_SOCKET: "the socket at which ollie hub and ollie serve9p notify systemd that they are ready",
+  "OLLIE_TOPIC, OLLIE_ID": "set by ollie work for its COMMAND: the topic and the id of the event",
+  "OLLIE_GROUP, OLLIE_ATTEMPT": "set by ollie work for its COMMAND: the work group, and the attempt's number, from 1",
   TZ: "the time zone of local times: a name such as Europe/Berlin, or the path of its file",
-  TRACEPARENT:
-    "the trace that an event of ollie pub and ollie request belongs to; a command of ollie work gets that of its event",
+  TRACEPARENT: "the trace context that ollie pub and ollie request add to an event. ollie work sets it for its COMMAND",
   "HTTP_PROXY, HTTPS_PROXY, ALL_PROXY":
-    "the proxy for ws://, for wss:// and --jwks, and for both; also in small letters",
-  NO_PROXY: "the hosts to reach without a proxy, besides this machine, separated by commas; also in small letters",
-  NO_COLOR: "if it is set, and not empty, nothing that is printed is in colour or bold",
+    "the proxy for ws://, the proxy for wss:// and --jwks, and the fallback for both. Lowercase names work, too",
+  NO_PROXY: "hosts, separated by commas, that ollie reaches without a proxy, as it does this machine. Also no_proxy",
+  NO_COLOR: "if it is not empty, ollie prints no colours and no bold text",
 };
 
 /** Files of a directory bus. */
@@ -218,8 +221,8 @@ const FILES: Choices = {
     "events that have been published. The name of such a file is the time, as TZ=UTC date --iso-8601=ns prints " +
     "it, then _ and the topic; its content is the payload. Files may be removed at any time.",
   "BUS/work/": "the work groups and their jobs, the idempotency keys, and the delayed and recurring events",
-  "BUS/index/": "the order in which the events arrived. If it is removed, each cursor and client " +
-    "receives the stored events again.",
+  "BUS/index/": "the order in which the events arrived. If you remove it, ollie rebuilds it, and subscribers " +
+    "that resume receive all stored events again.",
 };
 
 // Text in man(7), the language of manual pages that every `man` reads.

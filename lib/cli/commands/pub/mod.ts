@@ -25,69 +25,68 @@ import { dropPermissionsExcept, type PermissionKind } from "../../sandbox/permis
 import { confineIfExposed, listWrittenFiles } from "../../sandbox/written_files.ts";
 
 const options = {
-  topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; with it, BUS can be left out" },
   data: { short: "d", value: "TEXT", help: "publish TEXT instead of standard input" },
-  lines: { short: "l", help: "publish each line of standard input; each as it comes, without its newline" },
+  lines: { short: "l", help: "publish each line of standard input as an event; without its newline, as it arrives" },
+  topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; you can then leave out BUS" },
   format: {
     short: "f",
     value: "FORMAT",
     words: { raw: "the payload", json: "an event on each line, as ollie events -f json prints them" },
-    help: "read raw, or events as lines of json (default: raw)",
+    help: "read standard input as one raw payload, or as json with an event on each line (default: raw)",
   },
   ...JSON_OPTION,
-  header: {
-    value: "NAME=VALUE",
-    many: true,
-    help: "add a header, such as content-type=image/png; repeat it for several",
-  },
-  retain: { short: "r", help: "keep the event as the state of its topic; new MQTT subscribers receive it" },
-  priority: { value: "N", help: "run its job before those with a lower N; from -100 to 100 (default: 0)" },
-  id: {
-    value: "KEY",
-    help: "publish once per TOPIC and KEY in two minutes, or with --in, --at or --cron replace the waiting event",
-  },
-  in: { value: "DURATION", help: "publish later, after DURATION, such as 10m or 2h" },
-  at: { value: "TIME", help: "publish at TIME, such as 2026-12-24T18:00 (local)" },
-  cron: { value: "EXPRESSION", help: "publish at each time of EXPRESSION, such as '0 3 * * *' for 3:00 each day" },
-  tz: { value: "ZONE", help: "read the times of --cron in ZONE, such as Europe/Berlin (default: your time zone)" },
-  ttl: {
-    value: "DURATION",
-    help: "expire DURATION after the event is due; it is then not delivered, and its waiting jobs end",
-  },
-  ...NO_SYNC_OPTION,
   verbose: { short: "v", help: "print each event's id" },
   ...HELP_OPTION,
+
+  header: {
+    heading: "Headers and delivery",
+    value: "NAME=VALUE",
+    many: true,
+    help: "add a header, such as content-type=image/png; can be repeated",
+  },
+  id: { value: "KEY", help: "set an idempotency key: a repeat with the same TOPIC and KEY in two minutes is ignored" },
+  ttl: { value: "DURATION", help: "set a time to live (TTL), after which the event is no longer delivered" },
+  retain: { short: "r", help: "keep the event as the current value of its topic, like a retained message of MQTT" },
+  priority: { value: "N", help: "set the priority of its job, from -100 to 100, where higher runs first (default: 0)" },
+  ...NO_SYNC_OPTION,
+
+  in: {
+    heading: "Delayed and recurring events (--id KEY replaces the one with that KEY)",
+    value: "DURATION",
+    help: "publish after a delay, such as 10m or 2h",
+  },
+  at: { value: "TIME", help: "publish at TIME, such as 2026-12-24T18:00 (local time)" },
+  cron: { value: "EXPRESSION", help: "publish on a cron schedule, such as '0 3 * * *' for 3:00 each day" },
+  tz: { value: "ZONE", help: "use the time zone ZONE for --cron, such as Europe/Berlin (default: your time zone)" },
 } as const;
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "pub",
   operands: [{ value: "BUS", optional: true }, { value: "TOPIC", optional: true }],
-  description: `Read standard input to its end and publish it as one event. In a directory or a database, the event
-survives a power cut once ollie has exited with 0.
+  description: `Read standard input to its end, and publish it as one event. On a directory or a database, exit status 0
+means that the event is on disk and survives a power cut.
 
-BUS is a directory, a database or another address (default: $OLLIE_BUS, or . if that is a bus). A missing directory is
-made if it is written as a path, such as /tmp/a or ./a. TOPIC is made of segments joined by dots, such as
-session.abc123.state (default: event).
+ollie creates a missing directory if BUS looks like a path, such as /tmp/a or ./a. It uses the current directory as the
+default only if that is already a bus. The default TOPIC is event.
 
-With --retain, the event gets the header retain=true. The bus keeps the last such event of each topic, even when it
-removes old events. An empty one clears the topic. \`ollie events --retained\` prints them.
+With --retain, the event gets the header retain=true. The bus keeps the last retained event of each topic, even when it
+removes old events. ollie events --retained prints them. To clear a topic, retain an empty event.
 
-With --in or --at, the event waits on the bus. To list or cancel such events, run \`ollie later\`. The event is
-published while any ollie subscribes to the bus or serves it, or when ollie tick runs. NATS publishes it itself.
+With --in, --at or --cron, the bus stores the event until it is due. It is then published by any ollie process that
+subscribes to the bus or serves it, or by ollie tick. On NATS, the NATS server publishes it. ollie later lists and
+cancels such events. Their --ttl counts from the time when they are due. A job that still waits when its event expires
+is not run.
 
-With --cron, the event recurs in the same way until you cancel it. EXPRESSION is MINUTE HOUR DAY MONTH WEEKDAY, as in a
-crontab. Repeating the command adds no second event.
+The EXPRESSION of --cron is MINUTE HOUR DAY MONTH WEEKDAY, as in a crontab. The event recurs until you cancel it.
+Running the same command again does not add a second schedule.
 
-With --json, each line names its topic, as {"topic": "color", "payload": "red"} does. At a line that is not an event,
-ollie stops and names it. The lines before it are published.
+With --json, each line is an event, such as {"topic": "color", "payload": "red"}. At an invalid line, ollie reports it
+and exits. The lines before it are published. The output of ollie events -f json is valid input, and keeps its topics,
+headers and payloads. A directory or a database also keeps the times, and skips events that it already has, even behind
+a hub or a 9P server.
 
-OpenTelemetry sets $TRACEPARENT. If it is set, the event gets it as the header traceparent, unless --header names
-another one.
-
-With --json, events that ollie has printed with -f json keep their topic, headers and payload. A directory or a database
-also keeps their time. It does not store an event again that it already has, even if a hub or a 9P server is in front of
-it.`,
+If $TRACEPARENT (OpenTelemetry) is set, the event gets it as the header traceparent, unless --header sets that.`,
   options,
   examples: [
     ["echo red | ollie pub /tmp/a color", "publish an event"],
@@ -95,9 +94,9 @@ it.`,
     ["tail -f access.log | ollie pub -l /tmp/a web.access", "publish each line as it is written"],
     ["ollie pub --header content-type=image/png /tmp/a photo < photo.png", "add the type of the payload"],
     ["ollie pub --retain -d 21.5 /tmp/a home.kitchen", "publish a state that MQTT clients get when they subscribe"],
-    ["ollie pub --id order-17 /tmp/a order < order.json", "publish once, even if this is repeated"],
+    ["ollie pub --id order-17 /tmp/a order < order.json", "publish once, even if you retry the command"],
     ["ollie pub --in 10m -d 'tea is ready' /tmp/a reminder", "publish in ten minutes"],
-    ["ollie pub --in 1m --id dog -d down /tmp/a alarm", "raise an alarm unless this is repeated within a minute"],
+    ["ollie pub --in 1m --id dog -d down /tmp/a alarm", "raise an alarm unless this runs again within a minute"],
     ["ollie pub --cron '0 3 * * *' --id nightly -d all /tmp/a backup", "publish at 3:00 each day"],
     ["ollie events -f json /tmp/a | ollie pub --json /tmp/b", "copy all events, with their times"],
     ["ollie pub -v /tmp/a order < order.json", "publish a file, and print its id"],

@@ -17,26 +17,39 @@ const MAX_EXIT_STATUS = 255;
 
 /** Options of a handler, on the command line and in a file. */
 export const HANDLER_OPTIONS = {
-  group: { short: "g", value: "GROUP", help: "join this work group; it is created if it is missing" },
-  event: { ...FILTER_OPTION, help: "handle only matching events; without it, a new group handles all" },
-  new: { short: "n", help: "begin a new group without the stored events" },
+  group: { short: "g", value: "GROUP", help: "join the work group GROUP, or create it" },
+  event: { ...FILTER_OPTION, help: "handle only events whose topic matches FILTER; a new group otherwise handles all" },
   jobs: { short: "j", value: "N", help: "run up to N commands at a time (default: 1)" },
-  timeout: { value: "DURATION", help: "end a command that takes longer; that is a failure" },
-  retries: { value: "N", help: "try N more times after a failure (default: 5)" },
-  backoff: { value: "MIN..MAX", help: "wait between two tries (default: 1s..5m); the time doubles from MIN to MAX" },
-  "dead-on": { value: "STATUS", many: true, help: "do not try again after this exit status" },
+  new: { short: "n", help: "skip the stored events, if the group is new" },
+  reply: { help: "answer requests with the output of the command" },
+
+  retries: { heading: "Failures and retries", value: "N", help: "retry a failed job up to N times (default: 5)" },
+  backoff: {
+    value: "MIN..MAX",
+    help: "wait MIN before a retry, and double that each time up to MAX (default: 1s..5m)",
+  },
+  timeout: { value: "DURATION", help: "stop a command after DURATION, and count that as a failure" },
+  "dead-on": { value: "STATUS", many: true, help: "mark the job as dead, without retries, if it exits with STATUS" },
+
+  rate: {
+    heading: "Settings of the whole group",
+    value: "N/PERIOD",
+    help: "set a rate limit: start at most N attempts per PERIOD, such as 10/m or 5/30s; none removes the limit",
+  },
+  limit: { value: "N", help: "set a concurrency limit: run at most N jobs at a time on all workers; none removes it" },
   order: {
     value: "ORDER",
     suggestions: ["none", "topic", "id"],
-    help: "keep order by topic, or by the id of TYPE:ID; one event of each runs at a time",
+    help: "run jobs one at a time and in order, per topic (topic), or per ID in topics like TYPE:ID (id)",
   },
-  rate: { value: "N/PERIOD", help: "limit the attempts of the whole group, such as 10/m; also 5/30s, or none" },
-  limit: { value: "N", help: "let the whole group run N jobs at a time; or none" },
-  announce: { help: "publish an event when a job ends; its topic is ollie.job.GROUP.STATE" },
-  "no-announce": { help: "undo --announce" },
-  history: { value: "N", help: `remember N finished jobs (default: ${DEFAULT_JOB_HISTORY})` },
-  reply: { help: "answer requests with the output of the command" },
-  "no-sync": { help: "do not wait for the disk; a power cut can then repeat the last jobs" },
+  announce: { help: "publish an event to ollie.job.GROUP.STATE when a job ends" },
+  "no-announce": { help: "turn --announce off again" },
+  history: { value: "N", help: `remember the last N finished jobs (default: ${DEFAULT_JOB_HISTORY})` },
+
+  "no-sync": {
+    heading: "Other options",
+    help: "skip fsync, which is faster, but a power cut can repeat the last jobs",
+  },
 } as const satisfies OptionTable;
 
 /** A command, and the jobs that it handles. */

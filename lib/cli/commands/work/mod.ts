@@ -38,15 +38,18 @@ const RELEASE_TIMEOUT_MS = 10_000;
 /** Time for which a server keeps the jobs of a worker that it has lost, in milliseconds. */
 const DISCONNECT_GRACE_MS = TERMINATION_TIMEOUT_MS + 1000;
 
-// The short help describes only the first options.
+// A file of --handlers cannot have --drain, but the help lists it among the common options.
 const { group, event, jobs, ...otherOptions } = HANDLER_OPTIONS;
 const options = {
   group,
   event,
   jobs,
-  drain: { help: "exit when no job is left, with 1 if one has died" },
+  drain: { help: "exit when no job is left, with status 1 if a job became dead" },
   ...otherOptions,
-  handlers: { value: "DIR", help: "run the executable files in DIR instead; DIR must be outside of the bus" },
+  handlers: {
+    value: "DIR",
+    help: "run a worker for each executable in DIR, instead of COMMAND; DIR must be outside the bus",
+  },
   ...HELP_OPTION,
 } as const;
 
@@ -56,8 +59,9 @@ export const command: Command = {
   operands: [{ value: "BUS", backends: ["directory", "sqlite", "hub", "iroh", "nats"] }, {
     value: "-- COMMAND [ARG...]",
   }],
-  description: `Run COMMAND for each event: the payload is its input. Exit status 0 is success, 75 means "later", and
-others are failures. Each event goes to one worker of each group.`,
+  description: `Run COMMAND for each event, as a job, with the payload on standard input. Each event goes to one worker
+of each group. Exit status 0 completes the job, and 75 postpones it without counting the attempt. Any other status is a
+failure. After its last retry, a job is dead (a dead letter), and waits for ollie jobs retry or drop.`,
   options,
   examples: [
     ["ollie work -g resize -e 'image.>' -j 4 /tmp/a -- ./resize.sh", "handle images, four at a time"],

@@ -5,7 +5,7 @@ import { NinepBus } from "../../../../lib/servers/ninep/mod.ts";
 import { writeAll } from "../../../servers/hub/bytes_reader.ts";
 import { encodeMessage } from "../../../servers/ninep/encode_message.ts";
 import { until, within } from "../../../support/deadline.ts";
-import { OLLIE, ollie, Running, shell, startServer } from "../../../support/ollie.ts";
+import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startServer } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Begins a 9P conversation. The server closes a connection without one when it needs room. */
@@ -25,7 +25,25 @@ Deno.test("ollie 9p uses OLLIE_BUS when OLLIE_9P is empty and the bus is a 9P se
     (await ollie(["9p", "ls"], { env: { OLLIE_9P, OLLIE_BUS } })).stderr;
   assert.match(await run("", "unix:/missing/bus"), /unix:\/missing\/bus/);
   assert.match(await run("unix:/missing/9p", "unix:/missing/bus"), /unix:\/missing\/9p/);
-  assert.match(await run("", "/missing/bus"), /name the server/);
+});
+
+Deno.test("ollie 9p uses unix:/run/ollie by default, and names a remedy if no server listens there", async () => {
+  // The script has a /run of its own. A BUS that is not a 9P server does not count.
+  const SCRIPT = `mount -t tmpfs tmpfs /run
+    export OLLIE_BUS=/run/bus
+    "$@" 9p read topics/color 2>&1; echo $?
+    "$@" pub -d red /run/bus color
+    coproc server { exec "$@" serve9p --listen unix:/run/ollie 2>&1; }
+    read -r _ <&"\${server[0]}"
+    "$@" 9p read topics/color
+    kill $server_PID; wait`;
+  const { stdout, stderr } = await shell(`unshare --mount bash -c "$SCRIPT" - ${OLLIE_IN_SHELL}`, { env: { SCRIPT } });
+  assert.equal(
+    stderr + stdout,
+    "ollie 9p: cannot connect to unix:/run/ollie: no such file or directory; no server listens at this default " +
+      "address, so start ollie serve9p --listen unix:/run/ollie, or name another server with --address or OLLIE_9P\n" +
+      "1\nred",
+  );
 });
 
 Deno.test("ollie 9p read of a directory names the action that lists it", async () => {
@@ -266,7 +284,6 @@ Deno.test("a wrong command line is refused with the reason", async () => {
       [["9p"], "name an action: read, write, rdwr, rdwrs, ls or stat"],
       [["9p", "raed", "event"], 'ACTION must be read, write, rdwr, rdwrs, ls or stat, not "raed"; did you mean read?'],
       [["9p", "read"], "name the file: ollie 9p read PATH"],
-      [["9p", "read", "event"], "name the server: --address unix:PATH or tcp:HOST:PORT, or set OLLIE_9P"],
     ] as const
   ) {
     const { code, stderr } = await ollie(args);

@@ -87,11 +87,6 @@ Deno.test("ollie names an address or a variable that it lacks the permission for
     [["pub", "-d", "x", `tcp:${address}`], `ollie pub: cannot connect to tcp:${address}: ${net}`],
     [["sub", `ws://${address}`], `ollie sub: cannot connect to ws://${address}/: ${net}`],
     [["pub", "-d", "x", `ws://${address}`], `ollie pub: cannot connect to ws://${address}/: ${net}`],
-    [
-      ["9p", "read", "event"],
-      "ollie 9p: cannot read the server's address from OLLIE_9P: Deno does not let this program read the " +
-      "environment variable OLLIE_9P: start it with --allow-env=OLLIE_9P",
-    ],
   ];
   for (const [args, said] of refusals) assert.equal(await refused(FILES, args), said);
 });
