@@ -157,7 +157,7 @@ Deno.test("zsh loads the completions from a file in its function path", async ()
 });
 
 /** A text with characters that are special in some shell, in each part of the table. */
-const HOSTILE = `it's "$(touch pwned)" \`touch pwned\` [a:b] \\ {c} $HOME %s * ; #`;
+const HOSTILE = `it's "$(touch pwned)" \`touch pwned\` [a:b] \\ {c} $HOME %s * ;#`;
 const hostile: DescribedCommand = {
   name: "try",
   summary: HOSTILE,
