@@ -1,6 +1,6 @@
 /**
- * Ollie: an event bus that a shell script, a mount and a browser can all use. A program publishes and subscribes with
- * this module, and {@linkcode openBus} is where it begins.
+ * Ollie: an event bus that a shell script, a mount and a browser can all use. To publish and subscribe from a program,
+ * start with {@linkcode openBus}.
  *
  * ```ts
  * import { openBus } from "@ollie/ollie";

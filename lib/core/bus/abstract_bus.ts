@@ -69,7 +69,7 @@ export abstract class AbstractBus implements Bus {
   readonly #durableSubscriptions = new Set<DurableSubscription>();
   readonly #workers = new JobWorkers(createReplier(this));
 
-  /** None by default. A bus with optional features overrides it. */
+  /** The optional features of the bus: none by default. A bus with optional features overrides it. */
   get capabilities(): Capabilities {
     return NO_CAPABILITIES;
   }
@@ -78,16 +78,16 @@ export abstract class AbstractBus implements Bus {
 
   abstract identity(): Promise<string>;
 
-  /** Cancels the subscriptions of `subscribeTo` and the workers, and releases what the backend holds. */
+  /** Cancels the subscriptions of `subscribeTo` and the workers, and releases the backend's resources. */
   protected abstract closeBackend(): Promise<void>;
 
   /**
    * Subscribes, without a cursor.
    *
-   * @param filters one or more, which have been checked
+   * @param filters at least one valid filter
    * @param options those of {@linkcode Bus.subscribe}, with times in the form of `formatTime`. The backend ignores
    * `cursor` and `ack`
-   * @param cursor where the subscriber keeps its position, if it does
+   * @param cursor where the subscriber stores its position, if it has a cursor
    */
   protected abstract subscribeTo(
     filters: readonly string[],
@@ -95,7 +95,10 @@ export abstract class AbstractBus implements Bus {
     cursor?: SubscribeOptions["cursor"],
   ): Subscription;
 
-  /** Resolves at once. A bus that depends on a server or on files overrides it. */
+  /**
+   * Checks that the bus is usable. By default, resolves at once; a bus that depends on a server or on files overrides
+   * it.
+   */
   ping(): Promise<void> {
     return Promise.resolve();
   }
@@ -131,7 +134,7 @@ export abstract class AbstractBus implements Bus {
     return durable;
   }
 
-  /** Throws. A bus with the capability `select` overrides it. */
+  /** Opens a selection. By default, throws; a bus with the capability `select` overrides it. */
   select(_options?: SubscribeOptions): Selection {
     throw new BusError(
       "unsupported",
@@ -164,8 +167,8 @@ export abstract class AbstractBus implements Bus {
   /**
    * Adds a worker to a work group. A bus without work groups need not override it.
    *
-   * @param group name of the group, which has been checked
-   * @param _filters filters that have been checked; `undefined` stands for those of the group
+   * @param group a valid group name
+   * @param _filters valid filters; `undefined` keeps the group's existing filters
    */
   protected workOn(group: string, _filters: readonly string[] | undefined, _options: WorkOptions): Jobs {
     throw new BusError("unsupported", `cannot work on the group ${group}: ${NO_WORK_GROUPS}`);

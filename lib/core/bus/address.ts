@@ -17,7 +17,7 @@ export function isPath(address: string): boolean {
 /**
  * Removes the secrets from the addresses in a text, so that it can be shown: logins, queries and fragments.
  *
- * @param text an address, or a text that may contain some. It may be from a client, and long
+ * @param text an address, or any text that contains addresses; it may be long and untrusted
  */
 export function redactSecrets(text: string): string {
   return text.replace(/\S+/g, (word) => {

@@ -12,23 +12,23 @@ import type { Bus } from "./bus.ts";
  * @typeParam Options options that are not in its addresses
  */
 export interface Backend<Options = object> {
-  /** The word that follows `ollie help`. */
+  /** The name of the backend, as in `ollie help NAME`. */
   readonly name: string;
-  /** Describes one of its buses in a few words, such as `a directory`. */
+  /** A few words that describe a bus of this backend, such as `a directory`. */
   readonly summary: string;
-  /** The formats of its addresses, the usual one first. Words in capitals are placeholders. */
+  /** The formats of the backend's addresses, the usual one first. Words in capitals are placeholders. */
   readonly addresses: readonly string[];
-  /** Matches its addresses, and texts that users write by mistake instead of one. */
+  /** Matches the backend's addresses, and texts that users write by mistake instead of one. */
   readonly pattern: RegExp;
-  /** Paragraphs for its help, with an empty line between them. */
+  /** Paragraphs for the backend's help, with an empty line between them. */
   readonly description: string;
   /** The runtimes that have the backend. `servers` stands for Deno, Node and Bun, and `all` adds browsers. */
   readonly runsOn: "Deno" | "servers" | "all";
   /** Whether several processes can open the same bus. */
   readonly isShared: boolean;
-  /** Its options on the command line, by their names in `Options`. */
+  /** The backend's command-line options, by their names in `Options`. */
   readonly options: { readonly [Name in keyof Options]?: BackendOption };
-  /** Commands, each with its effect. */
+  /** Example commands for the help, each with its effect. */
   readonly examples: readonly (readonly [command: string, effect: string])[];
 
   /**
@@ -43,7 +43,6 @@ export interface Backend<Options = object> {
    * Opens a bus. It does not connect or create anything yet.
    *
    * @param address an address that matches {@linkcode pattern}
-   * @param options options that are not in the address
    * @throws {BusError} If it is not an address of a bus.
    */
   open(address: string, options: Options): Promise<Bus>;
@@ -51,22 +50,22 @@ export interface Backend<Options = object> {
 
 /** An option of a backend on the command line. */
 export interface BackendOption {
-  /** Its long name there, without the dashes. */
+  /** The option's long name, without the dashes. */
   readonly flag: string;
   /**
-   * Placeholder of its value; none for a flag without one. If it is `FILE`, the value of the option is the text in the
-   * file. If it is `N`, the value is a number.
+   * Placeholder of the option's value; absent if it takes no value. If it is `FILE`, the value of the option is the
+   * text in the file. If it is `N`, the value is a number.
    */
   readonly value?: string;
-  /** Its effect, in one sentence. */
+  /** The option's help text, in one sentence. */
   readonly help: string;
   /** The environment variable that holds the value if the flag is not given. */
   readonly variable?: string;
   /** The flag for FROM of `ollie link`, if both FROM and TO are buses of this backend. */
   readonly fromFlag?: string;
-  /** Whether `ollie link` applies it to FROM as well as TO, even if both are buses of this backend. */
+  /** Whether `ollie link` applies the option to FROM as well as TO, even if both are buses of this backend. */
   readonly isForBoth?: boolean;
-  /** Describes the buses that have it, for an error. `@default {the first address of the backend}` */
+  /** Describes the buses that support the option, for an error. `@default {the first address of the backend}` */
   readonly needs?: string;
 }
 
@@ -78,8 +77,13 @@ export interface BusAccess {
   readonly sockets?: readonly string[];
   /** `HOST:PORT`, to listen at and to connect to. */
   readonly hosts?: readonly string[];
-  /** Whether it also connects to hosts that its servers announce at any time, such as the nodes of a cluster. */
+  /**
+   * Whether the process also connects to hosts that its servers announce at any time, such as the nodes of a cluster.
+   */
   readonly discoversHosts?: boolean;
-  /** Whether it uses a native library, which needs no permission once it is loaded, and cannot be used in a worker. */
+  /**
+   * Whether the process uses a native library, which needs no permission once it is loaded, and cannot be used in a
+   * worker.
+   */
   readonly isNative?: boolean;
 }

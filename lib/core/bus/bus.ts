@@ -1,5 +1,6 @@
 /**
- * The bus: where events are published and subscribed to. Each backend implements it, and each server takes one.
+ * The interface of a bus, to which programs publish events and subscribe. Each backend implements it, and each server
+ * takes one.
  *
  * @module
  */
@@ -13,7 +14,7 @@ import type { DelayedEvents } from "./delayed.ts";
 import type { CursorStore } from "./position/cursor_store.ts";
 import type { Position, StartPosition } from "./position/position.ts";
 
-/** Where events are published. */
+/** The publishing half of a bus. */
 export interface Publisher extends AsyncDisposable {
   /**
    * Publishes one event. When the promise resolves, the bus has the whole event. In a directory or a database,
@@ -39,11 +40,13 @@ export interface Publisher extends AsyncDisposable {
    */
   enqueue?(topic: string, payload: Uint8Array | string, options?: PublishOptions, series?: object): Promise<Published>;
 
-  /** Releases what the publisher holds. Published events stay. */
+  /** Releases the publisher's resources. Published events stay. */
   close(): Promise<void>;
 }
 
-/** Where events are published and subscribed to. To write a bus of your own, extend {@linkcode AbstractBus}. */
+/**
+ * A bus, to which programs publish events and subscribe. To write a bus of your own, extend {@linkcode AbstractBus}.
+ */
 export interface Bus extends Publisher {
   /**
    * The stored events by day and by name, if the backend can list them without their payloads. If it cannot, the 9P
@@ -98,7 +101,7 @@ export interface Bus extends Publisher {
    * `select`. A hub uses it to read only what its clients want. If the bus keeps events, a selection has positions. It
    * then also returns the live events of the bus's later subscriptions, so that it can take over their filters.
    *
-   * @param options The subscription always begins now.
+   * @param options no `from`: a selection always starts with live events
    * @throws {BusError} If the bus lacks the capability.
    */
   select(options?: Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable" | "onIdle">): Selection;
@@ -119,8 +122,8 @@ export interface Bus extends Publisher {
    * Returns the jobs of a work group, for a loop that answers each of them itself.
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
-   * @param filter the events of the group, 100 filters at most, the same for all its workers
-   * `@default those that the group has, and ">" if it is new`
+   * @param filter the events of the group, 100 filters at most, the same for all its workers `@default the group's
+   *   existing filters, or ">" for a new group`
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name is not one of a group, there are too many filters, or the bus has no work groups.
    */
@@ -159,7 +162,7 @@ export interface Bus extends Publisher {
    */
   ping(): Promise<void>;
 
-  /** Cancels every subscription of this object and releases what it holds. Published events stay. */
+  /** Cancels every subscription of this object and releases its resources. Published events stay. */
   close(): Promise<void>;
 }
 
@@ -177,8 +180,9 @@ export interface PublishOptions {
   /** Metadata of the payload, such as its `content-type`: {@linkcode BusEvent.headers}. */
   readonly headers?: EventHeaders;
   /**
-   * A work group runs its waiting jobs with the highest priority first: an integer from -100 to 100. It becomes the
-   * header `job-priority`. Unless it is 0 or the event is a copy, it needs the capability `priority`.
+   * Priority of the event as a job: an integer from -100 to 100. A work group runs its waiting jobs with the highest
+   * priority first. It becomes the header `job-priority`. Unless it is 0 or the event is a copy, it needs the
+   * capability `priority`.
    *
    * @default {0}
    */
@@ -189,7 +193,7 @@ export interface PublishOptions {
    */
   readonly time?: string;
   /**
-   * A key, which belongs to the event's topic. It must not be empty, and servers take 1000 characters at most.
+   * An idempotency key, scoped to the event's topic. It must not be empty, and servers take 1000 characters at most.
    *
    * Of the events with one topic and key, the first wins within the `deduplicationWindow`. Later calls return its id
    * and time, with `duplicate`. This needs the capability `deduplication`.
@@ -199,8 +203,8 @@ export interface PublishOptions {
    */
   readonly deduplicationId?: string;
   /**
-   * How long the bus remembers the `deduplicationId` at least. `"minutes"`: two minutes, unless the operator of a
-   * stream has set another time. `"days"`: four days, or until the event is removed; it needs the capability
+   * The minimum time for which the bus remembers the `deduplicationId`. `"minutes"`: two minutes, unless the operator
+   * of a stream has set another time. `"days"`: four days, or until the event is removed; it needs the capability
    * `longDeduplication`. Use the same window each time.
    *
    * @default {"minutes"}
@@ -231,16 +235,18 @@ export interface PublishOptions {
    */
   readonly timeZone?: string;
   /**
-   * Time to live in milliseconds, from when the event is due. After it, no subscriber or worker receives the event, and
-   * it causes no gap. The events that it has replaced stay replaced, and a job that still waits ends as `expired`. It
-   * sets the header `ttl-ms`, and needs the capability `expiry`.
+   * Time to live (TTL) in milliseconds, from when the event is due. After it, no subscriber or worker receives the
+   * event, and it causes no gap. The events that it has replaced stay replaced, and a job that still waits ends as
+   * `expired`. It sets the header `ttl-ms`, and needs the capability `expiry`.
    */
   readonly ttlMs?: number;
 }
 
-/** The place of an event among those of its publisher. */
+/** The identity of an idempotent producer, and the sequence number of one of its events. */
 export interface ProducerSequence {
-  /** A random name of the publisher, which lasts as long as its count. Servers take 1000 characters at most. */
+  /**
+   * A random id of the publisher, which must not outlive its sequence counter. Servers take 1000 characters at most.
+   */
   readonly id: string;
   /** The number of the event, from 0. A retry has the same number. */
   readonly sequence: number;
@@ -268,9 +274,12 @@ export interface Published {
 
 /** An event of a batch: the arguments of {@linkcode Publisher.publish}. */
 export interface BatchEvent {
-  /** Segments joined by `.`. */
+  /** The event's topic: segments joined by `.`. */
   readonly topic: string;
-  /** At most 10 MiB; a string is written as UTF-8. Bytes must not change until the batch has its results. */
+  /**
+   * The event's payload, at most 10 MiB; a string is written as UTF-8. Bytes must not change until the batch has its
+   * results.
+   */
   readonly payload: Uint8Array | string;
   /** Options of this event alone. */
   readonly options?: PublishOptions;
@@ -292,8 +301,8 @@ export type PublishResult = Published | Error;
 /** Options of a request. */
 export interface RequestOptions extends Pick<PublishOptions, "headers"> {
   /**
-   * Time until the answer must be there, in milliseconds. It includes the time to reach the bus. The request
-   * expires then. `@default {30_000}`
+   * Timeout for the answer, in milliseconds. It includes the time to reach the bus. The request expires then.
+   * `@default {30_000}`
    */
   readonly timeoutMs?: number;
   /** Ends the wait when it is aborted. */
@@ -439,16 +448,12 @@ export interface Selection extends Subscription {
    * deleted as often.
    *
    * @param filter a valid filter
-   * @returns resolves once each matching event published from then on is delivered or reported as a gap; `undefined` if
-   * that is so already
+   * @returns a promise that resolves once each matching event published from then on is delivered or reported as a gap;
+   *   `undefined` if that already holds
    * @throws {BusError} If the server of the bus refuses the filter. It still has to be deleted.
    */
   add(filter: string): Promise<void> | undefined;
 
-  /**
-   * Deletes a filter. Its events may still come for a while.
-   *
-   * @param filter an added filter
-   */
+  /** Deletes a filter. Its events may still come for a while. */
   delete(filter: string): void;
 }

@@ -8,7 +8,7 @@ import type { BackendOption } from "./backend.ts";
 /** The variable with the default of `--ca`. `ollie work` sets it for its commands. */
 export const CA_VARIABLE = "OLLIE_CA";
 
-/** The option on the command line. */
+/** The command-line option `--ca`. */
 export const CA_OPTION = {
   flag: "ca",
   value: "FILE",

@@ -26,7 +26,7 @@ export interface Capabilities {
   readonly backdating: boolean;
   /** Whether events keep the header `published-by`, in which a server names the token of their publisher. */
   readonly publishedBy: boolean;
-  /** Whether `publish` takes a `deduplicationId`. That of a schedule needs only `scheduling`. */
+  /** Whether `publish` takes a `deduplicationId`. The `deduplicationId` of a schedule needs only `scheduling`. */
   readonly deduplication: boolean;
   /** Whether `publish` takes `deduplicationWindow: "days"`. */
   readonly longDeduplication: boolean;

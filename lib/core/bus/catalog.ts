@@ -12,7 +12,7 @@ import type { BusEvent, EventHead } from "../event/event.ts";
 export interface CatalogEntry extends EventHead {
   /** The name of the event as a file: unique on its bus, with the time first. */
   readonly name: string;
-  /** Size of its payload. */
+  /** Size of the payload in bytes. */
   readonly bytes: number;
 }
 
@@ -59,7 +59,7 @@ export interface EventCatalog {
   /**
    * Finds an event.
    *
-   * @param name its {@linkcode CatalogEntry.name}
+   * @param name the event's {@linkcode CatalogEntry.name}
    * @returns `undefined` if there is none
    */
   find(name: string): Promise<CatalogEntry | undefined>;

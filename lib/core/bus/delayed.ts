@@ -9,7 +9,10 @@ import { createIncreasingClock, systemClock } from "../../platform/time/clock.ts
 import type { EventHead, EventParts } from "../event/event.ts";
 import { PUBLISHED_BY } from "../event/headers.ts";
 
-/** An event that waits. Its `time` is when it is due next. The published event gets another id and time. */
+/**
+ * A delayed or recurring event that is not due yet. Its `time` is when it is due next. The published event gets another
+ * id and time.
+ */
 export interface DelayedEvent extends EventHead {
   /** The cron expression, if the event recurs. Its id then stays the same from one occurrence to the next. */
   readonly cron?: string;
@@ -17,7 +20,7 @@ export interface DelayedEvent extends EventHead {
   readonly timeZone?: string;
 }
 
-/** A delayed event with the facts that a bus knows only by reading it. */
+/** A delayed event with the author and the size, which a bus knows only after reading the event. */
 export interface AuthoredEvent extends DelayedEvent {
   /** The name of the token that has scheduled it, if one has. */
   readonly author?: string;
@@ -27,7 +30,7 @@ export interface AuthoredEvent extends DelayedEvent {
 
 const listings = new WeakMap<DelayedEvents, FairSingleFlight>();
 
-/** Lists the delayed events of a bus, and reads each for its author. Callers that wait at the same time share that. */
+/** Lists the delayed events of a bus, and reads each for its author. Concurrent callers share one listing. */
 export async function listWithAuthors(
   { later, capabilities }: { readonly later?: DelayedEvents; readonly capabilities: { readonly publishedBy: boolean } },
 ): Promise<readonly AuthoredEvent[]> {
@@ -54,14 +57,14 @@ export function formatDelayedJson({ id, time, topic, cron, timeZone: tz, author 
 /** The delayed events of a bus that have not been published yet, and its recurring events. */
 export interface DelayedEvents {
   /**
-   * Lists them in the order in which they are due.
+   * Lists the delayed and recurring events in the order in which they are due.
    *
    * @throws {BusError} If they cannot be read.
    */
   list(): Promise<readonly DelayedEvent[]>;
 
   /**
-   * Reads one of them with its payload and its headers. Its `time` is when it is due next.
+   * Reads a delayed event with its payload and its headers. Its `time` is when it is due next.
    *
    * @param id the id that `publish` has returned
    * @returns `undefined` if there is none with this id
@@ -70,7 +73,8 @@ export interface DelayedEvents {
   read(id: string): Promise<EventParts | undefined>;
 
   /**
-   * Cancels one of them. Once that has succeeded, no further occurrence of a recurring event is published.
+   * Cancels a delayed or recurring event. Once that has succeeded, no further occurrence of a recurring event is
+   * published.
    *
    * @param id the id that `publish` has returned
    * @returns `false` if there is none with this id: it may have been published, or cancelled before
@@ -91,7 +95,9 @@ export interface DelayedEvents {
 // that begins with the time when the id was made. So sorted ids are in the order in which the events are due. Events
 // that are due at the same time are in the order in which programs delayed them.
 
-/** The comma replaces the point of the time, which would end a part of a NATS subject. */
+/**
+ * The id of a delayed event. A comma replaces the point of the time, since a dot would end a part of a NATS subject.
+ */
 const DELAYED_ID_PATTERN = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d),(\d{9}Z)-[0-9a-z]+$/;
 
 const clock = /* @__PURE__ */ createIncreasingClock(systemClock);

@@ -10,7 +10,7 @@ import type { Bus } from "./bus.ts";
 
 /** Opens the buses of one backend. */
 export interface Driver<Options> {
-  /** The module of the subpath replaces this function. */
+  /** Opens a bus. Importing the backend's subpath replaces this function. */
   open: (address: string, options: Options) => Bus | Promise<Bus>;
 }
 

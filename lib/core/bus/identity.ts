@@ -29,20 +29,12 @@ export async function deriveIdentity(name: string): Promise<string> {
   return encodeHex(new Uint8Array(hash, 0, IDENTITY_BYTES));
 }
 
-/**
- * Whether a value is an identity.
- *
- * @param value any value, such as one from another process
- */
+/** Whether a value is an identity. */
 export function isIdentity(value: unknown): value is string {
   return typeof value === "string" && IDENTITY_PATTERN.test(value);
 }
 
-/**
- * Whether a value is a list of buses that an event can have been on.
- *
- * @param value any value, such as one from another process
- */
+/** Whether a value is a list of buses that an event can have been on. */
 export function isVia(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.length > 0 && value.length <= MAX_HOPS && value.every(isIdentity);
 }

@@ -29,7 +29,7 @@ const ANSWER_GRACE_MS = 60_000;
 /** Maximum characters of the reason in {@linkcode REPLY_ERROR}. */
 const MAX_REASON_LENGTH = 1000;
 
-/** A request has failed: there was no answer in time, or the answer is an error. */
+/** The error of a failed request: there was no answer in time, or the answer is an error. */
 export class RequestError extends BusError {
   /** `"RequestError"`. */
   override name = "RequestError";
@@ -37,9 +37,8 @@ export class RequestError extends BusError {
   readonly isTimeout: boolean;
 
   /**
-   * Makes an error.
+   * Creates the error of a failed request.
    *
-   * @param message a sentence
    * @param isTimeout whether there was no answer in time
    */
   constructor(message: string, isTimeout = false) {
@@ -61,7 +60,6 @@ interface Requester<Topic, Payload, Answer> extends Pick<Bus, "inbox"> {
 /**
  * Publishes a request and waits for its first answer. {@linkcode Bus.request} calls it.
  *
- * @returns the answer
  * @throws {RequestError} If no answer comes in time, or the answer is an error.
  */
 export async function request<Topic, Payload, Answer extends Pick<EventParts, "headers">>(
@@ -120,8 +118,7 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
  *
  * @param bus the bus or the `Spoke` that has received the request
  * @param event the request; an event without a valid {@linkcode REPLY_TO} that begins with `reply.` gets no answer
- * @param payload the answer
- * @param error why there is none, if the request has failed
+ * @param error the reason for the failure, if the request has failed
  * @returns whether the event asked for an answer
  * @throws {BusError} If the bus did not take the answer.
  *

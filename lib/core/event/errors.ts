@@ -7,7 +7,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import type { EventHead, EventKey } from "./event.ts";
 import { MAX_PAYLOAD_BYTES } from "./limits.ts";
 
-/** A subscription cannot read one event. It continues with the next one. */
+/** The error for an event that a subscription cannot read. The subscription continues with the next event. */
 export class UnreadableEventError extends BusError {
   /** `"UnreadableEventError"`. */
   override name = "UnreadableEventError";
@@ -15,10 +15,9 @@ export class UnreadableEventError extends BusError {
   readonly event: EventHead | undefined;
 
   /**
-   * Makes the error of one event.
+   * Creates the error for an unreadable event.
    *
-   * @param message a sentence that names the event and the reason
-   * @param options the event, if it is known, and what was thrown
+   * @param options the event, if it is known, and the cause
    */
   constructor(message: string, options: ErrorOptions & { readonly event?: EventHead } = {}) {
     super("unreadable", message, options);
@@ -27,21 +26,21 @@ export class UnreadableEventError extends BusError {
 }
 
 /**
- * The payload of one event is longer than 10 MiB, the limit on every bus. `ollie sub -f raw` prints it from its file.
+ * The error for an event whose payload is longer than 10 MiB, the limit on every bus. `ollie sub -f raw` prints it from
+ * its file.
  */
 export class OversizedEventError extends UnreadableEventError {
   /** `"OversizedEventError"`. */
   override name = "OversizedEventError";
   /** The event. */
   override readonly event: EventHead;
-  /** Size of its payload in bytes. */
+  /** Size of the event's payload in bytes. */
   readonly bytes: number;
 
   /**
-   * Makes the error of one event.
+   * Creates the error for an oversized event.
    *
-   * @param busName the bus, for the message
-   * @param bytes size of its payload
+   * @param bytes size of the event's payload
    */
   constructor(busName: string, event: EventHead, bytes: number) {
     super(
@@ -55,8 +54,8 @@ export class OversizedEventError extends UnreadableEventError {
 }
 
 /**
- * Events that a subscriber should have received were removed before it read them. The subscription reports the gap in
- * their place and continues after it.
+ * The error for a gap: events that a subscriber should have received were removed before it read them. The subscription
+ * reports the gap in their place and continues after it.
  */
 export class GapError extends BusError {
   /** `"GapError"`. */
@@ -69,7 +68,7 @@ export class GapError extends BusError {
   readonly topics: readonly string[] | undefined;
 
   /**
-   * Makes the error of one gap.
+   * Creates the error for a gap.
    *
    * @param busName the bus, with which the message begins
    * @param gap the event before the gap, the last removed one, and the topics

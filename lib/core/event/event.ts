@@ -11,15 +11,15 @@ import { isInFuture } from "../../platform/time/clock.ts";
 /** The parts of an event. */
 export interface EventParts {
   /**
-   * Unique within its bus and otherwise opaque. To subscribe with `{ from: { after: id } }` is to resume after this
-   * event.
+   * The event's id, which is unique within its bus and otherwise opaque. To subscribe with `{ from: { after: id } }` is
+   * to resume after this event.
    */
   readonly id: string;
   /** Time of publication: ISO 8601, UTC, nanoseconds, such as `2026-05-08T12:34:56.123456789Z`. */
   readonly time: string;
   /** If the event is a copy to which its bus gave a new date: the time of the original. */
   readonly originalTime?: string;
-  /** Segments joined by `.`, such as `session.abc123.state`. */
+  /** The event's topic: segments joined by `.`, such as `session.abc123.state`. */
   readonly topic: string;
   /** The bytes that were published. */
   readonly payload: Uint8Array;
@@ -60,7 +60,7 @@ export class BusEvent implements EventParts {
   declare readonly headers?: EventHeaders;
   declare readonly deadline?: number;
 
-  /** Makes an event, as a bus of your own delivers it. */
+  /** Creates an event. A custom backend calls this to deliver one. */
   constructor({ id, time, originalTime, topic, payload, via, headers, deadline }: EventParts) {
     this.id = id;
     this.time = time;
@@ -108,7 +108,7 @@ export class BusEvent implements EventParts {
    * Records that the event has been handled, where its subscription has a {@linkcode SubscribeOptions.cursor}. Without
    * a cursor there is nothing to record.
    *
-   * @returns once the cursor has it
+   * @returns a promise that resolves once the cursor has stored the position
    * @throws {BusError} If the cursor cannot be written, or the subscription has been cancelled.
    */
   ack(): Promise<void> {
@@ -144,7 +144,7 @@ export type EventHeaders = Readonly<Record<string, string>>;
 
 /** The payload and the headers of an event that is to be published. */
 export interface EventContent {
-  /** A string is written as UTF-8. */
+  /** The payload; a string is written as UTF-8. */
   readonly payload: Uint8Array | string;
   readonly headers?: EventHeaders;
 }
@@ -214,7 +214,10 @@ function tryParseJson(text: string): { readonly value: unknown } | undefined {
 /** The `content-type` that marks a text. It is the one that `fetch` sends with a string. */
 export const TEXT_MARK = "text/plain;charset=UTF-8";
 
-/** Returns the headers to publish a value with. Only a string that looks like JSON and has no type adds the mark. */
+/**
+ * Returns the headers to publish a value with. Adds {@linkcode TEXT_MARK} only for a string that looks like JSON and
+ * has no `content-type`.
+ */
 export function markText(value: unknown, headers?: EventHeaders): EventHeaders | undefined {
   return !headers?.["content-type"] && needsTextMark(value) ? { ...headers, "content-type": TEXT_MARK } : headers;
 }
@@ -224,14 +227,17 @@ export function needsTextMark(value: unknown): value is string {
   return typeof value === "string" && looksLikeJson(value) && value.isWellFormed();
 }
 
-/** Returns the headers other than the mark; `undefined` if there are none. */
+/** Returns the headers without {@linkcode TEXT_MARK}; `undefined` if no others remain. */
 export function removeTextMark(headers: EventHeaders | undefined): EventHeaders | undefined {
   if (headers?.["content-type"] !== TEXT_MARK) return headers;
   const { "content-type": _mark, ...others } = headers;
   return Object.keys(others).length === 0 ? undefined : others;
 }
 
-/** Replaces the mark with JSON's quotes for a bus without headers, so that its subscribers get the same value. */
+/**
+ * Replaces {@linkcode TEXT_MARK} with JSON's quotes for a bus without headers, so that its subscribers get the same
+ * value.
+ */
 export function adaptTextMark(content: EventContent, capabilities: { readonly headers: boolean }): EventContent {
   const { payload, headers } = content;
   if (capabilities.headers || headers?.["content-type"] !== TEXT_MARK) return content;

@@ -14,9 +14,9 @@ export const MAX_HEADER_CHARACTERS = 8192;
 /** The header in which a server names the token that published an event. NATS reserves names with `ollie-`. */
 export const PUBLISHED_BY = "published-by";
 
-/** A name: a token of RFC 9110, section 5.6.2, in lower case. */
+/** Matches a header name: a token of RFC 9110, section 5.6.2, in lower case. */
 const NAME_PATTERN = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;
-/** A value without control characters, and without white space at its ends. */
+/** Matches a header value: no control characters, and no white space at its ends. */
 // deno-lint-ignore no-control-regex
 const VALUE_PATTERN = /^(?![ ])[^\0-\x1f\x7f]*(?<![ ])$/;
 
@@ -24,8 +24,8 @@ const VALUE_PATTERN = /^(?![ ])[^\0-\x1f\x7f]*(?<![ ])$/;
  * Checks the headers of an event that is to be published.
  *
  * @param topic the event's topic, for the error
- * @param headers text by names, whose case does not matter
- * @returns the same with names in lower case; `undefined` if there are none
+ * @param headers values by case-insensitive name
+ * @returns the headers with names in lower case; `undefined` if there are none
  * @throws {RefusedEventError} If a name or a value cannot be sent, or they are too long.
  */
 export function normalizeHeaders(topic: string, headers: EventHeaders | undefined): EventHeaders | undefined {
@@ -41,11 +41,7 @@ export function normalizeHeaders(topic: string, headers: EventHeaders | undefine
   return normalized;
 }
 
-/**
- * Whether a value can be the headers of an event.
- *
- * @param value any value, such as one from another process
- */
+/** Whether a value can be the headers of an event. */
 export function isHeaders(value: unknown): value is EventHeaders {
   return typeof value === "object" && value !== null && !Array.isArray(value) &&
     findViolation(value as Readonly<Record<string, unknown>>) === undefined;
@@ -131,7 +127,7 @@ export function isExpired(event: DatedEvent): boolean {
 
 // The priority of an event's jobs. It is a header, so delayed events and copies keep it.
 
-/** The header. Browsers and ntfy each have their own meaning for `priority`. */
+/** The header with a job's priority. It is not `priority`, for which browsers and ntfy each have their own meaning. */
 export const PRIORITY_HEADER = "job-priority";
 
 /** The highest priority, and the negative of the lowest. A claim may visit each priority that has retries. */

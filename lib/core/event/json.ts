@@ -44,7 +44,6 @@ export type PayloadEncoding = typeof PAYLOAD_ENCODINGS[number];
  * characters are escaped. If `parseEventLine` could not restore each byte of the payload from that, the line also has
  * `"payload_base64"`.
  *
- * @param encoding It applies to the payload. `@default {"auto"}`
  * @returns the line, without a newline
  */
 export function encodeEventJson(event: BusEvent, encoding?: PayloadEncoding): Uint8Array {
@@ -71,8 +70,6 @@ function encodeEnvelope({ id, time, topic, headers, originalTime }: BusEvent, me
 /**
  * Encodes JSON as UTF-8 and escapes the characters that control a terminal. They only occur in strings. Half of a
  * surrogate pair becomes U+FFFD.
- *
- * @param text any JSON text
  */
 export function encodeTerminalSafeJson(text: string): Uint8Array {
   const json = replaceLoneSurrogates(text);
@@ -134,8 +131,6 @@ function isLosslessAsJsonLine(text: string): boolean {
 /**
  * Removes the newlines of a JSON text. Parsing and writing it again could change it: 12345678901234567890 does not fit
  * a double.
- *
- * @param json any JSON text
  */
 export function toSingleLineJson(json: string): string {
   // In JSON, a newline only occurs between tokens, where a space means the same. `includes` is the faster search.

@@ -39,7 +39,6 @@ export function toPayloadBytes(topic: string, payload: Uint8Array | string): Uin
  * Converts a payload to bytes, for a bus with the length limit.
  *
  * @param topic the event's topic, for the error
- * @param payload See {@linkcode toPayloadBytes}.
  * @throws {TypeError} If it is neither a string nor a `Uint8Array`.
  * @throws {RefusedEventError} If it is longer than {@linkcode MAX_PAYLOAD_BYTES}, or not well-formed Unicode.
  */

@@ -24,7 +24,7 @@ const ESCAPES: Readonly<Record<Terminator, readonly (readonly [byte: number, let
  * Formats an event as `topic payload`. The topic is one word. A newline at the end of the payload is dropped, and
  * {@linkcode escapeTerminators} keeps the rest together.
  *
- * @param terminator what the caller writes after it
+ * @param terminator the terminator that the caller appends
  * @returns the text, without a terminator
  */
 export function formatEventText({ topic, payload }: BusEvent, terminator: Terminator = "line"): Uint8Array {
@@ -37,7 +37,6 @@ export function formatEventText({ topic, payload }: BusEvent, terminator: Termin
  * of a topic that its publisher may not use. Backslashes stay, so only JSON distinguishes an escape from the same two
  * bytes.
  *
- * @param terminator what ends each event
  * @returns the same array if it needs no escape
  */
 export function escapeTerminators(bytes: Uint8Array, terminator: Terminator): Uint8Array {

@@ -6,7 +6,7 @@
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 
-/** A topic was refused. The message names the topic and the rule that it breaks. */
+/** The error for an invalid topic. The message names the topic and the rule that it breaks. */
 export class TopicError extends Error {
   /** `"TopicError"`. */
   override name = "TopicError";
@@ -144,7 +144,7 @@ export function percentEncode(character: string): string {
 /** Matches a topic or a filter for one client alone, `direct:NAME`. Its group is the name, with any dots. */
 export const DIRECT_TOPIC = /^direct:(.+)/s;
 
-/** Begins the topics of answers. A publisher must not be able to make a worker publish under any other. */
+/** The prefix of reply topics. A publisher must not be able to make a worker publish on any other topic. */
 export const REPLY_PREFIX = "reply.";
 
 // Converts between a topic and the `type` and `id` by which applications name an event.
@@ -174,7 +174,10 @@ export interface TypeAndId {
 /** Matches an id with white space or a control character, or one that would make a wildcard or an empty segment. */
 // deno-lint-ignore no-control-regex
 const UNSAFE_ID_PATTERN = /[\s\0-\x1f\x7f-\x9f]|(?:(?:^|[.:])\*|\.>?)(?:\.|$)/;
-/** The characters that are encoded in such an id. A dot is among them only if it could begin a forbidden segment. */
+/**
+ * The characters that are percent-encoded in an id that needs encoding. A dot is among them only if it could begin a
+ * forbidden segment.
+ */
 // deno-lint-ignore no-control-regex
 const ESCAPED_CHARACTERS = /[\s\0-\x1f\x7f-\x9f*%]|\.(?=[.>]|$)/g;
 
@@ -237,7 +240,7 @@ export function eventNameToTopic(eventName: string): string {
   return id === "" ? type : `${type}:${needsEncoding(id) ? id.replace(ESCAPED_CHARACTERS, percentEncode) : id}`;
 }
 
-/** An id that looks like the encoding of another id is encoded, too. */
+/** Whether an id must be encoded. That includes an id that looks like the encoding of another id. */
 function needsEncoding(id: string): boolean {
   return UNSAFE_ID_PATTERN.test(id) || decodeId(id) !== undefined;
 }

@@ -45,7 +45,7 @@ const WILDCARD = /(?<=^|\.|[^.]:)\*(?=\.|$)/g;
  * Checks a filter, as a bus does. It must not have an empty segment, or `>` as a segment that is not the last one. If
  * it has several wildcards `*`, it may have 12 parts, which dots and colons separate.
  *
- * @param filter For example, `session.*.agent.>`.
+ * @param filter a filter such as `session.*.agent.>`
  * @throws {FilterError} If the filter is invalid. The message names the mistake.
  *
  * @example
@@ -156,8 +156,8 @@ function matchPatterns(patterns: readonly string[], segments: readonly string[],
 /**
  * Compiles a filter into a test for topics.
  *
- * @param filter For example, `message.sent:*` or `session.>`.
- * @returns whether a topic matches
+ * @param filter a filter such as `message.sent:*` or `session.>`
+ * @returns a function that returns whether a topic matches
  * @throws {FilterError} If the filter is invalid.
  *
  * @example
@@ -185,8 +185,7 @@ const MAX_LINEAR_FILTERS = 8;
 /**
  * Compiles several filters into one test for topics.
  *
- * @param filters any number
- * @returns whether a topic matches one of them
+ * @returns a function that returns whether a topic matches any of the filters
  * @throws {FilterError} If one of them is invalid.
  */
 export function compileFilters(filters: readonly string[]): (topic: string) => boolean {
@@ -214,8 +213,8 @@ function buildTree(filters: readonly string[]): FilterTree<true> {
  * Whether `wide` matches every topic that `narrow` matches. A client that may receive the events of `wide` may then
  * receive those of `narrow`.
  *
- * @param wide For example, `session.>`.
- * @param narrow For example, `session.*.state`.
+ * @param wide a filter such as `session.>`
+ * @param narrow a filter such as `session.*.state`
  * @throws {FilterError} If one of them is invalid.
  *
  * @example

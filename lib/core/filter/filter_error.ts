@@ -1,10 +1,11 @@
 /**
- * The error of filters. It has its own module, so that `ollie pub` can report errors without loading the filters.
+ * The error class for invalid filters. It has its own module, so that `ollie pub` can report errors without loading the
+ * filters.
  *
  * @module
  */
 
-/** A filter is invalid. The message names the filter and the remedy. */
+/** The error for an invalid filter. The message names the filter and the remedy. */
 export class FilterError extends Error {
   /** `"FilterError"`. */
   override name = "FilterError";

@@ -23,7 +23,7 @@ export class SubscriptionIndex<Subscriber> {
   }
 
   /**
-   * Subscribes.
+   * Adds a filter of a subscriber.
    *
    * @throws {FilterError} If it is not a filter.
    */
@@ -39,7 +39,7 @@ export class SubscriptionIndex<Subscriber> {
     }
   }
 
-  /** Unsubscribes. Returns whether the subscriber had the filter. */
+  /** Removes a filter of a subscriber. Returns whether the subscriber had the filter. */
   delete(filter: string, subscriber: Subscriber): boolean {
     if (!isLiteral(filter)) {
       this.#clearCache();
@@ -55,7 +55,7 @@ export class SubscriptionIndex<Subscriber> {
   /**
    * Finds the subscribers of a topic.
    *
-   * @returns each once; the same array as long as nothing changes
+   * @returns each subscriber once; the same array as long as nothing changes
    */
   match(topic: string): readonly Subscriber[] {
     const cached = this.#matchCache.get(topic);
@@ -91,7 +91,7 @@ export const MAX_COMPARED_FILTERS = 64;
  * @typeParam Reader the type of a reader
  */
 export class SharedReaders<Reader> implements Iterable<Reader> {
-  /** The filters of all events that they share. */
+  /** The filters of the events that the readers share. */
   readonly filters: readonly string[];
   readonly #readers = new Set<Reader>();
   readonly #readersByFilter = new FilterTree<Reader>();

@@ -24,7 +24,7 @@ import { Transfers } from "./transfers.ts";
 export interface LinkEnd {
   /** The bus. */
   readonly bus: Bus;
-  /** Its name in errors and in the log, such as its address. */
+  /** The name of the bus in errors and in the log, such as its address. */
   readonly name: string;
   /**
    * Whether the bus exists. A link needs the identity of its source, but asking a directory or a database for its
@@ -78,8 +78,7 @@ const DRAIN_TIMEOUT_MS = 5000;
  * does not close the buses.
  *
  * @param from the bus to read, or that bus with a name for messages
- * @param to the bus to publish on, likewise
- * @param options which events to copy, and from where on
+ * @param to the bus to publish on, or that bus with a name for messages
  * @returns a promise of the link, which resolves once no event published on `from` can be missed
  * @throws {BusError} If both are the same bus, or `from` cannot be subscribed to.
  *
@@ -127,8 +126,8 @@ function toLinkEnd(end: Bus | LinkEnd, name: string): LinkEnd {
 }
 
 /**
- * Whether both are the same bus. To ask a bus for its identity would create the bus. But `link` must not create the
- * source: that is left to its first event.
+ * Whether the source and the target are the same bus. Asking a bus for its identity creates the bus, but `link` must
+ * not create the source: that is left to its first event.
  */
 async function isSameBus(source: LinkEnd, target: LinkEnd): Promise<boolean> {
   if (source.exists?.() === false) {
@@ -264,7 +263,6 @@ async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, chec
  * there are a hundred thousand. By this id, the bus recognizes the second copy.
  *
  * @param event the event, which may be a copy itself
- * @param source the identity of the bus that it was read from
  */
 function deriveDeduplicationId({ time, originalTime = time, payload, via }: BusEvent, source: string): string {
   const [origin = source] = via ?? [];

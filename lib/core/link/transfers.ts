@@ -47,7 +47,7 @@ interface Transfer {
 /** The events in flight. */
 export class Transfers {
   readonly #options: TransfersOptions;
-  /** In order. There are few enough for an array. */
+  /** The events in flight, in order. There are few enough for an array. */
   readonly #transfers: Transfer[] = [];
   #inFlightBytes = 0;
   /** Number of publish calls that have not settled. */
@@ -76,7 +76,9 @@ export class Transfers {
     while (!this.#options.signal.aborted && !this.#isClosed && !this.#hasCapacity) await this.#changed.promise;
   }
 
-  /** An event that exceeds the limit by itself has room when no other is in flight. */
+  /**
+   * Whether one more event may be in flight. An event that exceeds the limit by itself fits when no other is in flight.
+   */
   get #hasCapacity(): boolean {
     return this.#transfers.length === 0 ||
       (this.#transfers.length < MAX_IN_FLIGHT_EVENTS && this.#inFlightBytes < MAX_IN_FLIGHT_BYTES);

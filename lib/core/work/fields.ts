@@ -26,7 +26,7 @@ export interface Fields {
 interface Syntax<Value> {
   /** Describes the valid texts, for an error. */
   readonly expected: string;
-  /** Returns `undefined` for an invalid text. */
+  /** Parses a text; returns `undefined` if it is invalid. */
   parse(text: string): Value | undefined;
   format(value: Value): string;
 }

@@ -18,7 +18,10 @@ export type JobAnswer =
   | { readonly type: "fail"; readonly reason?: string }
   /** The worker has not tried, or could not. The attempt does not count. */
   | { readonly type: "release"; readonly delayMs?: number; readonly reason?: string }
-  /** As `retry`, but the attempt may still run. So the job also waits for the worker's `graceMs`. */
+  /**
+   * The attempt has failed, as with `retry`, but its code may still run. So the job also waits for the worker's
+   * `graceMs`.
+   */
   | { readonly type: "abandon"; readonly reason?: string }
   /**
    * The attempt continues under a {@linkcode JobLease}, which the bus stores. The lease outlives this worker and its
@@ -29,13 +32,13 @@ export type JobAnswer =
 /** An answer that ends the attempt. */
 export type JobOutcome = Exclude<JobAnswer, { readonly type: "lease" }>;
 
-/** The right to act on a job that belongs to no process. */
+/** A lease on a running job. It belongs to no process, so any holder of its secret can act on the job. */
 export interface JobLease {
   /** Id of the job's event. */
   readonly id: string;
   /** Topic of the job's event. */
   readonly topic: string;
-  /** The random text that the answer `lease` has named. */
+  /** The random secret from the answer `lease`. */
   readonly secret: string;
 }
 
@@ -58,8 +61,8 @@ export type JobAction =
 export type LeaseAction = Exclude<JobAction, { readonly type: "abandon" | "lease" }>;
 
 /**
- * The result of an action. A `cancelled` job is still the worker's, which should stop it and then answer. A `lost` one
- * is not, and the action has had no effect.
+ * The result of an action. After `cancelled`, the worker still holds the job, and should stop it and then answer. After
+ * `lost`, it no longer does, and the action has had no effect.
  */
 export type SettleResult = "ok" | "cancelled" | "lost";
 
@@ -68,7 +71,7 @@ export function isAnswer<Action extends JobAction>(action: Action): action is Ac
   return action.type !== "extend" && action.type !== "log";
 }
 
-/** Maximum characters of output that an attempt keeps. These are the last ones. */
+/** Maximum characters of output that an attempt keeps; earlier output is dropped. */
 export const MAX_OUTPUT_LENGTH = 65_536;
 
 /** Time for which a job collects output before it passes it to its group, in milliseconds. */
@@ -97,16 +100,16 @@ export class JobCancelledError extends BusError {
   override name = "JobCancelledError";
 
   /**
-   * Makes the reason for one job.
+   * Creates the abort reason for a cancelled job.
    *
-   * @param id id of its event
+   * @param id id of the job's event
    */
   constructor(id: string) {
     super("closed", `the job ${JSON.stringify(id)} was cancelled`);
   }
 }
 
-/** Whether a job is not its worker's any more. A cancelled job still is, until the worker answers. */
+/** Whether a worker has lost a job. It keeps a cancelled job until it answers. */
 export function isLost({ signal }: Pick<Job, "signal">): boolean {
   return signal.aborted && !(signal.reason instanceof JobCancelledError);
 }
@@ -138,7 +141,7 @@ export interface JobOwner {
   readonly signal: AbortSignal;
   /** Records an answer. Rejects if the group could not record it. */
   answer(answer: JobAnswer): Promise<void>;
-  /** Keeps the job for longer, where a worker has a limited time. */
+  /** Restarts the acknowledgement timeout, on a backend that has one. */
   extend(): Promise<void>;
   /**
    * Records more output. Calls of this and of `answer` take effect in their order, although the caller does not wait
@@ -172,11 +175,7 @@ export class Job extends BusEvent {
   /** Set while a log flush is scheduled or in flight. */
   #logTimer: Timer | undefined;
 
-  /**
-   * Makes a job, as a bus of your own delivers it.
-   *
-   * @param owner the group that it belongs to
-   */
+  /** Creates a job. A custom backend calls this to deliver one. */
   constructor(event: EventParts, owner: JobOwner) {
     super(event);
     this.#owner = owner;
@@ -209,7 +208,7 @@ export class Job extends BusEvent {
   /**
    * Records that the event has been handled. No worker of the group receives it again.
    *
-   * @returns once the group has recorded it
+   * @returns a promise that resolves once the group has recorded the acknowledgement
    * @throws {BusError} If the job has had another answer, or is not this worker's any more.
    */
   override ack(): Promise<void> {
@@ -229,7 +228,7 @@ export class Job extends BusEvent {
   /**
    * Records that no attempt can succeed. The job is dead: it waits for an operator, who can retry or drop it.
    *
-   * @param reason why, for the operator, who sees the last 4000 characters
+   * @param reason an explanation for the operator, who sees its last 4000 characters
    * @throws {BusError} as {@linkcode Job.ack} does
    */
   fail(reason?: string): Promise<void> {
@@ -249,7 +248,7 @@ export class Job extends BusEvent {
    * Adds text to the output of this attempt, which `ollie jobs logs` prints. The group keeps the last 65,536
    * characters. NATS keeps none, and no group keeps text that follows the answer.
    *
-   * @param text the text, with its own newlines
+   * @param text the text to append; no newline is added
    */
   log(text: string): void {
     this.#addOutput({ text, skipped: 0 });
@@ -258,7 +257,7 @@ export class Job extends BusEvent {
   /**
    * Performs an action that is given as a value, as a server receives it from its client.
    *
-   * @returns once the group has recorded it; for `log`, at once
+   * @returns a promise that resolves once the group has recorded the action; for `log`, at once
    * @throws {BusError} as {@linkcode Job.ack} does
    */
   perform(action: JobAction): Promise<void> {
@@ -293,7 +292,7 @@ export class Job extends BusEvent {
   }
 
   /**
-   * Keeps the job for longer. NATS redelivers a job when its ack wait expires. A worker in a
+   * Restarts the job's acknowledgement timeout. NATS redelivers a job when its ack wait expires. A worker in a
    * directory or a database keeps its jobs for as long as its process lives.
    *
    * @throws {BusError} If the job is not this worker's any more.

@@ -49,7 +49,6 @@ export function toLeaseStatus(since: number, expires: number, leaseMs: number): 
  * Checks that a worker names the same filters as its group.
  *
  * @param requested filters that the worker names; `undefined` stands for those of the group
- * @param existing filters of the group
  * @throws {BusError} If they differ. The order does not matter.
  */
 export function checkGroupFilters(
@@ -79,11 +78,7 @@ export function createMissingGroupError(group: string): BusError {
   return new BusError("not-found", `there is no work group ${JSON.stringify(group)} on this bus; a worker creates it`);
 }
 
-/**
- * Returns the error for a group that cannot be deleted.
- *
- * @param workers number of its workers
- */
+/** Returns the error for a group that cannot be deleted. */
 export function createGroupInUseError(group: string, workers: number): BusError {
   return new BusError("conflict", `cannot delete the work group ${group}: it has ${workers} workers; stop them first`);
 }

@@ -13,9 +13,9 @@ export const MAX_WORKER_NAME_LENGTH = 1000;
 /** Default number of finished jobs that a group remembers with their attempts. */
 export const DEFAULT_JOB_HISTORY = 1000;
 
-/** A limit on the attempts that begin. */
+/** A rate limit on the attempts that a group starts. */
 export interface Rate {
-  /** Maximum number of attempts, from 1 on, that begin within any period. */
+  /** Maximum number of attempts that begin within any period; at least 1. */
   readonly jobs: number;
   /** Length of the period in milliseconds. */
   readonly periodMs: number;
@@ -26,9 +26,12 @@ export interface Rate {
  * while the group has no workers.
  */
 export interface GroupSettings {
-  /** Limits the attempts of all workers together. `null` removes the limit. `@default {null}` */
+  /** Rate limit for the attempts of all workers together. `null` removes the limit. `@default {null}` */
   readonly rate?: Rate | null;
-  /** Maximum number of jobs that all workers together have at once. `null` removes the limit. `@default {null}` */
+  /**
+   * Concurrency limit: the maximum number of jobs that all workers together run at once. `null` removes the limit.
+   * `@default {null}`
+   */
   readonly limit?: number | null;
   /**
    * Whether the end of each job is an event. Its topic is `ollie.job.GROUP.STATE`, where the state is `done`, `dead`,
@@ -46,20 +49,22 @@ export interface GroupSettings {
 /** Options of a worker. */
 export interface WorkOptions extends GroupSettings {
   /**
-   * With which events a new group begins: all that the bus keeps, or those published from now on. A group that exists
-   * resumes.
+   * Where a new group starts: with all stored events, or with those published from now on. An existing group resumes at
+   * its position.
    *
    * @default {"start"} where the bus keeps events, and otherwise `"now"`
    */
   readonly from?: "start" | "now";
   /**
-   * Number of further attempts after the first one has failed. After the last one, the job is dead.
+   * Maximum number of retries after the first attempt has failed. After the last one, the job is dead, like a message
+   * in a dead letter queue.
    *
    * @default {5}
    */
   readonly retries?: number;
   /**
-   * Time until the second attempt, and the longest time between two, in milliseconds. It doubles with each failure.
+   * Exponential backoff between attempts, in milliseconds: the first delay and the longest. The delay doubles with each
+   * failure.
    *
    * @default {[1000, 300_000]}
    */
@@ -100,12 +105,12 @@ export interface WorkOptions extends GroupSettings {
   readonly signal?: AbortSignal;
 }
 
-/** The events of a group: one filter or several. `undefined` stands for those that the group has. */
+/** The events of a group: one filter or several. `undefined` keeps the group's existing filters. */
 export type GroupFilter = string | readonly string[] | undefined;
 
 /** Options of a worker that calls a function. */
 export interface JobWorkerOptions extends WorkOptions {
-  /** Maximum number of jobs that the worker handles at once, from 1 on. `@default {1}` */
+  /** Maximum number of jobs that the worker handles at once; at least 1. `@default {1}` */
   readonly concurrency?: number;
 }
 
@@ -137,7 +142,7 @@ export interface JobWorker extends AsyncDisposable {
 export interface WorkRequest {
   /** Name of the group. */
   readonly group: string;
-  /** The events of the group; `undefined` stands for those that it has. */
+  /** The events of the group; `undefined` keeps its existing filters. */
   readonly filters: readonly string[] | undefined;
   /** Options of the worker. */
   readonly options: WorkOptions;
@@ -185,17 +190,17 @@ export const FINISHED_JOB_STATES: readonly JobState[] = ["done", "cancelled", "e
 /** All states of a job. */
 export const JOB_STATES: readonly JobState[] = [...OPEN_JOB_STATES, ...FINISHED_JOB_STATES];
 
-/** One work group. */
+/** The status of a work group. */
 export interface GroupStatus extends GroupSettings {
-  /** Its name. */
+  /** Name of the group. */
   readonly name: string;
-  /** The events that it handles. */
+  /** Filters of the events that the group handles. */
   readonly filters: readonly string[];
-  /** Whether it keeps the events of one topic in order. */
+  /** Whether the group keeps the events of one topic, or of one id, in order. */
   readonly order: WorkOrder;
-  /** Whether an operator has paused it. */
+  /** Whether an operator has paused the group. */
   readonly paused: boolean;
-  /** Number of its workers. */
+  /** Number of workers in the group. */
   readonly workers: number;
   /** Number of jobs in each state. */
   readonly jobs: Readonly<Record<OpenJobState, number>>;
@@ -209,39 +214,42 @@ export interface GroupStatus extends GroupSettings {
 
 /** One worker of a group. Unless it holds a lease, the bus has just found its process or its connection alive. */
 export interface WorkerStatus {
-  /** Its name, which other workers may have, too. */
+  /** Name of the worker, which need not be unique. */
   readonly name: string;
-  /** Its IP address, if a hub or NATS knows it. A hub shows it only to a token that may do everything. */
+  /** IP address of the worker, if a hub or NATS knows it. A hub shows it only to a token that may do everything. */
   readonly address?: string;
-  /** When it joined the group, or took its lease: ISO 8601, UTC. */
+  /** When the worker joined the group, or took its lease: ISO 8601, UTC. */
   readonly since: string;
-  /** Number of jobs that it has. */
+  /** Number of jobs that the worker is running. */
   readonly running: number;
-  /** These jobs. A hub leaves out those that the token may not read. */
+  /** The jobs that the worker is running. A hub leaves out those that the token may not read. */
   readonly jobs: readonly JobStatus[];
-  /** When it last took or extended its lease, and when that expires: ISO 8601, UTC. Only HTTP workers have one. */
+  /**
+   * When the worker last took or extended its lease, and when the lease expires: ISO 8601, UTC. Only HTTP workers have
+   * one.
+   */
   readonly lease?: { readonly renewed: string; readonly expires: string };
 }
 
-/** One job. */
+/** The status of a job. */
 export interface JobStatus {
-  /** Id of its event. */
+  /** Id of the job's event. */
   readonly id: string;
-  /** Time of its event: ISO 8601, UTC. */
+  /** Time of the job's event: ISO 8601, UTC. */
   readonly time: string;
-  /** Topic of its event. */
+  /** Topic of the job's event. */
   readonly topic: string;
-  /** Its state. */
+  /** Current state of the job. */
   readonly state: JobState;
   /** Number of attempts that have failed. */
   readonly failures: number;
-  /** Priority of its event, unless that is 0. */
+  /** Priority of the job's event; absent if it is 0. */
   readonly priority?: number;
-  /** Name of the worker that has it, if it is running. */
+  /** Name of the worker that runs the job, if it is running. */
   readonly worker?: string;
-  /** Since when it has been running, dead or finished: ISO 8601, UTC. */
+  /** When the job became running, dead or finished: ISO 8601, UTC. */
   readonly since?: string;
-  /** When the next attempt may begin, if it is retrying: ISO 8601, UTC. */
+  /** When the next attempt may begin, if the job is retrying: ISO 8601, UTC. */
   readonly due?: string;
   /** Why the last attempt has failed. */
   readonly reason?: string;
@@ -252,29 +260,31 @@ export type ListedJob = JobStatus & { readonly preview?: string };
 
 /** One attempt of a job. */
 export interface Attempt {
-  /** Its number among all attempts of the job, from 1 on. Unlike `Job.attempt`, this also counts released ones. */
+  /**
+   * Number of the attempt among all attempts of the job, from 1. Unlike `Job.attempt`, this also counts released ones.
+   */
   readonly number: number;
-  /** Name of its worker. */
+  /** Name of the worker that made the attempt. */
   readonly worker: string;
-  /** When it began: ISO 8601, UTC. */
+  /** When the attempt began: ISO 8601, UTC. */
   readonly started: string;
-  /** When it ended, unless it is running: ISO 8601, UTC. */
+  /** When the attempt ended; absent while it runs. ISO 8601, UTC. */
   readonly ended?: string;
-  /** Its result. A `released` attempt does not count as a failure. */
+  /** Result of the attempt. A `released` attempt does not count as a failure. */
   readonly status: "running" | "done" | "failed" | "released" | "cancelled";
-  /** The first line of the reason why it has failed or was released, such as `exit status 1`. */
+  /** The first line of the reason why the attempt failed or was released, such as `exit status 1`. */
   readonly reason?: string;
-  /** The last 65,536 characters that its worker has logged. */
+  /** The last 65,536 characters that the worker has logged in this attempt. */
   readonly output: string;
-  /** Number of characters that the worker has logged before these. */
+  /** Number of logged characters that were dropped before `output`. */
   readonly skipped: number;
 }
 
 /** One job with its history. */
 export interface JobDetails extends JobStatus {
-  /** The headers of its event; missing if there are none, or the bus cannot read the event any more. */
+  /** The headers of the job's event; missing if there are none, or the bus cannot read the event any more. */
   readonly headers?: EventHeaders;
-  /** Its last 25 attempts, the oldest first. NATS keeps none. */
+  /** The job's last 25 attempts, oldest first. NATS keeps none. */
   readonly attempts: readonly Attempt[];
 }
 
@@ -339,18 +349,18 @@ export interface WorkGroups {
    * its worker answers or vanishes, unless the worker acknowledges it.
    *
    * @param ids ids of the events
-   * @returns the number of jobs
+   * @returns the number of jobs affected
    * @throws {BusError} If there is no such group.
    */
   cancel(group: string, ids: readonly string[]): Promise<number>;
   /**
-   * Lets no attempt begin until {@linkcode WorkGroups.resume}. Running jobs go on.
+   * Pauses a group: no attempt begins until {@linkcode WorkGroups.resume}. Running jobs continue.
    *
    * @throws {BusError} If there is no such group.
    */
   pause(group: string): Promise<void>;
   /**
-   * Ends a pause.
+   * Resumes a paused group.
    *
    * @throws {BusError} If there is no such group.
    */
@@ -360,7 +370,7 @@ export interface WorkGroups {
    * count of failures begins anew.
    *
    * @param ids ids of the events `@default all dead jobs`
-   * @returns the number of jobs
+   * @returns the number of jobs that will be retried
    * @throws {BusError} If there is no such group.
    */
   retry(group: string, ids?: readonly string[]): Promise<number>;
@@ -368,7 +378,7 @@ export interface WorkGroups {
    * Drops jobs that no worker has. The group forgets them, and the events stay on the bus.
    *
    * @param ids ids of the events `@default all dead jobs`
-   * @returns the number of jobs
+   * @returns the number of jobs dropped
    * @throws {BusError} If there is no such group.
    */
   drop(group: string, ids?: readonly string[]): Promise<number>;
@@ -385,7 +395,7 @@ export async function listGroupNames(groups: WorkGroups): Promise<readonly strin
   return await groups.names?.() ?? (await groups.list()).map(({ name }) => name);
 }
 
-/** Names that every backend takes: as a file, in a URL and as a consumer of NATS. */
+/** Matches the group names that every backend accepts: as a file name, in a URL and as a consumer of NATS. */
 export const GROUP_NAME = /^[A-Za-z0-9_-]{1,64}$/;
 
 /** Whether a text can be the name of a group. */

@@ -25,7 +25,7 @@ interface PendingRead {
 export interface JobSource {
   /** Adds the worker to the group. It is called after the constructor has returned. */
   join(): Promise<void>;
-  /** Is called when the worker waits for one more job. */
+  /** Called when the worker waits for one more job. */
   onDemand(): void;
   /** Releases the jobs of the worker and removes it from the group. */
   leave(): Promise<void>;

@@ -14,7 +14,7 @@ import type { Position } from "./position.ts";
 /** A position up to which all events are handled. */
 export interface PositionRecord {
   readonly position: Position;
-  /** The number of the last event before it. */
+  /** The number of the last event before the position. */
   readonly number: number;
 }
 
@@ -28,7 +28,7 @@ export type CursorRecord = PositionRecord | EventRecord;
 
 /** Remembers which events have been handled. */
 export interface Cursor extends Disposable {
-  /** The content, with all records so far. */
+  /** The cursor's state, with all records so far applied. */
   readonly state: CursorState;
 
   /**

@@ -186,7 +186,10 @@ export async function reserveCursorFile(path: string): Promise<void> {
   breakHardLink(path, file).close();
 }
 
-/** A cursor keeps its permissions. A new one is for the users who could replace it. */
+/**
+ * Chooses the permissions of a cursor file. An existing file keeps its own; a new one is for the users who could
+ * replace it.
+ */
 function choosePermissions(path: string): Permissions {
   const old = ignoreNotFound(() => system.lstatSync(path));
   if (old !== undefined) return copyPermissions(old);

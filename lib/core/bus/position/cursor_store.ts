@@ -23,7 +23,7 @@ export interface CursorStore {
 export class StoredCursor implements Cursor {
   readonly state: CursorState = new CursorState();
   readonly #store: CursorStore;
-  /** Changes that are made during a save share the next one. */
+  /** Serializes the saves. Changes that are made during a save share the next one. */
   readonly #saves = new SingleFlight();
 
   private constructor(store: CursorStore) {
@@ -52,7 +52,7 @@ export class StoredCursor implements Cursor {
     return this.#saves.runShared("", () => this.#save());
   }
 
-  /** Does nothing: the caller owns the store. */
+  /** Does nothing, since the caller owns the store. */
   [Symbol.dispose](): void {}
 
   #load(text: string): void {

@@ -15,7 +15,7 @@ export const MAX_BATCH_SIZE = 256;
 
 /** The options of an event, and how it was submitted. */
 export interface QueueOptions extends PublishOptions {
-  /** Whether it must fail if an earlier event with this flag fails while it waits. `@default {false}` */
+  /** Whether the event must fail if an earlier event with this flag fails while it waits. `@default {false}` */
   readonly isChained?: boolean;
 }
 
@@ -73,7 +73,7 @@ export function unwrapResult(result: PublishResult): Published {
 /**
  * Publishes events in order, and yields their results. It stops at the first error, and publishes no later event.
  *
- * @param events may throw, which counts as an error of the next event
+ * @param events an iterable; if it throws, that counts as an error of the next event
  */
 export async function* publishInOrder(
   publisher: Pick<Bus, "publishBatch">,

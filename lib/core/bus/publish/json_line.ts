@@ -1,6 +1,7 @@
 /**
- * An event that is to be published, as JSON on a line: `{"topic","payload"}`, or what {@linkcode encodeEventJson} and
- * {@linkcode encodeEventBase64Json} have written. So the events of one bus can be published on another.
+ * An event that is to be published, as JSON on a line: `{"topic","payload"}`, or the output of
+ * {@linkcode encodeEventJson} or {@linkcode encodeEventBase64Json}. So the events of one bus can be published on
+ * another.
  *
  * @module
  */
@@ -28,7 +29,6 @@ const FORMAT_HINT = 'an event is {"topic": ..., "payload": ...}, or has "payload
 /**
  * Parses a line. Members that it does not know, such as the `id` on another bus, are ignored.
  *
- * @param line JSON
  * @returns the event; its topic has not been checked
  * @throws {EventLineError} If the line is not JSON, or a member is missing or wrong.
  */

@@ -130,7 +130,7 @@ export function isScheduled({ due, cron }: { readonly due?: unknown; readonly cr
  * Returns when an event is due.
  *
  * @param topic the event's topic, for the error
- * @returns in the form of `formatTime`; `undefined` without the option
+ * @returns the time in the form of `formatTime`; `undefined` without the option `due`
  * @throws {RefusedEventError} If `due` is not a time, or another option does not go with it.
  */
 function resolveDueTime(topic: string, { due, time }: PublishOptions): string | undefined {
@@ -219,7 +219,7 @@ export function limitDeduplication(options: PublishOptions, capabilities: Capabi
 /** Maximum number of results that a store keeps for one producer. */
 export const PRODUCER_WINDOW = 1024;
 
-/** Number of consecutive events in a stripe of that window. */
+/** Number of consecutive events in a stripe of {@linkcode PRODUCER_WINDOW}. */
 const STRIPE_EVENTS = 64;
 
 /**

@@ -13,7 +13,7 @@ export class PendingEvents<Event extends { readonly token: number; readonly byte
   #bytes = 0;
   #drained: PromiseWithResolvers<void> | undefined;
 
-  /** @param maxBytes maximum bytes of all events; a single event may have more */
+  /** @param maxBytes maximum bytes of all events together; a single event may exceed it */
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
   }

@@ -54,9 +54,9 @@ class DurableEvent extends BusEvent {
 
 /** An event or a gap that the bus has returned. */
 interface InFlightEntry {
-  /** The position after it. */
+  /** The position after the event or gap. */
   readonly position: Position | undefined;
-  /** The number of the event in the cursor. A gap has that of the event before it. */
+  /** The number of the event in the cursor. A gap has the number of the event before it. */
   readonly number: number;
   isHandled: boolean;
 }
@@ -79,9 +79,9 @@ export class DurableSubscription implements Subscription {
   #subscription: Subscription | undefined;
   /** The events and gaps after the position of the cursor. */
   readonly #inFlight = new Queue<InFlightEntry>();
-  /** The events among them that the subscriber has yet to acknowledge, by their ids. */
+  /** The in-flight events that the subscriber has yet to acknowledge, by id. */
   readonly #unacknowledged = new Map<string, InFlightEntry>();
-  /** The events among them that could not be read. The subscriber need not acknowledge these. */
+  /** The in-flight events that could not be read, by id. The subscriber need not acknowledge these. */
   readonly #unreadable = new Map<string, InFlightEntry>();
   /** The number of the last returned event. */
   #lastEventNumber = 0;
@@ -93,19 +93,15 @@ export class DurableSubscription implements Subscription {
   /** Whether there are no more events. */
   #hasEnded = false;
   /**
-   * The time from which on the subscriber wants no events. It is not passed to the bus, since its position would pass
-   * such an event, and the next run would miss it.
+   * The end time of the subscription. It is not passed to the bus: the bus's position would move past later events, and
+   * the next run would miss them.
    */
   readonly #endTime: string | undefined;
   #endTimer: Timer | undefined;
-  /** Set once the end time has come. Subscribes to the stored events that are left. */
+  /** Subscribes to the remaining stored events; set once the end time has come. */
   #subscribeToRest: (() => Subscription) | undefined;
 
-  /**
-   * Opens the cursor, then subscribes.
-   *
-   * @param subscribe subscribes to the bus without a cursor
-   */
+  /** Opens the cursor, then subscribes. */
   constructor(options: DurableOptions, subscribe: (options: SubscribeOptions) => Subscription) {
     this.#endTime = typeof options.until === "object" ? options.until.before : undefined;
     this.#isManualAck = options.ack === "manual";

@@ -12,7 +12,7 @@ import type { Timer } from "../../../platform/time/clock.ts";
  */
 const UNUSED_TTL_MS = 10_000;
 
-/** Maximum number of such names. Each answer to a request has a name that is used once. */
+/** Maximum number of names that are kept without readers. Each answer to a request has a name that is used once. */
 const MAX_UNUSED_NAMES = 1000;
 
 /** Time until a busy backend is asked again to drop a name, in milliseconds. */
@@ -20,11 +20,13 @@ const BUSY_RETRY_DELAY_MS = 10;
 
 /** The state of the server subscription to one name. */
 export interface InterestEntry {
-  /** Number of its readers; 0 while it waits to be dropped. */
+  /** Number of readers of the name; 0 while it waits to be dropped. */
   refCount: number;
-  /** Resolves when the server sends its events, and rejects if the server refuses it; `undefined` once they come. */
+  /**
+   * Resolves when the server sends the name's events, and rejects if it refuses the name; `undefined` once they arrive.
+   */
   pendingStart: Promise<void> | undefined;
-  /** The error with which the server has refused it; `undefined` if it has not. */
+  /** The error with which the server has refused the subscription; `undefined` if it has not. */
   refusal: unknown;
 }
 
@@ -49,8 +51,8 @@ export abstract class Interest<Entry extends InterestEntry> {
   /**
    * Adds a reader of a name.
    *
-   * @returns resolves when no event that is published from then on can be missed, or when the connection is lost;
-   * `undefined` if that is so already
+   * @returns a promise that resolves when no later event can be missed, or when the connection is lost; `undefined` if
+   *   that already holds
    * @throws {BusError} If the server refuses it.
    */
   acquire(name: string): Promise<void> | undefined {

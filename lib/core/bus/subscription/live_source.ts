@@ -22,7 +22,7 @@ export abstract class LiveSource {
 
   /**
    * @param address the address of the bus, for messages
-   * @param onEnd is called once when it has ended
+   * @param onEnd called once when the source has ended
    */
   constructor(address: string, onEnd: () => void) {
     this.#address = address;
@@ -32,8 +32,7 @@ export abstract class LiveSource {
   /**
    * Adds a reader, and registers interest in its filters.
    *
-   * @param reader receives the events
-   * @returns resolves when no event that is published from then on can be missed without a gap
+   * @returns a promise that resolves when no later event can be missed without a reported gap
    * @throws {BusError} If the server refuses one of the filters.
    */
   async join(reader: QueuedSubscription, filters: readonly string[]): Promise<void> {
@@ -62,8 +61,8 @@ export abstract class LiveSource {
   /**
    * Asks the server for the events of one more filter. Each reader receives those that match its own filters.
    *
-   * @returns resolves when no event that is published from then on can be missed without a gap; `undefined` if that is
-   * so already
+   * @returns a promise that resolves when no later event can be missed without a reported gap; `undefined` if that
+   *   already holds
    * @throws {BusError} If the server refuses the filter.
    */
   abstract addInterest(filter: string): Promise<void> | undefined;
@@ -79,7 +78,7 @@ export abstract class LiveSource {
    */
   abstract checkAccess(): Promise<unknown>;
 
-  /** Releases what the source holds. Called once, when it ends. */
+  /** Releases the source's resources. Called once, when it ends. */
   protected abstract release(): void;
 
   /** Ends the source and its readers with an error. */
@@ -121,7 +120,7 @@ export abstract class LiveSource {
 /**
  * Returns the error for events that may have been published while a server did not send them.
  *
- * @param cause what the server did
+ * @param cause what the server did, as a phrase that follows its address
  */
 function createOutageGap(address: string, cause = "was away"): GapError {
   const time = formatTime(systemClock());
@@ -157,9 +156,11 @@ export class LiveSelection extends QueuedSubscription implements Selection {
 
 /** How a bus without a stream reaches its server. */
 export interface LiveBackend<Connection> {
-  /** If it returns no promise, a subscription begins before the caller can publish an event. */
+  /**
+   * Returns a connection to the server. If that is not a promise, a subscription begins before the caller can publish.
+   */
   connect(purpose: "subscription" | "selection"): Connection | Promise<Connection>;
-  /** @param onEnd is called once when the source has ended */
+  /** @param onEnd called once when the source has ended */
   openSource(connection: Connection, onEnd: () => void): LiveSource;
 }
 
@@ -201,7 +202,7 @@ export class LiveSubscriptions<Connection> {
     return selection;
   };
 
-  /** Ends all of them. */
+  /** Ends all subscriptions and selections. */
   close(): void {
     for (const subscription of this.#subscriptions) subscription.end();
   }

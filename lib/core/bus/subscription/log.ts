@@ -13,13 +13,13 @@ export interface LogQuery {
   readonly filters: readonly string[];
   /** Whether a topic matches one of the filters. */
   readonly matches: (topic: string) => boolean;
-  /** The first event that it wants. */
+  /** Where the subscription starts. */
   readonly from: StartPosition;
-  /** The time from which on it wants no events, in the form of `formatTime`. */
+  /** The exclusive end time of the subscription, in the form of `formatTime`. */
   readonly before: string | undefined;
-  /** Whether it continues with live events. */
+  /** Whether the subscription continues with live events. */
   readonly isLive: boolean;
-  /** Whether it wants the expired events, too. */
+  /** Whether the subscription also returns expired events. */
   readonly includeExpired?: boolean;
   /** Aborted when the subscription ends. */
   readonly signal: AbortSignal;
@@ -67,9 +67,9 @@ export interface Log<Offset> extends OffsetOrder<Offset> {
 
 /** Where a subscription begins. */
 export interface LogStart<Offset> {
-  /** The offset after which it reads the log. */
+  /** The offset after which the subscription reads the log. */
   readonly after: Offset;
-  /** The id of the event before that offset, if the subscriber has named one. A gap names it, too. */
+  /** The id of the event before the offset `after`, if the subscriber has named one. A gap names it, too. */
   readonly afterEventId?: string;
   /** The events that come first, if they are not a range of the log, such as the latest event of each topic. */
   readonly snapshot?: Snapshot<Offset>;
@@ -77,7 +77,7 @@ export interface LogStart<Offset> {
 
 /** Selected events. An offset is `undefined` where a subscriber cannot resume. */
 export interface Snapshot<Offset> {
-  /** The offset before the first of them. */
+  /** The offset before the first event of the snapshot. */
   readonly before?: Offset;
   /** The events, in the order of delivery. */
   readonly pages: Iterable<Page<Offset | undefined>> | AsyncIterable<Page<Offset | undefined>>;
@@ -101,16 +101,16 @@ export interface Page<Offset> {
 
 /** One item of a log. */
 export interface Entry<Offset> {
-  /** The offset after it. */
+  /** The offset after the entry. */
   readonly offset: Offset;
-  /** `undefined` for something that another program has stored, and that is not an event. */
+  /** The entry's event or gap; `undefined` for data that another program has stored, and that is not an event. */
   readonly content: BusEvent | EventReference | GapError | undefined;
 }
 
 /** An event that `Log.load` reads, or its tombstone. Consecutive removed events are reported as one gap. */
 export interface EventReference extends EventKey {
-  /** `undefined` for a tombstone that stands for all topics. */
+  /** The event's topic; `undefined` for a tombstone that stands for all topics. */
   readonly topic: string | undefined;
-  /** Whether it is a tombstone. */
+  /** Whether the reference is a tombstone. */
   readonly isRemoved: boolean;
 }

@@ -75,7 +75,7 @@ export class LogSubscriptions {
 /** The entries that have been read from the log, and that the subscriber has yet to take. */
 class StoredEntries<Offset> {
   readonly queue = new Queue<QueuedEntry<Offset | undefined>>();
-  /** The offset after the last of them. */
+  /** The offset after the last queued entry. */
   endOffset: Offset | undefined;
 
   get first(): QueuedEntry<Offset | undefined> | undefined {
@@ -266,7 +266,9 @@ class LogSubscription<Offset> extends PullSubscription {
     return isIdle ? this.#takeGap() : undefined;
   }
 
-  /** Returns what the subscriber gets for an entry; `undefined` to skip it. Adds a removed event to the gap. */
+  /**
+   * Returns the event or the error to deliver for an entry; `undefined` to skip it. Adds a removed event to the gap.
+   */
   #load({ before, content }: QueuedEntry<Offset | undefined>): EventOrError | "later" | undefined {
     if (content instanceof GapError) return content;
     // A tombstone after the end may stand for earlier events of its topic.
@@ -324,7 +326,7 @@ class LogSubscription<Offset> extends PullSubscription {
   }
 }
 
-/** Reads from a log within the window of the subscriber's account. Two reads fill that. */
+/** Runs a read of a log within the concurrency window of the subscriber's account, which has room for two reads. */
 function runRead<Result>(read: () => Promise<Result>): Promise<Result> {
   return runInWindow(WINDOW_EVENTS / 2, read);
 }

@@ -11,18 +11,18 @@ import { REJECT_ON_LOSS } from "./subscription.ts";
 
 /** The outcome of a probe. */
 export interface SubscriptionProbe {
-  /** The reason, if the bus has refused it or cannot be reached. */
+  /** The error, if the bus has refused the subscription or cannot be reached. */
   readonly refusal?: BusError;
-  /** Its position. A resumable one has a position if the bus keeps events. */
+  /** The position of the probing subscription. A resumable subscription has one if the bus keeps events. */
   readonly position?: Position;
 }
 
 /**
  * Subscribes, and cancels the subscription once it is ready. Waits while the bus is unreachable.
  *
- * @param filters They need not match an event.
- * @param options The probe tries them. With `until: "now"`, it also reads the first event, since a refusal may come
- * only then.
+ * @param filters the filters to try; they need not match any event
+ * @param options the subscription options to try. With `until: "now"`, the probe also reads the first event, since a
+ *   refusal may come only then
  */
 export async function trySubscribe(
   bus: Bus,

@@ -35,10 +35,9 @@ export class QueuedEvent<Content extends EventOrError = EventOrError> {
   readonly content: Content;
   /** Estimated memory: the payload and a fixed overhead. */
   readonly bytes: number;
-  /** Number of queues that have it. The backlog counts them. */
+  /** Number of queues that hold the event, as counted by the backlog. */
   queues = 0;
 
-  /** @param content the event or the error */
   constructor(content: Content) {
     this.content = content;
     this.bytes = estimateQueuedBytes(content);
@@ -75,7 +74,7 @@ export class Backlog extends QueueBudget {
     this.#queues.delete(queue);
   }
 
-  /** Counts an event that a queue has from now on. */
+  /** Counts an event that a queue has just added. */
   override add(event: SharedItem): void {
     const before = this.bytes;
     super.add(event);
@@ -100,10 +99,7 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
   #lastId = "";
   #snapshot: Iterator<BusEvent, undefined> | undefined;
 
-  /**
-   * @param backlog the queued events of the bus, with their limits
-   * @param detach stops the delivery of events; it may be called more than once
-   */
+  /** @param detach stops the delivery of events; it may be called more than once */
   constructor(backlog: Backlog, options: ReaderOptions, detach: () => void) {
     super(options);
     this.#backlog = backlog;
@@ -128,7 +124,6 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
   /**
    * Queues an event, or the error that is reported in its place.
    *
-   * @param event the event or the error
    * @param timeSlice resolves when the subscription may return it; `undefined` means at once
    */
   deliver(event: QueuedEvent, timeSlice?: Promise<void>): void {

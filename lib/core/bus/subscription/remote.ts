@@ -29,7 +29,7 @@ export abstract class RemoteSubscription<Event extends EventKey = BusEvent> exte
     return this.#bufferedBytes;
   }
 
-  /** The server may have further events, which are not known here. */
+  /** Always `undefined`: the server may have further events, which are not known here. */
   override get caughtUp(): undefined {
     return undefined;
   }
@@ -41,7 +41,7 @@ export abstract class RemoteSubscription<Event extends EventKey = BusEvent> exte
   /**
    * Adds an event or an error that the server has sent.
    *
-   * @param position the position after it; without one, the position before it still holds
+   * @param position the position after the delivery; `undefined` keeps the previous position
    */
   protected enqueue(
     delivery: BufferedDelivery<Event>["delivery"],
@@ -84,7 +84,7 @@ export abstract class RemoteSubscription<Event extends EventKey = BusEvent> exte
     return delivery;
   }
 
-  /** Is called when the subscriber has taken an event, so that flow control can request more. */
+  /** Called when the subscriber has taken an event, so that flow control can request more. */
   protected abstract onDequeued(): void;
 
   protected release(): void {

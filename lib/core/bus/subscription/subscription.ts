@@ -51,7 +51,10 @@ function rethrow(error: BusError): never {
 export abstract class PullSubscription<Event extends EventKey = BusEvent> {
   /** Whether the subscription has begun or failed to; `undefined` until then. */
   #startResult: "begun" | { readonly error: unknown } | undefined;
-  /** Made when it is first read: there may be tens of thousands of subscriptions, and few callers read it. */
+  /**
+   * The promise of {@linkcode ready}, created on first use: there may be tens of thousands of subscriptions, and few
+   * callers read it.
+   */
   #ready: PromiseWithResolvers<void> | undefined;
   #pendingReads: PendingRead<Event>[] = [];
   /** Whether the waiting calls will be answered in a later time slice. */
@@ -177,7 +180,7 @@ export abstract class PullSubscription<Event extends EventKey = BusEvent> {
     return this.#pendingReads.length > 0 && !this.#isWakeScheduled && this.#startResult !== undefined;
   }
 
-  /** A backend that keeps events overrides it. */
+  /** The position of the subscription; `undefined` unless a backend that keeps events overrides it. */
   get position(): Position | undefined {
     return undefined;
   }
@@ -223,7 +226,7 @@ export abstract class PullSubscription<Event extends EventKey = BusEvent> {
   }
 
   /**
-   * Does what {@linkcode wake} does, but in a given time slice.
+   * Calls {@linkcode wake} in a given time slice.
    *
    * @param timeSlice resolves when the time slice begins; `undefined` means at once
    */

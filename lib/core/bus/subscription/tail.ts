@@ -56,7 +56,10 @@ interface TailEntry<Offset> extends QueuedEntry<Offset>, SharedItem {
 
 /** The subscription of a {@linkcode TailReader}. */
 export interface TailSubscriber {
-  /** There may be an entry. `timeSlice` resolves when the subscription may return it; `undefined` means at once. */
+  /**
+   * Wakes the subscription, since there may be an entry. `timeSlice` resolves when the subscription may return it;
+   * `undefined` means at once.
+   */
   scheduleWake(timeSlice: Promise<void> | undefined): void;
   fail(error: unknown): void;
 }
@@ -192,7 +195,7 @@ function toTailEntry<Offset>(
  */
 export class TailReader<Offset> implements BudgetedQueue {
   state: "detached" | "attached" | "following" = "detached";
-  /** Whether it has dropped entries since it was last attached. */
+  /** Whether the queue has dropped entries since it was last attached. */
   hasDropped = false;
   bufferedBytes = 0;
   readonly subscriber: TailSubscriber;
@@ -288,7 +291,10 @@ export class TailReader<Offset> implements BudgetedQueue {
     this.#tail.backlog.delete(entry);
   }
 
-  /** The tail verifies only its own offset. So a subscription that is ahead detaches, and looks up its own in the log. */
+  /**
+   * Detaches a subscription that is ahead of the tail, so that it looks its offset up in the log. The tail verifies
+   * only its own offset.
+   */
   verifyOffset(): void {
     if (this.state !== "following") return;
     if (this.isAhead) this.#detach(this.#ownOffset, true);
