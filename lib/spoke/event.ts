@@ -63,7 +63,6 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
    * Creates an event.
    *
    * @param type topic or filter of the listener
-   * @param init members of the event
    */
   constructor(type: string, init: SpokeEventInit<Detail>) {
     super(type, init);

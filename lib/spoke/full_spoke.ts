@@ -40,7 +40,7 @@ export class SpokeJob<Detail = unknown, Type extends string = string> extends Jo
   readonly type: Type = this.name.type as Type; // The filters of the group select the types.
 }
 
-/** A name or a filter that selects the jobs of a group; `undefined` stands for those that it has. */
+/** A name or a filter that selects the jobs of a group; `undefined` keeps its existing filters. */
 export type JobFilter<Events> = DeclaredName<Events> | UndeclaredFilter<Events> | undefined;
 
 /** `string` if a filter matches a type, segment by segment; otherwise `never`. */
@@ -62,7 +62,7 @@ export type SelectedJob<Events, Filter> = Filter extends unknown
   ? ([DeclaredJob<Events, Filter>] extends [never] ? SpokeJob : DeclaredJob<Events, Filter>)
   : never;
 
-/** The names or filters of a group; `undefined` stands for those that it has. */
+/** The names or filters of a group; `undefined` keeps its existing filters. */
 type Names = string | TypeAndId | readonly (string | TypeAndId)[] | undefined;
 
 /**
@@ -152,7 +152,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
    * worker joins the group again. A port, a `Worker` or an open socket carries one worker of each group.
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
-   * @param filter the events of the group, the same for all its workers; `undefined` stands for those that it has
+   * @param filter the events of the group, the same for all its workers; `undefined` keeps the group's existing filters
    * @param handler runs one job, and returns the JSON value that answers a request
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name or an option is invalid, or the port has a worker of that group already.
@@ -175,7 +175,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
   /**
    * Returns the jobs of a work group, for a loop that answers each of them itself.
    *
-   * @param filter `@default those that the group has, and ">" if it is new`
+   * @param filter the events of the group `@default the group's existing filters, or ">" for a new group`
    */
   work<const Filter extends JobFilter<Events> = undefined>(
     group: string,

@@ -9,11 +9,11 @@ import { checkGroupName } from "../core/work/work.ts";
 
 /** Topics or filters, by the action that they allow. */
 export interface TopicPermissions<Topic> {
-  /** The client may publish on these. */
+  /** Topics that the client may publish on. */
   readonly publish?: readonly Topic[];
-  /** The client may subscribe to these. */
+  /** Topics that the client may subscribe to. */
   readonly subscribe?: readonly Topic[];
-  /** The client may schedule events on these. */
+  /** Topics that the client may schedule events on. */
   readonly schedule?: readonly Topic[];
 }
 

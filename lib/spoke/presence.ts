@@ -20,7 +20,7 @@ export interface SpokePresenceEvents {
   readonly join: PresenceMember;
   /** The last connection of a user has left. */
   readonly leave: PresenceMember;
-  /** `members` has become this array. */
+  /** The list of members has changed; the `detail` is the new `members`. */
   readonly change: readonly PresenceMember[];
   /** The presence has ended: the token may not read the topic, or the connection is lost permanently. */
   readonly error: BusError;
@@ -31,8 +31,8 @@ export interface SpokePresence extends Disposable {
   /** Resolves when `members` has the first list. Rejects with a {@linkcode BusError} if the presence ends before. */
   readonly ready: Promise<void>;
   /**
-   * One entry for each user; a new array after each change. It keeps its value while the `Spoke` reconnects, and is
-   * empty once the presence has ended.
+   * The current members, one entry for each user; a new array after each change. It keeps its value while the `Spoke`
+   * reconnects, and is empty once the presence has ended.
    */
   readonly members: readonly PresenceMember[];
   /** Adds a listener, as on any `EventTarget`. */
@@ -60,7 +60,7 @@ export class TopicPresence extends EventTarget {
   readonly #watcher: PresenceWatcher;
   readonly #endController = new AbortController();
 
-  /** @param signals each closes the presence when it is aborted */
+  /** @param signals abort signals, each of which closes the presence */
   constructor(presence: ClientPresence, topic: string, signals: readonly (AbortSignal | undefined)[]) {
     super();
     this.#presence = presence;

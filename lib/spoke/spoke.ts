@@ -56,7 +56,7 @@ export interface SpokeOptions {
    * function returns `null` once the user has logged out, which closes the `Spoke`.
    */
   readonly token?: string | TokenProvider;
-  /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
+  /** Additional certificates to trust, in PEM format: the hub's own, or its issuer's. Only Deno has this option. */
   readonly ca?: string;
   /**
    * Maximum bytes of published events that the hub has not acknowledged.
@@ -181,7 +181,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
     return this.#client.transport.canReconnect ? this.#client.name : "";
   }
 
-  /** Whether it is connected. */
+  /** Whether the `Spoke` is connected to its hub. */
   get connected(): boolean {
     return this.#client.connection !== undefined;
   }
@@ -201,11 +201,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
     await Promise.all([...this.#subscriptions.values(), ...live].map(({ ready }) => ready));
   }
 
-  /**
-   * Adds a listener for status events.
-   *
-   * @param type type of the status event
-   */
+  /** Adds a listener for status events. */
   override addEventListener(
     type: SpokeStatusType,
     listener: SpokeListener<CustomEvent<SpokeStatus>> | null,
@@ -264,8 +260,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
   /**
    * Removes a listener, and unsubscribes if it was the last for its name or filter.
    *
-   * @param type the type that was passed to {@linkcode Spoke.addEventListener}
-   * @param options Only `capture` counts.
+   * @param options listener options, of which only `capture` is used
    */
   override removeEventListener<EventType extends Event>(
     type: string,
@@ -292,8 +287,8 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    * Publishes an event. Its `type` is the name. Its `detail` is the payload, as JSON, with `null` for `undefined`. If
    * the hub refuses it, an `__error` follows.
    *
-   * @param event For example, `new CustomEvent("color", { detail: "red" })`.
-   * @returns `true`
+   * @param event an event such as `new CustomEvent("color", { detail: "red" })`
+   * @returns always `true`
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {BusError} If the queue is full, or the `Spoke` is closed.
    * @throws {TypeError} If the detail is not a JSON value, such as bytes or a `Map`. Values inside it are not checked.
@@ -375,7 +370,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    * keeps its events, a slow loop loses none, has some MiB in memory at most, and delays no other.
    *
    * @param name `type` or `type:id`; `type:*` for every id
-   * @param options For example, `{ from: { last: 50 } }`.
+   * @param options options such as `{ from: { last: 50 } }`
    * @throws {FilterError} If the filter is invalid.
    */
   subscribe<Name extends DeclaredName<Events>>(
@@ -385,7 +380,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
   /**
    * Subscribes to a filter.
    *
-   * @param filter For example, `message.>` or `>`.
+   * @param filter a filter such as `message.>` or `>`
    */
   subscribe<Detail = unknown>(
     filter: UndeclaredFilter<Events>,
@@ -401,7 +396,6 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    * subscription join it without a gap or a repeat. The call waits as long as the hub is unreachable.
    *
    * @param name `type` or `type:id`; `type:*` for every id
-   * @param options where the page ends, and its size
    * @throws {BusError} If the token may not subscribe to the name, the bus keeps no events, an option is invalid, or the
    * `Spoke` is closed.
    *
@@ -423,8 +417,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
   /**
    * Reads a page of the stored events that match a filter.
    *
-   * @param filter For example, `message.>` or `>`.
-   * @param options where the page ends, and its size
+   * @param filter a filter such as `message.>` or `>`
    */
   history<Detail = unknown>(
     filter: UndeclaredFilter<Events>,
@@ -474,7 +467,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
   /**
    * Follows the last events of several types.
    *
-   * @param filter For example, `light.>`.
+   * @param filter a filter such as `light.>`
    */
   state<Detail = unknown>(filter: UndeclaredFilter<Events>): SpokeState<Detail>;
   state(name: string | TypeAndId): SpokeState {
@@ -486,19 +479,19 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    * none for five to ten seconds. An `__error` or a rejection of `publish` reports each event that could not be sent;
    * nothing else is dispatched any more. A `Worker` is not terminated.
    *
-   * @returns when the connection has closed
+   * @returns a promise that resolves when the connection has closed
    */
   close(): Promise<void> {
     this.#closeController.abort();
     return this.#client.close();
   }
 
-  /** As {@linkcode Spoke.close}, without waiting. */
+  /** Starts {@linkcode Spoke.close}, without waiting for it. */
   [Symbol.dispose](): void {
     this.close();
   }
 
-  /** As {@linkcode Spoke.close}. */
+  /** Closes the `Spoke`, as {@linkcode Spoke.close} does. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
@@ -582,14 +575,14 @@ function checkOptions<Options extends object>(
   );
 }
 
-/** Whether it is the type of a status event. */
+/** Whether an event type is that of a status event. */
 function isStatusType(type: string): boolean {
   return type.startsWith(RESERVED_PREFIX);
 }
 
 /**
- * An `EventTarget` is typed for listeners that take any `Event`. This one dispatches to each listener the event that it
- * expects.
+ * Casts a listener for `EventTarget`, whose types expect listeners of any `Event`. A `Spoke` dispatches to each
+ * listener only the event that it expects.
  */
 function asListener(listener: AnyListener): EventListenerOrEventListenerObject {
   return listener as EventListenerOrEventListenerObject;

@@ -13,7 +13,7 @@ import { MAX_TIMER_MS, type Timer } from "../platform/time/clock.ts";
 import { type ListenerOptions, SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 
 /**
- * The last event of each topic that matches a filter, by topics, kept up to date. `Spoke.state` makes one.
+ * The last event of each topic that matches a filter, kept up to date. `Spoke.state` creates one.
  *
  * It dispatches a `change` for each event that becomes the last one of its topic: first for those that the bus has
  * stored, then for those that follow. After a reconnect of the `Spoke`, it dispatches a `change` for
@@ -132,7 +132,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
     this.#client.subscriptions.remove(this.#subscription, new BusError("closed", "the state was closed"));
   }
 
-  /** As {@linkcode SpokeState.close}. */
+  /** Unsubscribes, as {@linkcode SpokeState.close} does. */
   [Symbol.dispose](): void {
     this.close();
   }
@@ -151,7 +151,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
     this.dispatchEvent(event);
   }
 
-  /** Drops the topic of an event once that has expired. Returns whether it has yet to. */
+  /** Drops the topic of an event when the event expires. Returns `false` if it has already expired. */
   #watchExpiry(event: SpokeEvent<Detail>): boolean {
     const { topic, deadline } = event;
     clearTimeout(this.#expiryTimers.get(topic));

@@ -46,7 +46,7 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
   /**
    * Publishes one event.
    *
-   * @param args its id, if the type has one, and its payload
+   * @param args the event's id, if the type has one, and its payload
    * @returns the id and the time that the bus gave the event
    * @throws {TopicError} If the type breaks a rule of topics, or the id is too long.
    * @throws {TypeError} If the payload is not a JSON value.
@@ -57,7 +57,7 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
   /**
    * Subscribes to the events of a type and an id.
    *
-   * @param args their id, if the type has one, and options such as `{ from: { last: 50 } }`
+   * @param args the id, if the type has one, and options such as `{ from: { last: 50 } }`
    * @throws {FilterError} If the type cannot be part of a filter.
    */
   subscribe<Type extends keyof Events & string>(
