@@ -4,17 +4,17 @@
  * @module
  */
 
-/** The command line is wrong. The message says how to write it. */
+/** The error for a wrong command line. The message says how to write it. */
 export class UsageError extends Error {
   /** `"UsageError"`. */
   override name = "UsageError";
 }
 
-/** A subcommand cannot do its work, and neither the command line nor the bus is the reason. */
+/** The error for a subcommand that fails for a reason other than its command line or its bus. */
 export class CommandError extends Error {
   /** `"CommandError"`. */
   override name = "CommandError";
 }
 
-/** The command line has `--help`. The subcommand ends, and its help is printed. */
+/** Thrown when the command line has `--help`, to end the subcommand and print its help. */
 export class HelpRequest extends Error {}

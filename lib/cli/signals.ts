@@ -55,7 +55,8 @@ export function exitProcess(status: number): never {
 /**
  * Waits for SIGINT or SIGTERM, after which a subcommand finishes its current work.
  *
- * @param onRepeat called for each further one, but not for a forwarded copy of the first. By default, it exits
+ * @param onRepeat called for each further signal, but not for a forwarded copy of the first. By default, the process
+ *   exits
  */
 export function waitForSignal(
   onRepeat = (signal: Deno.Signal): void => exitProcess(toSignalStatus(signal)),
@@ -73,11 +74,7 @@ export function waitForSignal(
   return promise;
 }
 
-/**
- * Listens for a signal until the result is disposed of. From then on, the signal has its usual effect.
- *
- * @param listener called each time the signal arrives
- */
+/** Listens for a signal until the result is disposed of. From then on, the signal has its usual effect. */
 export function onSignal(signal: Deno.Signal, listener: () => void): Disposable {
   Deno.addSignalListener(signal, listener);
   const registration = {

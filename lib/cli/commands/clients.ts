@@ -39,7 +39,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "clients",
   operands: [{ value: "HUB", backends: ["hub"], optional: true }],
@@ -57,12 +57,7 @@ client that polls is listed until ten seconds after its last request.`,
   ],
 };
 
-/**
- * Runs `ollie clients`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie clients`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
   checkOperands(operands, 1);
@@ -112,8 +107,8 @@ async function fetchClients(hub: HubAddress): Promise<readonly ConnectionStatus[
 /**
  * Formats clients as lines.
  *
- * @param now the present time, in milliseconds since 1970
- * @param isTerminal whether a person sees them on a terminal
+ * @param now the current time, in milliseconds since 1970
+ * @param isTerminal whether the output goes to a terminal
  */
 export function formatClientTable(clients: readonly ConnectionStatus[], now: number, isTerminal: boolean): string {
   const rows = clients.map(({ id, kind, name = "", address = "", since, behindMs, filters, groups }) => {

@@ -30,7 +30,7 @@ const options = {
   null: all.null,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "events",
   operands: [{ value: "BUS", optional: true }],
@@ -44,12 +44,7 @@ export const command: Command = {
   ],
 };
 
-/**
- * Runs `ollie events`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie events`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   const address = parseSoleBusOperand("ollie events", operands);

@@ -38,7 +38,7 @@ const COLUMNS: Columns = { DUE: "text", TOPIC: "text", ID: "text" };
 const RECURRING_COLUMNS: Columns = { ...COLUMNS, CRON: "text", ZONE: "text" };
 const ALL_COLUMNS: Columns = { ...RECURRING_COLUMNS, AUTHOR: "text" };
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "later",
   operands: [
@@ -59,12 +59,7 @@ column is the name of the token that scheduled the event. In a pipe or a file, t
   ],
 };
 
-/**
- * Runs `ollie later`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie later`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   const [action, [operand, ...ids]] = splitAction(ACTIONS, operands);

@@ -33,7 +33,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "link",
   operands: [{ value: "FROM" }, { value: "TO" }],
@@ -61,12 +61,7 @@ Links may form a loop: each event records the buses that it has been on, and is 
   ],
 };
 
-/**
- * Runs `ollie link`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie link`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = parseArgs(options, args, getBackendOptions(command));
   checkOperands(operands, 2);

@@ -48,7 +48,7 @@ const ACTION_HELP = {
 } as const;
 type ActionName = keyof typeof ACTION_HELP;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "9p",
   operands: [
@@ -125,12 +125,7 @@ const ACTIONS: Readonly<Record<ActionName, Action>> = {
   stat: async (client, path) => print(escapeForTerminal(`${formatStat(await client.stat(path))}\n`)),
 };
 
-/**
- * Runs `ollie 9p`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie 9p`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
   checkOperands(operands, 2);

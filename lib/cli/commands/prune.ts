@@ -34,7 +34,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "prune",
   operands: [{ value: "BUS", backends: PRUNABLE_BACKENDS }],
@@ -61,12 +61,7 @@ event of a directory takes 4 KB or more. So if payloads are small, give --keep a
   ],
 };
 
-/**
- * Runs `ollie prune`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie prune`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   checkOperands(operands, 1);

@@ -35,7 +35,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "request",
   operands: [{ value: "BUS", optional: true }, { value: "TOPIC", optional: true }],
@@ -51,12 +51,7 @@ exits with status 1.`,
   ],
 };
 
-/**
- * Runs `ollie request`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie request`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   const address = parseTargetAddress("ollie request", operands, values);

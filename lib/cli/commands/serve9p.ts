@@ -39,7 +39,7 @@ const options = {
   debug: { help: "print each 9P message on standard error" },
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "serve9p",
   operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
@@ -62,12 +62,7 @@ take jobs.`,
   ],
 };
 
-/**
- * Runs `ollie serve9p`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie serve9p`. */
 export async function run(args: readonly string[]): Promise<number> {
   const parsed = parseArgs(options, args, BACKEND_OPTIONS);
   const { values } = parsed;

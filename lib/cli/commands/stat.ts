@@ -25,7 +25,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "stat",
   operands: [{ value: "BUS", optional: true }],
@@ -44,12 +44,7 @@ If BUS is a server, ollie downloads all of its events to count them.`,
 /** The members of a description, in their order. Unknown ones are `undefined`. */
 type Description = Readonly<Record<string, string | number | readonly RecordedCursor[] | undefined>>;
 
-/**
- * Runs `ollie stat`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie stat`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = parseArgs(options, args, BACKEND_OPTIONS);
   checkOperands(operands, 1);

@@ -10,7 +10,7 @@ import { FILTER_OPTION, parseSoleBusOperand } from "../options/filters.ts";
 import { printEvents } from "../output/event_printer.ts";
 import { FORMATS } from "../output/event_writer.ts";
 
-/** Its options. `ollie events` has some of them, too. */
+/** The options of `ollie sub`. `ollie events` shares some of them. */
 export const options = {
   monitor: { short: "m", help: "keep printing events, instead of exiting after the first" },
   all: { short: "a", help: "print all stored events, then exit" },
@@ -53,7 +53,7 @@ export const options = {
   },
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "sub",
   operands: [{ value: "BUS", optional: true }],
@@ -83,12 +83,7 @@ a directory.`,
   ],
 };
 
-/**
- * Runs `ollie sub`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie sub`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   // Like inotify-sub, it waits for a bus in the current directory.

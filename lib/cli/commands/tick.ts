@@ -17,7 +17,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "tick",
   operands: [{ value: "BUS", backends: ["directory", "sqlite"], optional: true }],
@@ -32,12 +32,7 @@ Run it from cron or a systemd timer. Several processes may run it at once: each 
   ],
 };
 
-/**
- * Runs `ollie tick`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie tick`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   checkOperands(operands, 1);

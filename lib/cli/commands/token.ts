@@ -53,7 +53,7 @@ const options = {
 
 const COLUMNS: Columns = { ID: "text", NAME: "text", MAY: "text", EXPIRES: "text" };
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "token",
   operands: [{ value: "ACTION", words: ACTIONS }, { value: "FILE" }, { value: "NAME", optional: true }],
@@ -73,12 +73,7 @@ the secret into the token file.`,
   ],
 };
 
-/**
- * Runs `ollie token`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie token`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
   const [actionName, path, name] = operands;

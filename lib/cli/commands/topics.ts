@@ -36,7 +36,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "topics",
   operands: [{ value: "BUS", optional: true }],
@@ -52,12 +52,7 @@ If BUS is a server, ollie downloads all of its events to count them.`,
   ],
 };
 
-/**
- * Runs `ollie topics`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie topics`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   const address = parseSoleBusOperand("ollie topics", operands);
@@ -125,11 +120,10 @@ const COLUMNS = { TOPIC: "text", EVENTS: "number", LAST: "text", BYTES: "number"
 type Topics = readonly (readonly [topic: string, count: EventCount])[];
 
 /**
- * Formats topics as lines.
+ * Formats topics as a table, in the given order.
  *
- * @param topics Their order is the order of the lines.
- * @param isTerminal whether a person sees them on a terminal: in columns, with headings. Otherwise, tabs separate the
- * values.
+ * @param isTerminal whether the output goes to a terminal, which gets columns with headings. If not, tabs separate the
+ *   values
  */
 function formatTopicTable(topics: Topics, isTerminal: boolean): string {
   const rows = topics.map(([topic, { events, last, bytes }]) => [sanitizeTopic(topic), `${events}`, last, `${bytes}`]);
@@ -140,12 +134,7 @@ function formatTopicTable(topics: Topics, isTerminal: boolean): string {
   );
 }
 
-/**
- * Formats the topics with the newest events.
- *
- * @param topics Their order is the order of the lines.
- * @param maxLines maximum number of lines
- */
+/** Formats the topics with the newest events, in the given order. */
 function formatNewestTopics(topics: Topics, maxLines: number): string {
   // The headings and the last line take two.
   const maxRows = Math.max(1, maxLines - 2);

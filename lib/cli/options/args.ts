@@ -20,7 +20,7 @@ export const JSON_OPTION = { json: { wordOf: "format", help: "use --format json"
 /**
  * Declares `--format` and `--json` for a subcommand that prints a table or JSON.
  *
- * @param json what the subcommand prints in JSON
+ * @param json a description of the JSON output, for the help
  */
 export function createFormatOptions(json: string) {
   const words = { text: "lines for people", json };
@@ -33,8 +33,8 @@ export function createFormatOptions(json: string) {
 /**
  * Returns the names of an option on the command line.
  *
- * @param long its key in the table
- * @returns such as `-d` and `--data`
+ * @param long the option's key in the table
+ * @returns names such as `-d` and `--data`
  */
 export function listOptionNames(long: string, { short, aliases = [] }: Option): string[] {
   return [...short === undefined ? [] : [`-${short}`], `--${long}`, ...aliases];
@@ -43,7 +43,7 @@ export function listOptionNames(long: string, { short, aliases = [] }: Option): 
 /**
  * Finds an option by any of its names.
  *
- * @param spelling For example, `-d` or `--data`.
+ * @param spelling a name such as `-d` or `--data`
  */
 export function findOption(table: OptionTable, spelling: string): [long: string, option: Option] | undefined {
   return Object.entries(table).find(([long, option]) => listOptionNames(long, option).includes(spelling));
@@ -65,8 +65,6 @@ export interface ParsedArgs<Table extends OptionTable> {
 /**
  * Parses the arguments that follow a subcommand.
  *
- * @param table the subcommand's own options
- * @param others options of backends
  * @throws {UsageError} If an option is unknown, or has a value too many or too few. The error suggests the nearest
  * option.
  * @throws {HelpRequest} If the arguments have `--help`.
@@ -153,7 +151,10 @@ function createUnknownOptionError(spelling: string, table: OptionTable): UsageEr
   return new UsageError(`unknown option ${spelling}${hint === undefined ? "" : `; ${hint}`}`);
 }
 
-/** Options of other programs, such as `nats`: their counterparts, and what to do in a subcommand without one. */
+/**
+ * Options of other programs, such as `nats`, with their counterparts in Ollie and a hint for subcommands that have
+ * none.
+ */
 const FOREIGN_OPTIONS: readonly (readonly [foreign: readonly string[], own: readonly string[], otherwise?: string])[] =
   [
     [
@@ -182,11 +183,7 @@ function suggestEquivalent(spelling: string, table: OptionTable): string | undef
   return name === undefined ? fallbackHint : `write ${listOptionNames(name, table[name])[0]} ${table[name].value}`;
 }
 
-/**
- * Prints the help of a subcommand.
- *
- * @returns the exit status
- */
+/** Prints the help of a subcommand. */
 export async function printHelp(command: Command): Promise<number> {
   const { formatCommandHelp } = await import("../output/help.ts");
   const { printResult } = await import("../output/stdout.ts");
@@ -201,7 +198,6 @@ export async function printHelp(command: Command): Promise<number> {
 /**
  * Parses an argument that must be one of a fixed set of words.
  *
- * @param text the argument
  * @param label the option, or the placeholder of the operand, for the error
  * @throws {UsageError} If it is none of them. The error suggests the nearest word.
  */
@@ -218,7 +214,7 @@ export function parseChoice<Choice extends Choices>(words: Choice, text: string,
  * Lists words as a sentence does: `a, b and c`.
  *
  * @param words at least one
- * @param last the word between the last two
+ * @param last the conjunction before the last word
  */
 export function formatList(words: readonly string[], last: "and" | "or"): string {
   const [end, ...others] = words.toReversed();

@@ -31,11 +31,16 @@ export type ResolvedBus =
 
 /** How a subcommand uses its bus. */
 export interface ResolveBusOptions extends FileUsage {
-  /** Whether it fails if its server is unresponsive or unreachable, instead of waiting for it. `@default {false}` */
+  /**
+   * Whether the subcommand fails if its server is unresponsive or unreachable, instead of waiting for it.
+   * `@default {false}`
+   */
   readonly isOneShot?: boolean;
-  /** Whether it publishes many events, so that their latency matters more than its start. `@default {false}` */
+  /**
+   * Whether the subcommand publishes many events, so that their latency matters more than its start. `@default {false}`
+   */
   readonly publishesMany?: boolean;
-  /** Whether its events wait for the disk of a database. `@default {true}` */
+  /** Whether published events wait for the disk of a database. `@default {true}` */
   readonly sync?: boolean;
 }
 
@@ -60,11 +65,7 @@ export function getBackendOptions({ operands }: Pick<Command, "operands">): Opti
   return buses === 1 ? BACKEND_OPTIONS : { ...BACKEND_OPTIONS, ...FROM_OPTIONS };
 }
 
-/**
- * Finds the BUS of a command line on any backend, as `resolveBus` does.
- *
- * @param backendFlags options of its backend
- */
+/** Finds the BUS of a command line on any backend, as `resolveBus` does. */
 export async function resolveAnyBus(
   address: string,
   backendFlags: BackendFlags,
@@ -111,7 +112,6 @@ export function checkShared(address: string): void {
 /**
  * Reads the options of a bus, and the variables for its proxy. Call it before the process drops its permissions.
  *
- * @param backendFlags options of its backend
  * @throws {UsageError} If they do not go together, or not with the address.
  * @throws {CommandError} If a file that one of them names cannot be read.
  */
@@ -124,9 +124,6 @@ export async function readBusOptions(address: string, backendFlags: BackendFlags
  * Reads the options of the two buses of `ollie link`. Each option is for the bus that can have it. If both can, it is
  * for TO, and FROM has flags of its own.
  *
- * @param from address of the bus to copy from
- * @param to address of the bus to copy to
- * @param backendFlags options of their backends
  * @throws {UsageError} As {@linkcode readBusOptions} does.
  * @throws {CommandError} As {@linkcode readBusOptions} does.
  */

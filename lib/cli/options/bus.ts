@@ -159,7 +159,6 @@ export function quoteShellWord(text: string): string {
 /**
  * Parses a command line whose BUS may have options of its own.
  *
- * @param table the subcommand's own options
  * @throws {UsageError} As `parseArgs` does.
  */
 export async function parseBusArgs<const Table extends OptionTable>(
@@ -173,7 +172,6 @@ export async function parseBusArgs<const Table extends OptionTable>(
 /**
  * Finds the BUS of a command line.
  *
- * @param backendFlags options of its backend
  * @throws {UsageError} If the options do not go with the address, or no other process could open the bus.
  * @throws {BusError} If it is not an address of a bus.
  */

@@ -10,7 +10,7 @@ import { parseBytes, parseCount } from "./quantity.ts";
 
 const DEFAULTS = "events=1000,bytes=1M,connections=100,schedules=100,scheduled-bytes=1M,cpu=50";
 
-/** The option, for help and the parser. */
+/** The definition of `--limit`, for the help and the parser. */
 export const LIMIT_OPTION = {
   limit: {
     heading: "Rate limits and other limits",
@@ -34,7 +34,7 @@ const WORDS = new Map<string, readonly [keyof ClientLimits, typeof parseBytes]>(
 /**
  * Parses the values of `--limit`.
  *
- * @param texts For example, `events=20,bytes=64K` and `name=importer,events=none`.
+ * @param texts values such as `events=20,bytes=64K` and `name=importer,events=none`
  * @throws {UsageError} If one has another form.
  */
 export function parseClientLimits(texts: readonly string[]): ClientLimiterOptions {

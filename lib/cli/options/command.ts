@@ -13,8 +13,8 @@ export type Choices = Readonly<Record<string, string>>;
 /** The value of an option, or an operand. */
 export interface ValueSpec {
   /**
-   * Its placeholder in the help. Some placeholders select completions: files for `FILE`, directories for `DIR`, and
-   * directories and the schemes of other addresses for `BUS`, `FROM` and `TO`.
+   * The value's placeholder in the help. Some placeholders select completions: files for `FILE`, directories for `DIR`,
+   * and directories and the schemes of other addresses for `BUS`, `FROM` and `TO`.
    */
   readonly value: string;
   /**
@@ -22,7 +22,7 @@ export interface ValueSpec {
    * can share}`
    */
   readonly backends?: readonly string[];
-  /** The only words that it may be. */
+  /** The allowed values, if they are a fixed set of words. */
   readonly words?: Choices;
   /** Further completions. */
   readonly suggestions?: readonly string[];
@@ -36,11 +36,11 @@ export interface Option extends Partial<ValueSpec> {
   readonly short?: string;
   /** Further names, with their dashes, such as `-t` and `--topic`. */
   readonly aliases?: readonly string[];
-  /** The option that has this one's name as a word. With `format`, `--json` and `--format json` set each other. */
+  /** The option for which this one is a shorthand value. With `format`, `--json` and `--format json` set each other. */
   readonly wordOf?: string;
   /** Whether the value may be other than its `words`. The subcommand checks it. */
   readonly takesOthers?: true;
-  /** Whether it may be repeated, each time with another value. */
+  /** Whether the option may be repeated, each time with another value. */
   readonly many?: true;
   /**
    * The explanation, which begins with a verb. The help shows it up to its first semicolon, and the manual shows all
@@ -68,11 +68,11 @@ export type OptionValues<Table extends OptionTable> = {
 
 /** An argument that is not an option. */
 export interface Operand extends ValueSpec {
-  /** Whether it may be missing, with all that follow it. */
+  /** Whether the operand may be missing, with all that follow it. */
   readonly optional?: true;
   /**
-   * Whether it may be missing even if the next operand is given. Its `words` tell the two apart: the next operand must
-   * be none of them.
+   * Whether the operand may be missing even if the next operand is given. Its `words` tell the two apart: the next
+   * operand must be none of them.
    */
   readonly skippable?: true;
 }
@@ -82,39 +82,34 @@ export function isBusOperand({ value }: Operand): boolean {
   return value === "BUS" || value === "FROM" || value === "TO";
 }
 
-/**
- * Whether a value may be the address of a bus of a backend.
- *
- * @param value It may come from an option or an operand.
- */
+/** Whether a value may be the address of a bus of a backend. */
 export function acceptsBackend(value: ValueSpec, { name, isShared }: Pick<Backend, "name" | "isShared">): boolean {
   return value.backends?.includes(name) ?? (isBusOperand(value) && isShared);
 }
 
 /** A subcommand, as its help describes it. */
 export interface Command {
-  /** Its name. */
+  /** Name of the subcommand. */
   readonly name: string;
-  /** Its operands, after the options. */
+  /** The operands, which follow the options. */
   readonly operands: readonly Operand[];
-  /** Its purpose in a few lines. An empty line begins a paragraph. The help shows the first paragraph. */
+  /** The subcommand's purpose in a few lines. An empty line begins a paragraph. The help shows the first paragraph. */
   readonly description: string;
-  /** Its options. */
+  /** The subcommand's options. */
   readonly options: OptionTable;
-  /** Commands, each with its effect. The help shows the first three. */
+  /** Example commands, each with its effect. The help shows the first three. */
   readonly examples: readonly (readonly [command: string, effect: string])[];
 }
 
 /** The exports of a subcommand's module. */
 export interface CommandModule {
-  /** Its command line. */
+  /** The subcommand's definition. */
   readonly command: Command;
   /**
-   * Runs it.
+   * Runs the subcommand, and returns its exit status.
    *
-   * @param args the arguments after it
+   * @param args the arguments after the subcommand's name
    * @param subcommands all subcommands, for help, completions and the manual
-   * @returns the exit status
    */
   run(args: readonly string[], subcommands: Subcommands): Promise<number>;
 }
@@ -123,9 +118,9 @@ export interface CommandModule {
 export interface Subcommand {
   /** The heading in the help of the group that begins with this subcommand. */
   readonly heading?: string;
-  /** Its purpose, in a few words. */
+  /** The subcommand's purpose, in a few words. */
   readonly summary: string;
-  /** Loads it. */
+  /** Imports the subcommand's module. */
   load(): Promise<CommandModule>;
 }
 
@@ -134,7 +129,7 @@ export type Subcommands = Readonly<Record<string, Subcommand>>;
 
 /** A subcommand with its summary. */
 export interface DescribedCommand extends Command {
-  /** Its purpose, in a few words. */
+  /** The subcommand's purpose, in a few words. */
   readonly summary: string;
 }
 

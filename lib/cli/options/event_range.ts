@@ -33,7 +33,7 @@ export interface EventRange {
   readonly until: SubscribeOptions["until"];
   /** Maximum number of events. */
   readonly count: number;
-  /** Whether all of them are stored already, so that the subscription does not wait. */
+  /** Whether all selected events are already stored, so that the subscription does not wait. */
   readonly isStored: boolean;
 }
 
@@ -42,7 +42,6 @@ export interface EventRange {
  *
  * Without an option that selects several events, `ollie sub` prints one.
  *
- * @param options They are as the user has written them.
  * @throws {UsageError} If one of them cannot be read, or two do not go together.
  */
 export function parseRange(options: RangeOptions): EventRange {

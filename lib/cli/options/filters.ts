@@ -26,7 +26,6 @@ export const FILTER_OPTION = {
 /**
  * Reads the values of an option that takes filters.
  *
- * @param texts They are as the user has written them.
  * @returns the filters; without any, the filter that matches every topic
  * @throws {UsageError} If one of them has a wildcard of another program.
  * @throws {FilterError} If one of them is invalid.
@@ -38,7 +37,6 @@ export function parseFilters(texts: readonly string[]): readonly string[] {
 /**
  * Reads one filter. The caller checks that it is valid.
  *
- * @param text It is as the user has written it.
  * @throws {UsageError} If it has a wildcard of another program.
  */
 export function parseFilter(text: string): string {
@@ -74,8 +72,8 @@ export function explainForeignWildcard(filter: string): string | undefined {
 /**
  * Returns the address of the BUS. Refuses a topic beside it or in its place, where `nats sub` has one.
  *
- * @param commandName the program and subcommand
- * @param operands its operands, of which it takes one
+ * @param commandName the program and subcommand, such as `ollie sub`
+ * @param operands the subcommand's operands; only one is allowed
  * @param defaultAddress the address if neither an operand nor the variable names one
  * @throws {UsageError} If an operand is not a bus. The message has the right command line.
  */

@@ -13,7 +13,7 @@ import { logLine } from "../output/failure.ts";
 /**
  * Reports on standard error that there is no bus. Its path may have been mistyped.
  *
- * @param commandName the program and subcommand, which wait for one
+ * @param commandName the program and subcommand that waits for the bus
  */
 export function warnIfBusMissing(commandName: string, { path, database }: BusFiles): void {
   if (database !== undefined && !mayExist(database)) {

@@ -51,8 +51,7 @@ export const MODE_OPTION = { value: "MODE", suggestions: ["600", "660", "666"] }
 /**
  * Parses the permissions of a server's Unix sockets.
  *
- * @param option the option, for the error
- * @param text For example, `660`, if the option is given.
+ * @param text an octal mode such as `660`; `undefined` if the option is absent
  * @param listening the option with the addresses, for the error, and those addresses
  * @throws {UsageError} If it is not three octal digits, or no address is that of a Unix socket.
  */
@@ -72,7 +71,7 @@ export function parseMode(
 /**
  * Parses the value of `--allow-origin`.
  *
- * @param text For example, `https://example.com`.
+ * @param text an origin such as `https://example.com`
  * @throws {UsageError} If it is not an origin.
  */
 export function parseOrigin(text: string): string {
@@ -86,7 +85,6 @@ export function parseOrigin(text: string): string {
 /**
  * Parses the address of a 9P server, for a client.
  *
- * @param text the argument
  * @throws {UsageError} If it is not such an address.
  */
 export function parseServerAddress(text: string): NinepAddress {

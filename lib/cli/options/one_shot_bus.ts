@@ -36,9 +36,8 @@ export class OneShotBus extends AbstractBus {
   #hasTimedOut = false;
 
   /**
-   * @param bus the bus of a server, which closes with this one
-   * @param address its address, for errors
-   * @param reopen opens the same bus with a connection of its own
+   * @param bus the client of a server; closing this bus closes it
+   * @param reopen opens the same bus on a new connection
    */
   constructor(bus: Bus, address: string, reopen: () => Promise<Bus>) {
     super();

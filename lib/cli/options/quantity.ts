@@ -7,7 +7,7 @@ import { parseDuration as parseDurationText } from "../../platform/time/duration
 import { UsageError } from "../errors.ts";
 
 /**
- * Parses a count.
+ * Parses a count, which is a whole number.
  *
  * @param text For example, `10`.
  * @param option the option, for the error
@@ -27,9 +27,8 @@ const UNIT_BYTES: Readonly<Record<string, number>> = { "": 1, K: 1024, M: 1024 *
 /**
  * Reads a number of bytes.
  *
- * @param text For example, `65536`, `64K` or `1M`.
- * @param option the option, for the error
- * @returns a whole number from 1
+ * @param text a size such as `65536`, `64K` or `1M`
+ * @returns a whole number, at least 1
  * @throws {UsageError} If the text is not one.
  */
 export function parseBytes(text: string, option: string): number {
@@ -52,8 +51,7 @@ const DAY_MS = 86_400_000;
 /**
  * Parses a duration.
  *
- * @param text For example, `500ms`, `1.5s`, `2m`, `1h`, `7d`, or `5` for five seconds. The maximum is a hundred years.
- * @param option the option, for the error
+ * @param text a duration such as `500ms`, `1.5s`, `2m`, `1h`, `7d`, or `5` for five seconds; at most a hundred years
  * @returns milliseconds
  * @throws {UsageError} If the text is not one.
  */
@@ -65,8 +63,7 @@ export function parseDuration(text: string, option: string): number {
  * Reads an age, which needs a unit. Otherwise, a user could write `30` for 30 days, and lose all events that are older
  * than 30 seconds.
  *
- * @param text For example, `12h` or `7d`. The maximum is a hundred years.
- * @param option the option, for the error
+ * @param text an age such as `12h` or `7d`; at most a hundred years
  * @returns milliseconds
  * @throws {UsageError} If the text is not one.
  */
@@ -82,9 +79,8 @@ export function parseAge(text: string, option: string): number {
 /**
  * Parses a timeout.
  *
- * @param text It has a form that {@linkcode parseDuration} takes. The maximum is 24 days.
- * @param option the option, for the error
- * @returns milliseconds that a timer can wait
+ * @param text a duration as for {@linkcode parseDuration}; at most 24 days, the limit of a timer
+ * @returns milliseconds
  * @throws {UsageError} If the text is not one.
  */
 export function parseTimeout(text: string, option: string): number {

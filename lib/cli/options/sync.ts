@@ -7,15 +7,14 @@ import type { BusFiles } from "../../backends/registry.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
 
-/** The option. */
+/** The definition of `--no-sync`. */
 export const NO_SYNC_OPTION = {
   "no-sync": { help: "skip fsync, which is faster, but a power cut can lose or empty the last events" },
 } as const satisfies OptionTable;
 
 /**
- * Reads the option.
+ * Reads `--no-sync`, and returns whether to sync.
  *
- * @returns whether to sync
  * @throws {UsageError} If it is given for another bus.
  */
 export function parseSync(values: { readonly "no-sync"?: boolean }, { path, database }: BusFiles): boolean {

@@ -14,11 +14,9 @@ const TIME_PATTERN = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d[\d:.,]*(Z|[+-][\d:]+)?)?(\[
 /**
  * Reads a time.
  *
- * @param text For example, `2026-12-24T18:00`, which is local, `2026-12-24T18:00Z`, or
- * `2026-12-24T18:00[Europe/Berlin]`.
- * @param option the option, for the error
+ * @param text a time such as `2026-12-24T18:00` (local), `2026-12-24T18:00Z` or `2026-12-24T18:00[Europe/Berlin]`
  * @param otherForms the other forms that the option takes, for the error
- * @returns in the form of `formatTime`
+ * @returns the time in the form of `formatTime`
  * @throws {UsageError} If the text is not a time, there is no such time, or the local time zone is needed and unknown.
  */
 export function parseTimeOption(text: string, option: string, otherForms = "2026-12-24T18:00Z"): string {
@@ -58,9 +56,8 @@ export function parseTimeOption(text: string, option: string, otherForms = "2026
 /**
  * Reads a time, or how long ago it was.
  *
- * @param text It is a duration such as `10m`, or a time that {@linkcode parseTimeOption} takes.
- * @param option the option, for the error
- * @returns in the form of `formatTime`
+ * @param text a duration such as `10m`, or a time as for {@linkcode parseTimeOption}
+ * @returns the time in the form of `formatTime`
  * @throws {UsageError} As {@linkcode parseTimeOption} does.
  */
 export function parsePastTimeOption(text: string, option: string): string {

@@ -19,16 +19,14 @@ export type EventCount = Omit<TopicCount, "topic">;
 export class EventCounts {
   readonly #topics = new Map<string, { events: number; bytes: number; first: string; last: string }>();
 
-  /** @param topics the counts so far */
   constructor(topics: readonly TopicCount[] = []) {
     for (const { topic, ...count } of topics) this.#topics.set(topic, count);
   }
 
   /**
-   * Adds an event.
+   * Counts an event.
    *
-   * @param event its topic and time
-   * @param bytes size of its payload
+   * @param bytes size of the event's payload
    */
   add({ topic, time }: Omit<EventHead, "id">, bytes: number): void {
     const count = this.#topics.get(topic);
@@ -92,7 +90,6 @@ export async function countByReplay(
 /**
  * Returns the callbacks of a subscription whose events are counted. An event that is too long to be read counts, too.
  *
- * @param counts where to count it
  * @param onMissing receives the other errors
  */
 export function createErrorCallbacks(counts: EventCounts, onMissing: (error: BusError) => void) {

@@ -24,7 +24,7 @@ import { BufferedStdout } from "./stdout.ts";
 import { waitForStdoutClose } from "./stdout_close.ts";
 import { ProgressBar, TerminalHint } from "./terminal.ts";
 
-/** The given options. `ollie events` lacks the last two. */
+/** The options of `ollie sub` and `ollie events`. The latter lacks the last two. */
 export interface PrintOptions extends RangeOptions, Omit<WriterOptions, "path"> {
   readonly event: readonly string[];
   readonly timeout: string | undefined;
@@ -39,12 +39,9 @@ const EXIT_TIMEOUT = 124;
 const FLUSH_GRACE_MS = 200;
 
 /**
- * Prints events.
+ * Prints the events that the options select, and returns the exit status.
  *
- * @param commandName the program and subcommand, for messages
- * @param backendFlags options of its backend
- * @param values the subcommand's own options
- * @returns the exit status
+ * @param commandName the program and subcommand, such as `ollie sub`, for messages
  */
 export async function printEvents(
   commandName: string,

@@ -46,8 +46,6 @@ export interface EventTemplate {
  * `{id}`, `{time}`, `{topic}`, `{payload}` and `{headers.NAME}` stand for the members of an event. A header that an
  * event lacks is empty. The escapes are `\n`, `\t`, `\0`, `\\` and `\{`.
  *
- * @param text the template
- * @param option the option, for the error
  * @param endsInNul whether the caller writes a NUL character after each event
  * @throws {UsageError} If it names another member, or is not complete.
  */

@@ -36,7 +36,7 @@ export interface EventWriter {
 
 /** Options of {@linkcode createEventWriter}. */
 export interface WriterOptions {
-  /** The `--format`. */
+  /** The value of `--format`. */
   readonly format: string | undefined;
   /** Whether a NUL character ends each event. */
   readonly null: boolean;
@@ -49,7 +49,6 @@ export interface WriterOptions {
 /**
  * Makes a writer. It may load a module, so call it before the process drops its permissions.
  *
- * @param output where the events are written
  * @throws {UsageError} If there is no such format.
  */
 export async function createEventWriter(

@@ -61,8 +61,7 @@ export function setLogWriter(writer: LogWriter = writeLine): void {
  * terminal.
  *
  * @param commandName the program and subcommand
- * @param message a sentence
- * @param details its level and structured fields
+ * @param details the level and structured fields of the message
  */
 export function logLine(commandName: string, message: string, details: LogDetails = {}): void {
   writeLog(commandName, message, details);

@@ -27,11 +27,7 @@ export const LOG_OPTION = {
 /** A format of the log. */
 export type LogFormat = keyof typeof LOG_OPTION.log.words;
 
-/**
- * Selects the format for all that this thread logs from now on.
- *
- * @param format This is the user's choice, if there is one.
- */
+/** Sets the log format of this thread. */
 export function setLogFormat(format: LogFormat | undefined): void {
   if (format === "json") setLogWriter(writeJson);
 }

@@ -23,7 +23,6 @@ const STDERR = 2;
  * too.
  *
  * @param text the number of the descriptor
- * @param option the option, for the error
  * @returns a function that writes `ready` and closes the descriptor
  * @throws {UsageError} If the process was not started with such a descriptor.
  * @throws {CommandError} If the process cannot write to it.

@@ -113,7 +113,6 @@ export async function printResult(content: Uint8Array | string): Promise<void> {
  * Writes all bytes to a standard stream. It waits while the stream is full: another process may have made the pipe
  * non-blocking.
  *
- * @param stream standard output or standard error
  * @throws {Error} If they cannot be written.
  */
 export async function writeAll(stream: Pick<typeof Deno.stdout, "write">, bytes: Uint8Array): Promise<void> {

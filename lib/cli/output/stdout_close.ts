@@ -14,8 +14,8 @@ const SYMBOLS = { poll: { parameters: ["buffer", "u64", "i32"], result: "i32", n
  * function for it. So this calls the C library, which takes the permission to load a library. Call this function first,
  * and drop the permission right after that.
  *
- * @returns never resolves without the permission, or on systems other than Linux. Then the caller detects it only
- * when the next write fails
+ * @returns a promise that never resolves without the permission, or on systems other than Linux. The caller then
+ *   detects the close only when the next write fails
  */
 export async function waitForStdoutClose(): Promise<void> {
   const library = Deno.build.os === "linux" && !Deno.stdout.isTerminal() ? tryOpenLibc(SYMBOLS) : undefined;

@@ -15,7 +15,7 @@ export type Columns = Readonly<Record<string, "text" | "number">>;
 /**
  * Formats a table in columns.
  *
- * @param rows cells, one for each column; control characters are escaped
+ * @param rows one cell for each column; control characters are escaped
  */
 export function formatAlignedTable(columns: Columns, rows: readonly (readonly string[])[]): string {
   const lines = [Object.keys(columns), ...rows.map((row) => row.map((cell) => toPrintable(toSingleLine(cell))))];
@@ -30,7 +30,7 @@ export function formatAlignedTable(columns: Columns, rows: readonly (readonly st
 /**
  * Formats a table for programs.
  *
- * @param rows cells; tabs and line breaks are escaped
+ * @param rows the cells; tabs and line breaks are escaped
  */
 export function formatTsv(rows: readonly (readonly string[])[]): string {
   return rows.map((row) => `${row.map(toSingleLine).join("\t")}\n`).join("");
@@ -51,7 +51,7 @@ export class LiveText implements Disposable {
   /** Number of lines that were drawn last. */
   #drawnLines = 0;
 
-  /** @param text returns the text; its argument is the maximum number of lines */
+  /** @param text renders the text, given the maximum number of lines */
   constructor(text: (lines: number) => string) {
     this.#render = text;
   }
@@ -81,7 +81,6 @@ export class LiveText implements Disposable {
 /**
  * Polls a text and redraws it, until `read` throws.
  *
- * @param read returns the text
  * @throws what `read` throws
  */
 export async function watchText(read: () => Promise<string>): Promise<never> {
@@ -111,11 +110,11 @@ export class ProgressBar implements Disposable {
   #isDrawn = false;
 
   /**
-   * Shows the progress.
+   * Shows the progress of an activity.
    *
-   * @param activity the work, such as `reading`
-   * @param done how many are done
-   * @param total how many there are, if that is known
+   * @param activity the name of the activity, such as `reading`
+   * @param done number of items done
+   * @param total total number of items, if known
    */
   show(activity: string, done: number, total: number | undefined): void {
     if (!this.#isTerminal || performance.now() < this.#nextDrawAt) return;
@@ -152,7 +151,6 @@ export class TerminalHint {
   readonly #commandName: string;
   #shouldShow = Deno.stdout.isTerminal() && Deno.stderr.isTerminal();
 
-  /** @param commandName the program and subcommand */
   constructor(commandName: string) {
     this.#commandName = commandName;
   }

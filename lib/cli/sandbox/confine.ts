@@ -23,7 +23,7 @@ export interface WrittenFile {
   readonly path: string;
   /** Whether the subcommand creates a missing bus. `@default {false}` */
   readonly creates?: boolean;
-  /** Whether it is the bus FROM of `ollie link`. `@default {false}` */
+  /** Whether the file is the bus FROM of `ollie link`. `@default {false}` */
   readonly isSource?: boolean;
   /** The directory of the bus that a cursor belongs to. */
   readonly busPath?: string;
@@ -95,7 +95,10 @@ function hasOtherWriters(path: string, otherPath: string): boolean {
   });
 }
 
-/** Returns what `ollie link` must change in FROM. With more, a writer of TO could redirect an event into FROM. */
+/**
+ * Returns the paths that `ollie link` must be able to change in FROM. With more, a writer of TO could redirect an event
+ * into FROM.
+ */
 function prepareSource(busPath: string): string[] {
   tryOrUndefined(() => readOrCreateIdentity(busPath));
   return (["index", "cursors"] as const).map((name) => {

@@ -36,7 +36,7 @@ const CHANGE_DIRECTORY = 0b11_1101_1111_0000n;
 /**
  * Lets this thread write only to some files, and below some directories. A further call can only narrow that.
  *
- * @param paths absolute paths. One that is missing or has a link allows nothing
+ * @param paths absolute paths; a path that is missing or contains a symbolic link allows nothing
  * @param readable the only other paths at which it may read files `@default {all}`
  * @returns `false` if the system has no Landlock, or this program may not call it
  */

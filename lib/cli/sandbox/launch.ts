@@ -56,9 +56,8 @@ async function prepareBus(address: string): Promise<string> {
 type WorkerAccess = Required<Omit<BusAccess, "isNative">>;
 
 /**
- * Starts a worker.
+ * Starts a worker that may use only the given resources.
  *
- * @param access the resources that it may use
  * @throws {CommandError} If this program may not use one of the resources itself, if the name of a host is invalid, or
  * if the bus does not work in a worker.
  */

@@ -13,11 +13,7 @@ export type PermissionKind = Deno.PermissionName | "import";
 /** All kinds of permissions. */
 const PERMISSION_KINDS = ["read", "write", "net", "env", "run", "sys", "ffi", "import"] as Deno.PermissionName[];
 
-/**
- * Returns the kinds of permission that a program needs to use a bus.
- *
- * @param access the resources that it uses
- */
+/** Returns the kinds of permission that a program needs to use the resources of a bus. */
 export function listRequiredPermissions({ files = [], sockets = [], hosts = [] }: BusAccess): PermissionKind[] {
   return [
     ...files.length + sockets.length > 0 ? ["read", "write"] as const : [],
@@ -26,11 +22,7 @@ export function listRequiredPermissions({ files = [], sockets = [], hosts = [] }
   ];
 }
 
-/**
- * Drops every kind of permission but those named. A subcommand calls it before it reads any input.
- *
- * @param kept the kinds that the subcommand needs
- */
+/** Drops every kind of permission but those named. A subcommand calls it before it reads any input. */
 export function dropPermissionsExcept(...kept: PermissionKind[]): void {
   // Later checks of paths may no longer ask for the user or read the environment.
   identifyCaller();

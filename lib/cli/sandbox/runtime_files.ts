@@ -13,14 +13,14 @@ const SYMBOLS = {
 
 const PATH_MAX = 4096;
 
-/** Not all of `/dev`, `/run` and `/usr`, where buses may be. */
+/** The system paths that the runtime may read. They leave out most of `/dev`, `/run` and `/usr`, where buses may be. */
 const SYSTEM_PATHS = [
   ...["/etc", "/proc", "/sys", "/dev/null", "/dev/urandom", "/lib", "/lib64", "/nix/store", "/var/lib/ca-certificates"],
   ...["/usr/bin", "/usr/lib", "/usr/lib64", "/usr/share", "/usr/local/lib", "/usr/local/share"],
   ...["/etc/resolv.conf", "/run/systemd/resolve", "/run/resolvconf", "/run/NetworkManager"],
 ];
 
-/** Returns their absolute paths. */
+/** Returns the absolute paths of the files that the runtime may read. */
 export function listRuntimeFiles(): string[] {
   using resources = new DisposableStack();
   const { getenv, realpath } = resources.adopt(Deno.dlopen(LIBC_PATH, SYMBOLS), (library) => library.close()).symbols;

@@ -12,10 +12,9 @@ import { logLine } from "../output/failure.ts";
 const SEND_TIMEOUT_MS = 5000;
 
 /**
- * Notifies the manager, if there is one, that a server listens. A failure is logged, and the server continues.
+ * Notifies the service manager, if there is one, that a server listens. A failure is logged, and the server continues.
  *
  * @param commandName the program and subcommand, such as `ollie hub`
- * @param addresses where it listens
  * @param managerSocket the value of `$NOTIFY_SOCKET`: a path, or `@` and an abstract name
  */
 export async function notifyReady(

@@ -58,9 +58,7 @@ export interface PreparedServer extends Pick<ServerSettings, "listeners" | "keys
 /**
  * Checks the command line of a server, chooses its ports, and raises the limit of open files.
  *
- * @param commandName the program and subcommand
- * @param args its command line
- * @param requestedListeners where it must listen
+ * @param requestedListeners the addresses at which the server must listen
  * @throws {UsageError} If the command line is wrong.
  * @throws {CommandError} If a file that an option of the bus names cannot be read.
  */

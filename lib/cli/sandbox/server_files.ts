@@ -17,7 +17,7 @@ import { exitProcess, onSignal, toSignalStatus } from "../signals.ts";
 export type FileFlags = { readonly [Name in FileFlag]?: string };
 type FileFlag = "cert" | "key" | "tokens" | "jwks" | "jwt-secret-file" | "jwt-audience" | "jwt-issuer" | "jwt-claim";
 
-/** The contents of the files. */
+/** The contents of a server's certificate, token and key files. */
 export interface ServerFiles {
   /** A certificate chain and its private key, PEM, to speak TLS. */
   readonly tls: Certificate | undefined;
@@ -75,7 +75,7 @@ function isUrl(jwks: string): boolean {
   return /^https?:/i.test(jwks);
 }
 
-/** Lists the files. */
+/** Lists the paths of the files that the options name. */
 export function listFilePaths({ cert, key, tokens, jwks, "jwt-secret-file": secret }: FileFlags): string[] {
   const keys = jwks !== undefined && isUrl(jwks) ? undefined : jwks;
   return [cert, key, tokens, keys, secret].filter((path) => path !== undefined);
@@ -87,10 +87,8 @@ export function getJwksUrl({ jwks }: FileFlags): URL | undefined {
 }
 
 /**
- * Reads the files. Logs a warning if clients will refuse the certificate.
+ * Reads the files that a server's options name. Logs a warning if clients will refuse the certificate.
  *
- * @param commandName the program and subcommand, for standard error
- * @param flags the files
  * @throws {CommandError} If a file cannot be read.
  */
 export async function readServerFiles(commandName: string, flags: FileFlags): Promise<ServerFiles> {
@@ -146,7 +144,7 @@ async function findCertificateFault(chain: string): Promise<string | undefined> 
  * must name that port.
  *
  * @param hostname the host name or address, an IPv6 one without brackets
- * @param port It comes from `--listen`; 0 stands for any free port.
+ * @param port the port of `--listen`; 0 means any free port
  * @returns 0 if this process cannot choose one. The worker then tries, and reports a failure
  */
 export async function reservePort(hostname: string, port: number): Promise<number> {
@@ -174,10 +172,8 @@ const POLL_INTERVAL_MS = 1000;
 /**
  * Reads files again when one has changed, and at SIGHUP, until the result is disposed of.
  *
- * @param commandName the program and subcommand, for standard error
  * @param paths the files; they need not exist
- * @param reload reads the files, if there are any. If it throws, the error is logged, and the server keeps the old
- * contents
+ * @param reload reads the files again. If it throws, the error is logged, and the server keeps the old contents
  */
 export function reloadOnChange(
   commandName: string,

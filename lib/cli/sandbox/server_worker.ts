@@ -44,9 +44,9 @@ export interface ServerSettings {
   readonly files: ServerFiles;
   /** Receives the contents again when they may have changed. */
   readonly changes: MessagePort;
-  /** Further certificates to trust at the URL of `--jwks`, PEM. */
+  /** Additional certificates to trust at the URL of `--jwks`, in PEM format. */
   readonly keysCa: string | undefined;
-  /** Whether to log connections, and what the server refuses. */
+  /** Whether to log connections and refused requests. */
   readonly verbose: boolean | undefined;
   /** Where to listen. The first has the protocol of the subcommand. */
   readonly listeners: readonly Listener[];
@@ -72,11 +72,7 @@ const STOP_REPORT_INTERVAL_MS = 1000;
 /** The keys at the URL of `--jwks`. They outlive a reload, which may happen while the URL is down. */
 let remoteKeys: RemoteKeys | undefined;
 
-/**
- * Uses the new contents of files. If they have an error, logs it, and the server keeps the old contents.
- *
- * @param commandName the program and subcommand, for standard error
- */
+/** Applies changed files to a running server. If they have an error, logs it, and the server keeps the old contents. */
 function applyFileChanges(commandName: string, interfaces: readonly Served[], settings: ServerSettings): void {
   let { tls } = settings.files;
   const tryApply = async (apply: () => void | Promise<void>, successMessage: string) => {
@@ -116,7 +112,6 @@ function applyFileChanges(commandName: string, interfaces: readonly Served[], se
 /**
  * Parses the file of `--tokens`, and the keys of JSON Web Tokens. Logs if the file has no token.
  *
- * @param commandName the program and subcommand, for standard error
  * @returns `undefined` if the server asks for no token
  * @throws {CommandError} If a file has an error.
  */
@@ -163,7 +158,6 @@ async function readTokens(commandName: string, settings: ServerSettings): Promis
  * Parses a file that an option names.
  *
  * @param source the option and the file, for the error, such as `--tokens tokens`
- * @param parse parses the text of the file
  * @throws {CommandError} If the text has an error.
  */
 async function parseTokenSource<Parsed>(source: string, parse: () => Parsed | Promise<Parsed>): Promise<Parsed> {
@@ -287,7 +281,7 @@ class Interfaces implements AsyncDisposable {
     };
   }
 
-  /** Stops all at once, so that the time for slow clients does not add up. */
+  /** Stops all interfaces concurrently, so that the waits for slow clients do not add up. */
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#started.map((served) => served[Symbol.asyncDispose]()));
   }

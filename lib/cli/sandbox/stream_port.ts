@@ -19,7 +19,7 @@ type CallKind = "read" | "write" | "closeWrite";
 /**
  * Handles the requests from the other end of a port, until that end closes the stream.
  *
- * @param port the port, which closes with it
+ * @param port the port, which is closed with the stream
  */
 export function exposeStream(stream: DuplexStream, port: MessagePort): void {
   const send = (kind: CallKind, reply: CallResult) => port.postMessage([kind, reply]);

@@ -34,13 +34,13 @@ export interface StartMessage<Settings> {
 
 /** The bus that a server serves. */
 export interface ServedBus {
-  /** Its address. */
+  /** The address of the bus. */
   readonly address: string;
   /** Options that are not in the address. */
   readonly options: BusOptions;
-  /** The limits that the server keeps it within. */
+  /** The retention limits that the server enforces on the bus. */
   readonly retention: readonly PruneRule[];
-  /** Whether acknowledgements wait for the disk, if it is a directory or a database. */
+  /** Whether acknowledgements wait for the disk, if the bus is a directory or a database. */
   readonly sync: boolean;
 }
 

@@ -8,11 +8,7 @@ import { listOptionNames } from "../../options/args.ts";
 import type { DescribedCommand } from "../../options/command.ts";
 import { listCompletions, listSubcommandChoices, quoteForShell, type ValueCompletions } from "./candidates.ts";
 
-/**
- * Returns the script.
- *
- * @param commands all subcommands
- */
+/** Returns the completion script for bash. */
 export async function generateBashCompletions(commands: readonly DescribedCommand[]): Promise<string> {
   const engine = await Deno.readTextFile(new URL("engine.bash", import.meta.url));
   const valueCases = commands.flatMap(listCompletions).map(([slot, completions]) =>

@@ -15,7 +15,7 @@ import {
 
 /** Completions of one value. */
 export interface ValueCompletions {
-  /** Its placeholder. */
+  /** The value's placeholder, such as `FILE`. */
   readonly value: string;
   /** Whole words, each with its meaning, which may be empty. */
   readonly words: Choices;
@@ -74,11 +74,7 @@ function listAddressPrefixes(value: ValueSpec): readonly string[] {
   );
 }
 
-/**
- * Returns the words that can be first on a command line, with their purpose.
- *
- * @param commands all subcommands
- */
+/** Returns the words that can be first on a command line, with their purpose. */
 export function listSubcommandChoices(commands: readonly DescribedCommand[]): Choices {
   return {
     ...Object.fromEntries(commands.map(({ name, summary }) => [name, summary])),
@@ -89,7 +85,7 @@ export function listSubcommandChoices(commands: readonly DescribedCommand[]): Ch
 /**
  * Quotes a text as one word of a script for bash or zsh.
  *
- * @param text any text on one line
+ * @param text text without line breaks
  */
 export function quoteForShell(text: string): string {
   return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
@@ -98,7 +94,7 @@ export function quoteForShell(text: string): string {
 /**
  * Quotes a text as one word of a script for fish, where a backslash counts even between quotes.
  *
- * @param text any text on one line
+ * @param text text without line breaks
  */
 export function quoteForFish(text: string): string {
   return /^[\w./-]+$/.test(text) ? text : `'${text.replace(/[\\']/g, "\\$&")}'`;

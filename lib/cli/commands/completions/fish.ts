@@ -7,11 +7,7 @@ import { HELP_OPTION, listOptionNames } from "../../options/args.ts";
 import { type Choices, type DescribedCommand, shortenHelp } from "../../options/command.ts";
 import { listCompletions, listSubcommandChoices, quoteForFish as quoted, type ValueCompletions } from "./candidates.ts";
 
-/**
- * Returns the script.
- *
- * @param commands all subcommands
- */
+/** Returns the completion script for fish. */
 export function generateFishCompletions(commands: readonly DescribedCommand[]): string {
   const subcommands = formatChoices(listSubcommandChoices(commands));
   return `# Completions of ollie for fish, made by \`ollie completions fish\`.

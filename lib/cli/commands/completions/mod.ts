@@ -1,7 +1,7 @@
 /**
  * `ollie completions`: prints a script that completes command lines of ollie in a shell. The script contains the tables
  * of the subcommands, and does not run ollie. The function of `--pub` publishes from a shell. It runs ollie only for
- * what it cannot do itself.
+ * the cases that it cannot handle itself.
  *
  * @module
  */
@@ -29,7 +29,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "completions",
   operands: [{ value: "SHELL", optional: true, words: SHELLS }],
@@ -49,12 +49,7 @@ directory much faster. For other buses, and for options that it does not support
   ],
 };
 
-/**
- * Runs `ollie completions`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie completions`. */
 export async function run(args: readonly string[], subcommands: Subcommands): Promise<number> {
   const { values, operands } = parseArgs(options, args);
   checkOperands(operands, values.pub ? 0 : 1);

@@ -7,11 +7,7 @@ import { HELP_OPTION, listOptionNames } from "../../options/args.ts";
 import { type Choices, type DescribedCommand, type Option, shortenHelp } from "../../options/command.ts";
 import { listCompletions, listSubcommandChoices, quoteForShell, type ValueCompletions } from "./candidates.ts";
 
-/**
- * Returns the script: a file `_ollie` for `$fpath`, or a text for `eval`.
- *
- * @param commands all subcommands
- */
+/** Returns the completion script for zsh: a file `_ollie` for `$fpath`, or a text for `eval`. */
 export function generateZshCompletions(commands: readonly DescribedCommand[]): string {
   const subcommands = formatChoices(listSubcommandChoices(commands));
   const valueCases = commands.flatMap(listCompletions).map(([slot, completions]) =>
@@ -88,7 +84,10 @@ function formatOptionSpec(command: string, long: string, option: Option): string
   }`;
 }
 
-/** The space before the function keeps zsh from adding its own arguments to the call. */
+/**
+ * Formats the `_arguments` specification of a value. The space before the function keeps zsh from adding its own
+ * arguments to the call.
+ */
 function formatValueSpec(command: string, value: string, slot: string): string {
   return `${escapeSpec(value)}: _ollie_value ${command} ${slot}`;
 }

@@ -42,7 +42,7 @@ const USAGE_THRESHOLD = 0.95;
 /**
  * Checks a directory.
  *
- * @param facts its access rights, file system and resource usage
+ * @param facts the directory's access rights, file system and resource usage
  * @returns the results, in the order in which an operator should look at them
  */
 export async function checkDirectory(path: string, facts: SystemFacts): Promise<readonly Finding[]> {
@@ -279,17 +279,12 @@ const TEMPORARY_DIRECTORY = /(?:^|\/)(?:tmp|barriers)$/;
 
 /** A user of the bus. */
 interface User extends Account {
-  /** Its name in a message. */
+  /** The user's name in messages. */
   readonly name: string;
   readonly mayWrite: boolean;
 }
 
-/**
- * Checks the files for this user, for the owner of the bus, and for a group that may write to it.
- *
- * @param bus the directory
- * @param account this user
- */
+/** Checks the files for this user, for the owner of the bus, and for a group that may write to it. */
 async function checkPermissions(bus: string, account: Account | undefined): Promise<Finding> {
   const busInfo = Deno.statSync(bus);
   const users = listUsers(busInfo, account);
@@ -337,7 +332,10 @@ function grantsRights(user: Account, { uid, gid, mode }: FileInfo, rights: numbe
   return (mode >> shift & rights) === rights;
 }
 
-/** Yields the given paths of a bus recursively. Skips symlinks, temporary files and what this user cannot list. */
+/**
+ * Yields the given paths of a bus recursively. Skips symlinks, temporary files and directories that this user cannot
+ * list.
+ */
 async function* walk(
   bus: string,
   paths: Iterable<string> | AsyncIterable<string>,

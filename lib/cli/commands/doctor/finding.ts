@@ -11,7 +11,7 @@ export type Level = "ok" | "note" | "problem";
 export interface Finding {
   /** Name of the check, in one word. */
   readonly check: string;
-  /** How serious it is. */
+  /** Severity of the result. */
   readonly level: Level;
   /** The observation, as a sentence. */
   readonly found: string;
@@ -37,7 +37,7 @@ export function note(check: string, found: string, remedy: string): Finding {
 /**
  * Reports an error as a problem.
  *
- * @param error its text, `REASON` or `REASON; REMEDY`
+ * @param error the error's message, `REASON` or `REASON; REMEDY`
  * @param defaultRemedy the remedy if the error has none
  */
 export function errorToFinding(check: Finding["check"], error: string, defaultRemedy: string): Finding {

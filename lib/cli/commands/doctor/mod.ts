@@ -1,5 +1,5 @@
 /**
- * `ollie doctor`: finds out what is wrong with a bus, and changes nothing.
+ * `ollie doctor`: diagnoses the problems of a bus, without changing it.
  *
  * @module
  */
@@ -34,7 +34,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "doctor",
   operands: [{ value: "BUS", optional: true }],
@@ -55,12 +55,7 @@ whether an acknowledged event can be lost.`,
   ],
 };
 
-/**
- * Runs `ollie doctor`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie doctor`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = parseArgs(options, args, BACKEND_OPTIONS);
   checkOperands(operands, 1);

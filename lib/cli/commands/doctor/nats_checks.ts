@@ -30,7 +30,7 @@ interface Varz {
 /**
  * Checks the streams of a bus.
  *
- * @param monitors the monitoring URLs of its servers. NATS does not report `sync_interval` to a user of JetStream
+ * @param monitors the monitoring URLs of the NATS servers. NATS does not report `sync_interval` to a user of JetStream
  * @throws {Error} If NATS cannot be reached, or the stream has no leader.
  */
 export async function checkStorage(

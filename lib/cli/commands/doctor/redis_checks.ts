@@ -104,7 +104,7 @@ function checkReplicas(settings: Settings): Finding[] {
   return [...replicas, failover];
 }
 
-/** @param fields its line in `INFO`, such as `ip=10.0.0.2,port=6379,state=online,offset=14,lag=0` */
+/** @param fields the replica's line in `INFO`, such as `ip=10.0.0.2,port=6379,state=online,offset=14,lag=0` */
 function checkReplica(fields: string): Finding {
   const { ip, port, state, lag }: Settings = Object.fromEntries(fields.split(",").map((field) => field.split("=")));
   const replica = `the replica at port ${port} of ${ip}`;

@@ -24,12 +24,7 @@ interface HubAccess {
   readonly outage: string | undefined;
 }
 
-/**
- * Checks any server.
- *
- * @param address The results name the bus by it.
- * @param pendingBus the bus at that address
- */
+/** Checks any server. */
 export async function checkServer(address: string, pendingBus: Promise<Bus>): Promise<readonly Finding[]> {
   return [await checkIdentity(address, pendingBus, "start the server, or correct the address")];
 }
@@ -37,9 +32,7 @@ export async function checkServer(address: string, pendingBus: Promise<Bus>): Pr
 /**
  * Checks a hub.
  *
- * @param address It names the hub as a bus.
- * @param pendingBus the bus at that address
- * @param ca further certificates to trust, PEM
+ * @param ca additional certificates to trust, in PEM format
  */
 export async function checkHub(address: string, pendingBus: Promise<Bus>, ca?: string): Promise<readonly Finding[]> {
   const parsed = parseHubAddress(address, undefined, ca);

@@ -44,7 +44,7 @@ export interface Usage {
 
 /** A user's uid and gids. */
 export interface Account {
-  /** `null` stands for a user who owns no file. */
+  /** The user id; `null` stands for a user who owns no file. */
   readonly uid: number | null;
   readonly groups: readonly number[];
 }
@@ -60,7 +60,7 @@ export interface SystemFacts {
   readonly rights: Readonly<Record<CheckedPart, string>>;
   /** The type of the file system, such as `ext2/ext3` or `nfs`. */
   readonly fileSystem: string | undefined;
-  /** KiB of the file system. */
+  /** Disk space of the file system, in KiB. */
   readonly space: Usage | undefined;
   /** Inodes of the file system: each file takes one. */
   readonly inodes: Usage | undefined;

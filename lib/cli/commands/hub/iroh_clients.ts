@@ -27,7 +27,7 @@ export const IROH_OPTIONS = {
   },
 } as const satisfies OptionTable;
 
-/** Their values. */
+/** The parsed values of {@linkcode IROH_OPTIONS}. */
 type IrohValues =
   & { readonly iroh: boolean }
   & { readonly [Name in Exclude<keyof typeof IROH_OPTIONS, "iroh">]?: string };
@@ -35,8 +35,7 @@ type IrohValues =
 /**
  * Reads the options for Iroh.
  *
- * @param values They are as the user has written them.
- * @returns `undefined` if Iroh is not asked for
+ * @returns `undefined` if the options do not enable Iroh
  * @throws {UsageError} If one of them cannot be read, or stands without `--iroh`.
  */
 export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOptions | undefined {
@@ -59,8 +58,6 @@ export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOpt
  * Accepts clients over Iroh, and sends the hub's worker a port for each. Call it before the process drops its
  * permissions.
  *
- * @param worker the port to the worker
- * @param options See `serveIroh`.
  * @throws {BusError} As `serveIroh` does.
  */
 export async function forwardIrohClients(worker: MessagePort, options: ServeIrohOptions): Promise<ServedIroh> {

@@ -125,7 +125,7 @@ connect or with --trust-proxy, else deno)`,
   ...NO_SYNC_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "hub",
   operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
@@ -153,12 +153,7 @@ sees the topic color.wall as color/wall. 9P has neither authentication nor TLS.`
   ],
 };
 
-/**
- * Runs `ollie hub`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie hub`. */
 export async function run(args: readonly string[]): Promise<number> {
   const parsed = parseArgs(options, args, BACKEND_OPTIONS);
   const { values } = parsed;

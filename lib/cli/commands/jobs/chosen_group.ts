@@ -18,10 +18,6 @@ const MISSING_JOB_REASON = "a group forgets finished jobs beyond its --history, 
 /**
  * Finds the group for a command line without `-g`: the only one of the bus, or the only one that has the first job.
  *
- * @param address the bus's address, for messages
- * @param action the action, for messages
- * @param ids the ids on the command line
- * @returns the group's name
  * @throws {CommandError} If the bus has no group.
  * @throws {UsageError} If the user may mean several groups.
  */
@@ -54,14 +50,13 @@ export async function chooseGroup(
 
 /** One group, whose jobs the user looks up. */
 export class ChosenGroup {
-  /** The groups of its bus. */
+  /** The work groups of the bus. */
   readonly groups: WorkGroups;
-  /** Its name. */
+  /** Name of the group. */
   readonly name: string;
-  /** The command that lists its jobs, for messages. */
+  /** The command that lists the group's jobs, for messages. */
   readonly listCommand: string;
 
-  /** @param groups the groups of its bus */
   constructor(groups: WorkGroups, name: string, address: string) {
     this.groups = groups;
     this.name = name;

@@ -40,11 +40,10 @@ const JOB_COLUMNS = {
 } as const;
 
 /**
- * Formats work groups as lines.
+ * Formats work groups as a table.
  *
- * @param now the present time, in milliseconds since 1970
- * @param isTerminal whether a person sees them on a terminal. Otherwise, tabs separate the values, and times are ISO
- * 8601.
+ * @param now the current time, in milliseconds since 1970
+ * @param isTerminal whether the output goes to a terminal. If not, tabs separate the values, and times are ISO 8601
  */
 export function formatGroupTable(groups: readonly GroupStatus[], now: number, isTerminal: boolean): string {
   const rows = groups.map((group) => {
@@ -56,11 +55,10 @@ export function formatGroupTable(groups: readonly GroupStatus[], now: number, is
 }
 
 /**
- * Formats jobs as lines.
+ * Formats jobs as a table.
  *
- * @param now the present time, in milliseconds since 1970
- * @param isTerminal whether a person sees them on a terminal. Otherwise, tabs separate the values, and times are ISO
- * 8601.
+ * @param now the current time, in milliseconds since 1970
+ * @param isTerminal whether the output goes to a terminal. If not, tabs separate the values, and times are ISO 8601
  */
 export function formatJobTable(jobs: readonly JobStatus[], now: number, isTerminal: boolean): string {
   const rows = jobs.map(({ state, failures, worker = "", since = "", due, id, reason = "" }) => {
@@ -82,10 +80,10 @@ export function formatJobTable(jobs: readonly JobStatus[], now: number, isTermin
 
 /** A job that the user has looked up. */
 export interface JobWithPayload {
-  /** Name of its group. */
+  /** Name of the job's group. */
   readonly group: string;
   readonly job: JobDetails;
-  /** Its payload; `undefined` if the bus has removed its event. */
+  /** The job's payload; `undefined` if the bus has removed its event. */
   readonly payload: Uint8Array | undefined;
 }
 

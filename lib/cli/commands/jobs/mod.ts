@@ -42,7 +42,7 @@ type Action = keyof typeof ACTIONS;
 /** The actions that change jobs, with the words that report their number. */
 const CHANGE_LABELS = { cancel: "cancelled", retry: "trying again", drop: "dropped" } as const;
 
-/** Why such an action leaves out a job that exists. */
+/** For each action that changes jobs, the reason why it skips an existing job. */
 const SKIP_REASONS = {
   cancel: "they have ended",
   retry: "they are waiting, running or done, or their events have expired",
@@ -79,7 +79,7 @@ const options = {
 } as const;
 type Values = OptionValues<typeof options>;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "jobs",
   operands: [
@@ -104,12 +104,7 @@ of an attempt's output. NATS keeps no attempts and no output.`,
   ],
 };
 
-/**
- * Runs `ollie jobs`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie jobs`. */
 export async function run(args: readonly string[]): Promise<number> {
   const isFormat = (word?: string) => word !== undefined && Object.hasOwn(options.format.words, word);
   const normalizedArgs = args.map((arg, at) => arg === "-f" && isFormat(args[at + 1]) ? "--format" : arg);
@@ -261,7 +256,6 @@ const POLL_INTERVAL_MS = 250;
  * Prints the output of jobs, one job after the other.
  *
  * @param follow whether to print new output until each job has ended
- * @returns the exit status
  */
 async function printLogs(group: ChosenGroup, ids: readonly string[], follow: boolean): Promise<number> {
   let status = 0;
@@ -273,7 +267,7 @@ async function printLogs(group: ChosenGroup, ids: readonly string[], follow: boo
   return status;
 }
 
-/** Returns whether the group has the job and its output. */
+/** Prints the output of one job. Returns whether the group has the job and its output. */
 async function printLog(group: ChosenGroup, id: string, follow: boolean): Promise<boolean> {
   const name = toSingleLine(id);
   const printer = new AttemptPrinter(name);
@@ -300,9 +294,9 @@ async function printLog(group: ChosenGroup, id: string, follow: boolean): Promis
 /** Prints the parts of a job's attempts that it has not printed yet. */
 class AttemptPrinter {
   readonly #jobId: string;
-  /** Number of the last attempt that it has begun to print. */
+  /** Number of the attempt that is being printed. */
   #attemptNumber = 0;
-  /** Number of characters of that attempt which it has printed or reported as cut. */
+  /** Number of characters of the current attempt that have been printed or reported as cut. */
   #outputOffset = 0;
   #hasAttemptEnded = true;
   #isMidLine = false;

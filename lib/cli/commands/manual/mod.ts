@@ -21,7 +21,7 @@ import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
 
 const options = { ...HELP_OPTION } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "manual",
   operands: [],
@@ -33,12 +33,7 @@ export const command: Command = {
   ],
 };
 
-/**
- * Runs `ollie manual`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie manual`. */
 export async function run(args: readonly string[], subcommands: Subcommands): Promise<number> {
   const { operands } = parseArgs(options, args);
   checkOperands(operands, 0);
@@ -48,15 +43,10 @@ export async function run(args: readonly string[], subcommands: Subcommands): Pr
   return 0;
 }
 
-/** Date of its last change. */
+/** Date of the manual page's last change. */
 const REVISION_DATE = "2026-12-24";
 
-/**
- * Returns the page, in man(7).
- *
- * @param commands all subcommands
- * @param version the version of ollie
- */
+/** Returns the manual page, in man(7) format. */
 export function formatManualPage(commands: readonly DescribedCommand[], version: string): string {
   const highlighter = new Highlighter(commands);
   const text = (...texts: readonly string[]) =>
@@ -267,7 +257,7 @@ function italic(text: string): string {
 /**
  * Returns lines of roff for running text.
  *
- * @param text escaped text
+ * @param text text that is already escaped for roff
  */
 function fillLines(text: string): string {
   return wrapText(text, SOURCE_WIDTH).map((line) => `${escapeControlLine(line)}\n`).join("");
@@ -279,33 +269,30 @@ function escapeControlLine(line: string): string {
 }
 
 /**
- * Returns a section.
+ * Formats a section of a manual page from parts that are already roff.
  *
- * @param title its title, in capitals
- * @param parts the results of the functions below
+ * @param title the title, in capitals
  */
 function formatSection(title: string, ...parts: readonly string[]): string {
   return `.SH "${escapeRoff(title)}"\n${joinSectionBody(parts)}`;
 }
 
-/**
- * Returns a part of a section.
- *
- * @param parts the results of the functions below
- */
+/** Formats a subsection from parts that are already roff. */
 function formatSubsection(title: string, ...parts: readonly string[]): string {
   return `.SS "${escapeRoff(title)}"\n${joinSectionBody(parts)}`;
 }
 
-/** A heading begins a paragraph by itself, so the first part needs no command for that. */
+/**
+ * Joins the parts of a section. A heading begins a paragraph by itself, so the first part needs no command for that.
+ */
 function joinSectionBody(parts: readonly string[]): string {
   return parts.join("").replace(/^\.PP\n/, "");
 }
 
 /**
- * Returns a paragraph.
+ * Formats a paragraph.
  *
- * @param text escaped text
+ * @param text text that is already escaped for roff
  */
 function formatParagraph(text: string): string {
   return `.PP\n${fillLines(text)}`;
@@ -314,8 +301,8 @@ function formatParagraph(text: string): string {
 /**
  * Returns a term with an indented explanation.
  *
- * @param term escaped text
- * @param explanation escaped text
+ * @param term text that is already escaped for roff
+ * @param explanation text that is already escaped for roff
  */
 function formatDefinition(term: string, explanation: string): string {
   return `.TP\n${escapeControlLine(term)}\n${fillLines(explanation)}`;
@@ -324,17 +311,13 @@ function formatDefinition(term: string, explanation: string): string {
 /**
  * Formats an example block, which roff does not fill.
  *
- * @param lines any text
+ * @param lines unescaped text
  */
 function formatExample(...lines: readonly string[]): string {
   return `.PP\n.RS 4\n.EX\n${lines.map((line) => `${escapeControlLine(escapeRoff(line))}\n`).join("")}.EE\n.RE\n`;
 }
 
-/**
- * Indents parts, such as those that belong to an explanation.
- *
- * @param parts the results of the functions above
- */
+/** Indents parts that are already roff, such as those that belong to an explanation. */
 function indent(...parts: readonly string[]): string {
   return parts.length === 0 ? "" : `.RS\n${parts.join("")}.RE\n`;
 }
@@ -342,8 +325,8 @@ function indent(...parts: readonly string[]): string {
 /**
  * Returns the start of a page. It disables hyphenation, since users type many of the words.
  *
- * @param date the date of its last change, such as 2026-11-30
- * @param source the program that it belongs to
+ * @param date the date of the page's last change, such as 2026-11-30
+ * @param source the program that the page documents
  */
 function formatHeader(title: string, date: string, source: string): string {
   return `.TH "${escapeRoff(title)}" 1 "${date}" "${escapeRoff(source)}" "User Commands"\n.nh\n.ad l\n`;
@@ -368,7 +351,7 @@ class Highlighter {
   /**
    * Formats a text.
    *
-   * @param text a text of a table; its line breaks do not matter
+   * @param text text from a subcommand's help; its line breaks are ignored
    * @returns escaped text
    */
   highlight(text: string): string {

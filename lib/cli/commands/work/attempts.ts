@@ -93,9 +93,8 @@ export interface Attempt extends Disposable {
    * Starts the command.
    *
    * @param command the program and its arguments
-   * @param environment its variables
-   * @param input its standard input, which is complete before it starts
-   * @param outputs its standard output and standard error
+   * @param input the command's standard input, complete before it starts
+   * @param outputs the descriptors for standard output and standard error
    * @throws {CommandError} If it cannot be started.
    */
   start(
@@ -121,8 +120,6 @@ export class Attempts implements AsyncDisposable {
   /**
    * Starts the watchdog.
    *
-   * @param children starts the processes
-   * @param environment the variables for `sh`
    * @throws {CommandError} If there is no shell.
    */
   constructor(children: ChildProcesses, environment: readonly EnvironmentEntry[]) {
@@ -141,8 +138,8 @@ export class Attempts implements AsyncDisposable {
    * Begins an attempt, once the processes of earlier ones have been ended.
    *
    * @param key identifies the job among those of all buses and groups, in letters and digits
-   * @param isRetry whether an attempt has failed. Its processes may have closed the lock
-   * @param signal ends the wait
+   * @param isRetry whether an earlier attempt has failed; its processes may have closed the lock
+   * @param signal aborts the wait
    * @returns `undefined` if the signal is aborted, or an earlier attempt could not be ended in time
    * @throws {SystemError} If there are too many open files.
    */
@@ -241,7 +238,8 @@ function tryLock(socket: Descriptor, name: string): boolean {
 /**
  * Ends processes: with one SIGTERM, and after five seconds with SIGKILL.
  *
- * @param find returns the ids of the processes that are left, or the negative one of a group; `undefined` ends the wait
+ * @param find returns the ids of the remaining processes, or the negated id of a process group; `undefined` ends the
+ *   wait
  * @returns whether the wait has ended in time
  */
 async function terminateProcesses(find: () => number[] | undefined | Promise<number[] | undefined>): Promise<boolean> {

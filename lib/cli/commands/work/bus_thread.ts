@@ -102,7 +102,10 @@ async function relayJobs(bus: Bus, { settings, port }: StartWorkerMessage): Prom
     return result;
   }
 
-  /** Asks the group only while the worker is idle, since counting its jobs takes a while. */
+  /**
+   * Stops the worker when its group is drained. Asks the group only while the worker is idle, since counting jobs is
+   * slow.
+   */
   async function stopWhenDrained(countDeadJobs: CountDeadJobs): Promise<number | undefined> {
     await worker.ready;
     const [minDelayMs, maxDelayMs] = DRAIN_POLL_RANGE_MS;

@@ -38,17 +38,17 @@ const SIGNAL_NAMES: Readonly<Record<number, Deno.Signal | undefined>> = {
   25: "SIGXFSZ",
 };
 
-/** The end of a process. */
+/** How a process has ended. */
 export interface ExitStatus {
-  /** Its exit status, unless a signal has ended it. */
+  /** The exit status, unless a signal has ended the process. */
   readonly code: number;
-  /** The signal that has ended it, such as `SIGKILL` or `signal 10`. */
+  /** The signal that has ended the process, such as `SIGKILL` or `signal 10`. */
   readonly signal: string | undefined;
 }
 
 /** A process that has been started. */
 export interface ChildProcess {
-  /** Its process id, which is also the number of its process group. */
+  /** The process id, which is also the id of its process group. */
   readonly pid: number;
   readonly status: Promise<ExitStatus>;
 }
@@ -61,7 +61,7 @@ export class ChildProcesses implements Disposable {
   readonly #readWaiters = new Map<number, () => void>();
   /** A byte in this pipe interrupts poll(2), so that the next call includes another pipe. */
   readonly #wakePipe = openPipe();
-  /** As large as a pipe of Linux. */
+  /** The read buffer, as large as a pipe on Linux. */
   readonly #buffer = new Uint8Array(65_536);
   #isPolling = false;
 
@@ -109,7 +109,7 @@ export class ChildProcesses implements Disposable {
   /**
    * Reads a pipe until its last writer has closed it, and then closes it.
    *
-   * @param reader its end for reading
+   * @param reader the read end of the pipe
    * @param onChunk receives each chunk; the next one is read when this has returned
    */
   async read(reader: Descriptor, onChunk: (bytes: Uint8Array) => void | Promise<void>): Promise<void> {

@@ -18,10 +18,9 @@ import { type EnvironmentEntry, readEnvironment } from "./system.ts";
 const SET_BY_WORKER = /^OLLIE_(?:BUS|CA|TOPIC|ID|ATTEMPT|GROUP|LOCK|HEADER_\w*)=/;
 
 /**
- * Returns the variables that all commands have.
+ * Returns the environment variables that the commands of all jobs share.
  *
- * @param address the address of the bus, as the user has written it
- * @param backendFlags options of its backend
+ * @param address the address of the bus, as given on the command line
  */
 export function buildWorkerEnvironment(address: string, backendFlags: BackendFlags): EnvironmentEntry[] {
   const inherited = readEnvironment().filter((variable) => !SET_BY_WORKER.test(new TextDecoder().decode(variable)));
@@ -46,11 +45,7 @@ function toAbsolutePath(path: string): string {
   return path.startsWith("/") ? path : `${Deno.cwd()}/${path}`.replace(/\/\.(?=\/|$)/g, "") || "/";
 }
 
-/**
- * Returns all variables of a command.
- *
- * @param shared those that all commands have
- */
+/** Returns the environment of one job's command: the shared variables and those of the job. */
 export function buildJobEnvironment(shared: readonly EnvironmentEntry[], job: Job): EnvironmentEntry[] {
   const trace = parseTraceparent(job.headers?.traceparent);
   const jobVariables = {

@@ -17,7 +17,7 @@ export interface WorkerOptions {
   readonly stopped: AbortSignal;
   /** Aborted when the worker should also abort its jobs, and release them. */
   readonly cancelled: AbortSignal;
-  /** Is called once the group exists. */
+  /** Called once the group exists. */
   onReady(): void;
   /** Handles a job. `key` identifies it among those of all buses and groups. */
   handle(job: Job, key: string): Promise<JobResult>;

@@ -56,7 +56,7 @@ export const HANDLER_OPTIONS = {
 export interface Handler {
   /** Name of the group. */
   readonly group: string;
-  /** Filters of the group; `undefined` stands for those that it has. */
+  /** Filters of the group; `undefined` keeps its existing filters. */
   readonly filters: readonly string[] | undefined;
   /** Maximum number of jobs at a time. */
   readonly concurrency: number;

@@ -50,7 +50,6 @@ export type RunHandler = (
 /**
  * Resolves the links in the path of `--handlers` once, so that a later change of one has no effect.
  *
- * @param directory It is as the user has written it.
  * @param bus the directory of the worker's bus, if it is one
  * @throws {CommandError} If it is missing or within a bus. A server may write to its bus, so a vulnerability in the
  * server could start programs.
@@ -80,8 +79,8 @@ export function resolveHandlerDirectory(directory: string, bus: string | undefin
  * Runs the handlers in a directory, and follows changes of their files.
  *
  * @param directory the result of {@linkcode resolveHandlerDirectory}
- * @param run handles the jobs of one
- * @param stopped ends all of them once their jobs are handled
+ * @param run runs the jobs of one handler
+ * @param stopped stops all handlers once their running jobs have finished
  */
 export async function runHandlerFiles(directory: string, run: RunHandler, stopped: AbortSignal): Promise<void> {
   const running = new Map<string, { readonly options: string; readonly stop: AbortController }>();
@@ -128,7 +127,7 @@ async function superviseHandler(
 /**
  * Reads the handlers by their paths. Reports each file that should be a handler but cannot run, once.
  *
- * @param problems the last report on each file, which this updates
+ * @param problems the last problem reported for each file; this function updates it
  */
 function readHandlerFiles(directory: string, problems: Map<string, string>): Map<string, Handler> {
   function readOrReport<Result>(path: string, read: () => Result): Result | undefined {

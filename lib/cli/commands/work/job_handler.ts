@@ -60,10 +60,6 @@ export class JobHandler {
   readonly #temporaryFailures = new Map<string, number>();
   readonly #warn = throttleLog((message) => logLine("ollie work", message));
 
-  /**
-   * @param handler the command
-   * @param context the state that all handlers share
-   */
   constructor(handler: Handler, context: HandlerContext) {
     this.#handlerConfig = handler;
     this.#context = context;
@@ -74,7 +70,6 @@ export class JobHandler {
    *
    * @param job the job; aborting its signal terminates the command
    * @param key identifies the job among those of all buses and groups
-   * @returns the answer to the job
    * @throws {CommandError} If the command cannot be started.
    */
   async handle(job: Job, key: string): Promise<JobResult> {
@@ -108,7 +103,10 @@ export class JobHandler {
     return { answer };
   }
 
-  /** Returns `undefined` if the command has not started, since the job is aborted or an earlier attempt still runs. */
+  /**
+   * Runs the command for a job. Returns `undefined` if it has not started, since the job is aborted or an earlier
+   * attempt still runs.
+   */
   async #run(job: Job, key: string): Promise<CommandResult | undefined> {
     const { command, timeoutMs, sendsReplies } = this.#handlerConfig;
     const { children, attempts } = this.#context;

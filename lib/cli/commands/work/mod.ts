@@ -53,7 +53,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-/** Its command line, for help, completions and the manual. */
+/** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "work",
   operands: [{ value: "BUS", backends: ["directory", "sqlite", "hub", "iroh", "nats"] }, {
@@ -70,12 +70,7 @@ failure. After its last retry, a job is dead (a dead letter), and waits for olli
   ],
 };
 
-/**
- * Runs `ollie work`.
- *
- * @param args the arguments after the subcommand
- * @returns the exit status
- */
+/** Runs `ollie work`. */
 export async function run(args: readonly string[]): Promise<number> {
   const separatorIndex = args.indexOf("--");
   const { values, backendFlags, operands } = parseArgs(

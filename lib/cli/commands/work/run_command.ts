@@ -17,8 +17,8 @@ import { type Descriptor, type EnvironmentEntry, openPipe } from "./system.ts";
 const STDERR_TAIL_CHARACTERS = 3000;
 
 /**
- * Time to read what is left of the output once the command has ended, in milliseconds. A program that the command has
- * left in the background may keep the pipe open for ever.
+ * Time to read the remaining output once the command has ended, in milliseconds. A program that the command has left in
+ * the background may keep the pipe open for ever.
  */
 const DRAIN_TIMEOUT_MS = 1000;
 
@@ -32,15 +32,18 @@ const DISCARD_OUTPUT_SCRIPT = "cd /; exec >/dev/null 2>&1; read -r _ <&3; exec c
 export interface RunCommandOptions {
   /** The program and its arguments. */
   readonly command: readonly string[];
-  /** Its standard input. */
+  /** The command's standard input. */
   readonly input: Uint8Array;
-  /** All its variables. */
+  /** The command's complete environment. */
   readonly environment: readonly EnvironmentEntry[];
-  /** Whether to keep its standard output. Otherwise, it is logged, and copied to that of this process. */
+  /**
+   * Whether to keep the command's standard output. Otherwise, it is logged, and copied to this process's standard
+   * output.
+   */
   readonly capturesStdout: boolean;
-  /** Gets its output as text. */
+  /** Receives the command's output as text. */
   readonly log: (text: string) => void;
-  /** Maximum time that it may take, in milliseconds. Then it is ended, with all programs that it has started. */
+  /** Timeout in milliseconds, after which the command and all programs that it has started are terminated. */
   readonly timeoutMs: number | undefined;
   /** Terminates the command and its descendants when aborted. */
   readonly signal: AbortSignal;
@@ -49,15 +52,15 @@ export interface RunCommandOptions {
 /** The result of a command. */
 export interface CommandResult {
   readonly status: ExitStatus;
-  /** Why it was ended, if it had not exited, or its output had not been passed on. */
+  /** Why the command was terminated, if it had not exited or its output had not been passed on. */
   readonly endedBy: "timeout" | "abort" | undefined;
-  /** The name of the standard stream that did not take all of its output. */
+  /** The name of the standard stream that did not accept all of the command's output. */
   readonly blockedStream: string | undefined;
-  /** The end of its standard error, which has been logged, and copied to that of this process. */
+  /** The end of the command's standard error, which was also logged and copied to this process's standard error. */
   readonly stderrTail: string;
   /**
-   * Its standard output, if it was kept. If the command printed more than {@linkcode MAX_PAYLOAD_BYTES}, the end is cut
-   * off. What remains is still longer than that, so the caller can see that it was too much.
+   * The command's standard output, if it was kept. Output beyond {@linkcode MAX_PAYLOAD_BYTES} is cut off, but the rest
+   * still exceeds that limit, so the caller can detect the excess.
    */
   readonly output: Uint8Array;
 }
@@ -65,9 +68,8 @@ export interface CommandResult {
 /**
  * Runs a command to its end. Unless it succeeds, the processes that it leaves behind are ended.
  *
- * @param options the command
- * @param attempt starts and ends it
- * @param children reads its output
+ * @param attempt starts and terminates the command's processes
+ * @param children reads the command's output
  * @throws {CommandError} If the command cannot be started.
  * @throws {SystemError} If there are too many open files, or there is no memory for the input.
  */
@@ -135,7 +137,7 @@ function createTee(write: WriteStream, log: (text: string) => void): WriteStream
 
 /** A pipe for output. It is not a file, which would grow without a limit, and which `>/dev/stderr` would truncate. */
 class OutputPipe implements Disposable {
-  /** The end for the command. Disposing of the pipe closes only this end. */
+  /** The write end, for the command. Disposing of the pipe closes only this end. */
   readonly writer: Descriptor;
   readonly #children: ChildProcesses;
   readonly #reader: Descriptor;

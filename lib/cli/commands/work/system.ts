@@ -83,7 +83,7 @@ export class SystemError extends Error {
   /** The value of `errno`. */
   readonly number: number;
 
-  /** @param number the value of `errno` `@default` that of the last call */
+  /** @param number the value of `errno` `@default the errno of the last system call` */
   constructor(number = toPointerView(libc().errno()).getInt32()) {
     super(`${toPointerView(libc().strerror(number)).getCString()} (os error ${number})`);
     this.number = number;
@@ -111,7 +111,7 @@ export class Descriptor implements Disposable {
   #isOpen = true;
 
   /**
-   * @param result The call that opened the descriptor has returned it.
+   * @param result the return value of the system call that opened the descriptor
    * @throws {SystemError} If that call has failed.
    */
   constructor(result: number) {
@@ -157,7 +157,7 @@ export function openPipe(): [reader: Descriptor, writer: Descriptor] {
  * Opens a file that is in no directory, and vanishes with its last descriptor. On Linux, it needs no space on a disk.
  *
  * @param label the name that `/proc` shows for it
- * @param content its bytes, which a reader gets from the first one on
+ * @param content the file's bytes; a reader starts at offset 0
  * @throws {SystemError} If it cannot be written.
  */
 export function openAnonymousFile(label: string, content: Uint8Array): Descriptor {
@@ -220,10 +220,9 @@ export type Descriptors = Readonly<Record<number, Descriptor | undefined>>;
 /**
  * Starts a program as the leader of a session and a process group. So Ctrl-C in this terminal does not reach it.
  *
- * @param command its name or path, and its arguments
- * @param environment all its variables
- * @param descriptors its open files
- * @returns its process id
+ * @param command the program's name or path, and its arguments
+ * @param environment the program's complete environment
+ * @returns the process id
  * @throws {SystemError} If it cannot be started.
  */
 export function spawn(
