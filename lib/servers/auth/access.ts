@@ -219,8 +219,8 @@ export class Access {
    * Whether the client may receive an event that its filter matches: `>` also matches the `direct:NAME` and the inbox
    * of others. The announcement of a job's end shows the job's event, so the client must be allowed to read that, too.
    *
-   * @param payload Without it, only a client that may subscribe to `>` may receive an announcement. `"lost"` asks about
-   * the report of a gap or of an unreadable event, which shows no payload.
+   * @param payload the event's payload. Without it, only a client that may subscribe to `>` may receive an
+   *   announcement. Pass `"lost"` for the report of a gap or of an unreadable event, which shows no payload
    */
   mayReceive(topic: string, payload?: Uint8Array | "lost"): boolean {
     if (payload !== "lost" && isAnnouncement(topic) && !this.maySubscribe(">")) {
@@ -279,19 +279,14 @@ export interface TokenVerifier {
   /**
    * Returns the permissions of a token.
    *
-   * @param onRefused is called with the fault of the token, if the verifier can name one that the client may see
+   * @param onRefused receives the reason for a refusal, if the verifier has one that the client may see
    * @returns `undefined` if the token is unknown or has expired
    * @throws {BusError} If the token cannot be checked now.
    */
   authenticate(token: string, onRefused?: (reason: string) => void): Promise<Access | undefined>;
 }
 
-/**
- * Combines several verifiers. The first one that accepts a token decides.
- *
- * @param verifiers the verifiers, in order
- * @returns a verifier with the tokens of all
- */
+/** Combines several verifiers. The first one that accepts a token decides. */
 export function chainVerifiers(verifiers: readonly TokenVerifier[]): TokenVerifier {
   return {
     async authenticate(token, onRefused) {
@@ -313,8 +308,7 @@ export function chainVerifiers(verifiers: readonly TokenVerifier[]): TokenVerifi
  *
  * @param headers the client's headers, whose names may be in any letter case
  * @param access the permissions of the client; `undefined` if the server has no tokens
- * @param bus where the event is published
- * @returns `undefined` if there are none
+ * @returns `undefined` if the event has no headers
  * @throws {BusError} If the client may not read the topic in {@linkcode REPLY_TO}, or not use the priority.
  */
 export function setPublisherHeader(
@@ -352,7 +346,10 @@ export function formatClientName({ name = ANONYMOUS }: { readonly name?: string 
   return name === ANONYMOUS ? "a client without a token" : name;
 }
 
-/** A responder publishes with its own rights, so it could be made to answer the request of another client. */
+/**
+ * Checks that a client may name a reply topic. A responder publishes with its own rights, so it could otherwise be made
+ * to answer the request of another client.
+ */
 function checkReplyTopic(topic: string, access: Access | undefined): void {
   if (access === undefined || access.mayLink || access.mayRead(topic)) return;
   throw new BusError(

@@ -21,8 +21,8 @@ import { ClientLimiter } from "./limiter.ts";
 /**
  * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
  *
- * @param access the permissions; `undefined` if there are none any more
- * @param reason why there are none
+ * @param access the new permissions; `undefined` if the client has lost all of them
+ * @param reason why the client has lost its permissions
  * @returns a promise that resolves once these are closed, if closing is asynchronous
  */
 export type AccessListener = (access: Access | undefined, reason?: string) => Promise<void> | void;
@@ -71,8 +71,8 @@ export class ClientAccess {
   readonly #sessions = new Set<WatchedSession>();
 
   /**
-   * @param verifier knows the tokens of the clients; without it, every client may do everything
-   * @param anonymous whether clients without a token are accepted although there are tokens
+   * @param verifier authenticates clients; without it, every client may do everything
+   * @param anonymous whether to accept clients without a token, even if there is a verifier
    */
   constructor(verifier: TokenVerifier | undefined, anonymous: boolean, limiter: ClientLimiter = new ClientLimiter()) {
     this.limiter = limiter;
@@ -151,8 +151,8 @@ export class ClientAccess {
   /**
    * Watches the permissions of a client for the duration of a session.
    *
-   * @param request one that {@linkcode authenticate} has accepted
-   * @param listener is called when the permissions change or end
+   * @param request a request that {@linkcode authenticate} has accepted
+   * @param listener called when the permissions change or end
    */
   watchAccess(request: Request, listener: AccessListener): AccessWatch {
     const login = this.#logins.get(request);
@@ -249,7 +249,7 @@ async function verifyToken(verifier: TokenVerifier | undefined, token: string): 
 /**
  * Checks that a client may publish on a topic.
  *
- * @param isVerified whether the signature of the event is right
+ * @param isVerified whether the event has a valid signature
  * @throws {HttpError} If it may not.
  */
 export function checkMayPublish(access: Access | undefined, topic: string, isVerified = false): void {
@@ -276,7 +276,10 @@ export function mayManageSchedule(access: Access | undefined, bus: Bus, author: 
   return bus.capabilities.publishedBy && author !== undefined && author === access.name;
 }
 
-/** Whether a client may read such an event. Even a full token may not read the `direct:NAME` between two others. */
+/**
+ * Whether a client may read a delayed or recurring event. Even a full token may not read the `direct:NAME` between two
+ * others.
+ */
 export function mayReadSchedule(access: Access | undefined, bus: Bus, { topic, headers }: EventParts): boolean {
   const author = headers?.[PUBLISHED_BY];
   if (access === undefined) return true;

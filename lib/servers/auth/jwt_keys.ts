@@ -12,7 +12,7 @@ import { TokensError } from "./tokens.ts";
 /** A secret that the hub shares with the issuer of tokens. */
 export interface SharedSecret {
   readonly bytes: Uint8Array;
-  /** The algorithms that it is long enough and declared for. */
+  /** The algorithms for which the secret is long enough and declared. */
   readonly algorithms: readonly string[];
 }
 
@@ -22,7 +22,7 @@ export interface KeySet {
   readonly secrets: readonly SharedSecret[];
 }
 
-/** A secret is at least as long as the hash (RFC 7518, 3.2). */
+/** Minimum length of a secret for each algorithm: that of its hash (RFC 7518, 3.2). */
 const MIN_SECRET_BYTES = new Map([["HS256", 32], ["HS384", 48], ["HS512", 64]]);
 const MIN_RSA_BITS = 2048;
 

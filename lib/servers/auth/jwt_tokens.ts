@@ -19,7 +19,7 @@ import { parsePermissions, TokensError } from "./tokens.ts";
 export interface JwtOptions {
   /** A JSON Web Key Set, from a file or at a URL. */
   readonly keys?: KeySet | RemoteKeys;
-  /** A further secret. */
+  /** A shared secret for HMAC, besides those in `keys`. */
   readonly secret?: SharedSecret;
   /** The audience that a token must name. So the hub refuses tokens for other services. */
   readonly audience: string;
@@ -29,7 +29,7 @@ export interface JwtOptions {
   readonly claim: string;
   /** The names in the file of tokens. A user who signs up under one of them must not become that client. */
   readonly reservedNames?: ReadonlySet<string>;
-  /** Is called with the reason when a token is refused. */
+  /** Called with the reason when a token is refused. */
   readonly onRefused?: (reason: string) => void;
 }
 
@@ -42,14 +42,16 @@ const CACHE_MS = 60_000;
 /** Maximum lead of the issuer's clock. It applies only to `nbf`: no token outlives its `exp`. */
 const MAX_CLOCK_LEAD_SECONDS = 60;
 
-/** The year 2001 in milliseconds, and the year 33658 in seconds. */
+/**
+ * Smallest time claim that is taken for milliseconds by mistake: the year 2001 in milliseconds, or 33658 in seconds.
+ */
 const MIN_EPOCH_MS = 1e12;
 
 /** The form of a signed token, and of an encrypted one. */
 const JWT_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]+$/;
 const JWE_PATTERN = /^eyJ[\w-]+(?:\.[\w-]*){4}$/;
 
-/** A name is one word in logs, headers and keys. OpenID Connect has the same maximum length. */
+/** Matches a client's name, which is one word in logs, headers and keys. OpenID Connect has the same maximum length. */
 const NAME_PATTERN = /^[^\s\p{Cc}\p{Cs}]+$/u;
 const MAX_NAME_LENGTH = 255;
 
@@ -65,7 +67,6 @@ export class JwtTokens implements TokenVerifier {
    */
   readonly #evictionOrder = this.#cache.keys();
 
-  /** @param options the keys, and the required claims */
   constructor(options: JwtOptions) {
     this.#options = options;
     const { keys = { publicKeys: [], secrets: [] }, secret = [] } = options;

@@ -1,5 +1,5 @@
 /**
- * Limits what each name with a restricted token may use, so that one user cannot take a server from the others.
+ * Per-user rate limits and quotas for restricted tokens, so that one user cannot starve the others.
  *
  * A request over HTTP that exceeds a rate is refused. A connection is throttled instead, as in Kafka: a refusal would
  * reorder its events, or lose those of a client that awaits no answer.
@@ -21,54 +21,57 @@ import { throttleLog } from "../../platform/network/accept.ts";
 import { toError } from "../../platform/runtime/errors.ts";
 import type { Access } from "./access.ts";
 
-/** The limits of one name. Each is a positive number; `Infinity` lifts it. */
+/**
+ * The rate limits and quotas of one user, who is identified by the name of a token. Each is a positive number;
+ * `Infinity` lifts it.
+ */
 export interface ClientLimits {
   /**
-   * Events that it may publish a second. After a pause, it may publish those of five seconds at once.
+   * Events that the user may publish per second. After a pause, a burst of five seconds' worth is allowed.
    *
    * @default {1_000}
    */
   readonly events?: number;
   /**
-   * Decoded bytes of payloads and headers that it may publish a second, with the same burst.
+   * Decoded bytes of payloads and headers that the user may publish per second, with the same burst as `events`.
    *
    * @default {1_048_576}
    */
   readonly bytes?: number;
   /**
-   * Its WebSockets, MQTT connections, event streams, and requests that wait for an event.
+   * Maximum number of the user's WebSockets, MQTT connections, event streams, and requests that wait for an event.
    *
    * @default 100, or a quarter of `maxConnections` if that is less
    */
   readonly connections?: number;
   /**
-   * Its pending delayed and recurring events.
+   * Maximum number of the user's pending delayed and recurring events.
    *
    * @default {100}
    */
   readonly schedules?: number;
   /**
-   * Bytes of their payloads together.
+   * Maximum total payload bytes of the user's pending delayed and recurring events.
    *
    * @default {1_048_576}
    */
   readonly scheduledBytes?: number;
   /**
-   * Percent of the server's time that its requests may take. Beyond that, they wait. At any value, all its connections
-   * together get as many turns as one other client.
+   * Percent of the server's time that the user's requests may take; beyond that, they wait. At any value, all of the
+   * user's connections together get as many turns as one other client.
    *
    * @default {50}
    */
   readonly cpu?: number;
 }
 
-/** Options of a {@linkcode ClientLimiter}: the limits of each name, and exceptions. */
+/** Options of a {@linkcode ClientLimiter}: the default limits of each user, and exceptions. */
 export interface ClientLimiterOptions extends ClientLimits {
-  /** Other limits for some names. */
+  /** Limits that override the defaults, by user name. */
   readonly names?: Readonly<Record<string, ClientLimits>>;
   /** The server's limit of connections, from which the default of `connections` follows. */
   readonly maxConnections?: number;
-  /** Receives a sentence when a name meets a limit, at most once a minute for each limit. */
+  /** Receives a message when a user hits a limit, at most once a minute for each limit. */
   readonly log?: (message: string) => void;
 }
 
@@ -78,13 +81,13 @@ export interface ClientEvent extends BatchEvent {
   readonly options: PublishOptions;
 }
 
-/** A name with limits. It is the same object for all connections of the name. */
+/** A user with limits. All connections of one name share the same object. */
 export interface LimitedUser {
-  /** Maximum number of filters of those connections together. */
+  /** Maximum number of filters of all the user's connections together. */
   readonly maxFilters: number;
 }
 
-/** A name has met a limit. Over HTTP, the status is 429. */
+/** The error for a user who has hit a limit. Over HTTP, the status is 429. */
 export class LimitError extends BusError {
   readonly retryAfterMs: number;
 
@@ -109,11 +112,17 @@ const BURST_MS = 5000;
 /** Number of bodies of a name that a server reads and decodes at once. */
 const MAX_ACTIVE_UPLOADS = 4;
 
-/** Otherwise 100 WebSockets with 10,000 filters each would take the whole quota of a hub. */
+/**
+ * Average number of filters that a user may have per connection. Without a limit, 100 WebSockets with 10,000 filters
+ * each would take the whole quota of a hub.
+ */
 const MEAN_FILTERS_PER_CONNECTION = 500;
 const DEFAULT_CONNECTIONS = 100;
 
-/** The server cannot know when a connection or a schedule will end. */
+/**
+ * The retry delay to suggest when a connection or schedule limit is hit, since the server cannot know when one will
+ * end.
+ */
 const RETRY_AFTER_MS = 5000;
 
 /** Time between two removals of the names that use nothing, in milliseconds. */
@@ -128,7 +137,7 @@ class Usage implements LimitedUser {
   readonly refilledAt = { events: 0, bytes: 0 };
   connections = 0;
   readonly uploads = new Semaphore(MAX_ACTIVE_UPLOADS);
-  /** The sizes of its schedules by id. Some may have been published or cancelled since `listedAt`. */
+  /** The sizes of the user's schedules, by id. Some may have been published or cancelled since `listedAt`. */
   schedules: Map<string, number> | undefined;
   listedAt = 0;
   readonly scheduleMutex = new Semaphore(1);
@@ -145,7 +154,7 @@ class Usage implements LimitedUser {
     return { rate, delayMs: Math.max(0, this.refilledAt[rate] - BURST_MS - performance.now()) };
   }
 
-  /** A bucket can go into debt, so no event or batch is too large for it. */
+  /** Takes tokens from the buckets. A bucket can go into debt, so no event or batch is too large for it. */
   charge(events: number, bytes: number): void {
     const { refilledAt, limits } = this;
     const now = performance.now();
@@ -199,11 +208,14 @@ export class ClientLimiter {
   readonly #usageByName = new Map<string, Usage>();
   readonly #hits = new Map<string, number>(Object.values(LIMITS).map(([word]) => [word, 0]));
   #sweptAt = performance.now();
-  /** A listing reads each schedule of the bus, so the first schedule of a name counts from the last one. */
+  /**
+   * The last listing of the bus's schedules. A listing reads each schedule, so a user's first schedule is counted from
+   * this one.
+   */
   #lastListing: readonly AuthoredEvent[] | undefined;
 
   /**
-   * Checks the limits.
+   * Creates a limiter, and checks the limits.
    *
    * @throws {RangeError} If one is not a positive number.
    */

@@ -38,7 +38,6 @@ export class OriginPolicy {
   readonly #allowedOrigins: ReadonlySet<string>;
   readonly #allowedHosts: ReadonlySet<string>;
 
-  /** @param options where the hub listens, and the allowed origins */
   constructor({ loopback, addressesOnly = false, allowed, ownHost, proxyRemedy }: OriginPolicyOptions) {
     this.#proxyRemedy = proxyRemedy;
     this.#loopback = loopback;
@@ -82,7 +81,7 @@ export class OriginPolicy {
   /**
    * Returns the headers that let a page of an allowed origin read the answer.
    *
-   * @param request one that the policy does not refuse
+   * @param request a request that the policy allows
    */
   corsHeaders(request: Request): Record<string, string> {
     const origin = request.headers.get("origin");

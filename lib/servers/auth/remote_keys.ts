@@ -16,16 +16,19 @@ export type KeyFinder = (header: JWSHeaderParameters) => Promise<CryptoKey>;
 
 /** Options of {@linkcode RemoteKeys}. */
 interface RemoteKeysOptions {
-  /** Further certificates to trust, PEM. */
+  /** Additional certificates to trust, in PEM format. */
   readonly ca?: string;
-  /** Is called with the reason when the keys cannot be read, unless it is the same as the last time. */
+  /** Called with the reason when the keys cannot be read, unless it is the same as the last time. */
   readonly onFailure?: (reason: string) => void;
 }
 
 const REFRESH_AFTER_MS = 10 * 60_000;
-/** An attacker who can block the URL must not keep a withdrawn key valid for ever. */
+/**
+ * Time after which keys that cannot be refreshed are discarded. An attacker who can block the URL must not keep a
+ * withdrawn key valid for ever.
+ */
 const DISCARD_AFTER_MS = 24 * 3_600_000;
-/** Without a pause, the hub would send a request for each forged token. */
+/** Minimum time between two fetches. Without it, the hub would send a request for each forged token. */
 const FETCH_PAUSE_MS = 1000;
 const FETCH_TIMEOUT_MS = 5000;
 const MAX_KEYS_BYTES = 1024 * 1024;
@@ -37,7 +40,7 @@ export class RemoteKeys {
   #keys: KeyFinder | undefined;
   #refreshAt = -Infinity;
   #discardAt = -Infinity;
-  /** On the clock of `performance.now()`. */
+  /** The earliest time of the next fetch, on the clock of `performance.now()`. */
   #nextFetchAt = -Infinity;
   #fetching: Promise<void> | undefined;
   /** The reason, if the last fetch has failed. */

@@ -28,7 +28,6 @@ const OTHERS_READ = 0o004;
 /**
  * Lists the tokens in a file.
  *
- * @param text the content of the file
  * @throws {TokensError} If a line has an error.
  */
 export function listTokens(text: string): TokenLine[] {
@@ -39,9 +38,8 @@ export function listTokens(text: string): TokenLine[] {
  * Creates a token, and adds its hash to a file. A new file has mode 600.
  *
  * @param path the file, which is created if it is missing
- * @param name the name of the client
  * @param words the permissions, such as `pub=color`
- * @returns the token, which no file contains
+ * @returns the token itself; the file stores only its hash
  * @throws {TokensError} If the name or a permission is wrong, the file has an error, or all users could read a secret.
  */
 export async function addToken(path: string, name: string, words: readonly string[]): Promise<string> {

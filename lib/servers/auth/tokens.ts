@@ -44,7 +44,6 @@ export class Tokens implements TokenVerifier {
    * `ollie token` writes `sha256:` and a hash for TOKEN. A line with only `pub=` may have `secret=SECRET`, in
    * percent-encoding, with which its webhooks are signed. Empty lines and lines that begin with `#` count as comments.
    *
-   * @param text the content of the file
    * @throws {TokensError} If a line has another form, or the text is blank, since a program may have failed to write
    * it.
    */
@@ -67,7 +66,7 @@ export class Tokens implements TokenVerifier {
   /**
    * Looks up a token.
    *
-   * @returns its permissions; `undefined` if the token is unknown or has expired
+   * @returns the token's permissions; `undefined` if the token is unknown or has expired
    */
   authenticate(token: string): Promise<Access | undefined> {
     const access = this.#accessByHash.get(hashToken(token));
@@ -75,7 +74,7 @@ export class Tokens implements TokenVerifier {
   }
 }
 
-/** A file of tokens has an error. The message names the line and the reason. */
+/** The error for an invalid token file. The message names the line and the reason. */
 export class TokensError extends Error {
   /** `"TokensError"`. */
   override name = "TokensError";
@@ -110,10 +109,10 @@ export interface TokenLine {
 }
 
 /**
- * Parses the lines of a file.
+ * Parses the lines of a token file.
  *
- * @param lines They have no newlines.
- * @returns a token for each line; `undefined` stands for one that is empty or a comment
+ * @param lines the lines, without newlines
+ * @returns one entry for each line; `undefined` for an empty line or a comment
  * @throws {TokensError} If a line has another form, or two have the same token.
  */
 export function parseTokenLines(lines: readonly string[]): (TokenLine | undefined)[] {
@@ -134,7 +133,7 @@ export function parseTokenLines(lines: readonly string[]): (TokenLine | undefine
 }
 
 /**
- * Parses a line.
+ * Parses one line of a token file.
  *
  * @param line the line, without its newline
  * @returns `undefined` if the line is empty or a comment
@@ -246,8 +245,8 @@ function validateFilter(kind: string, filter: string): string {
 /**
  * Hashes a token.
  *
- * @param token It has the form in which a client sends it.
- * @returns its SHA-256 in hexadecimal digits
+ * @param token the token as a client sends it
+ * @returns the SHA-256 hash, in hexadecimal
  */
 export function hashToken(token: string): string {
   // Not `crypto.subtle`: if a client leaves while a handler waits, `Deno.serve` never closes its WebSocket.

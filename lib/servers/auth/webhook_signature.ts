@@ -8,7 +8,7 @@
 import { parseBase64 } from "../../platform/encoding/base64.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 
-/** Begins a secret of Standard Webhooks. The key follows in base64. */
+/** The prefix of a Standard Webhooks secret. The key follows in base64. */
 export const STANDARD_SECRET_PREFIX = "whsec_";
 
 /** Maximum difference between a timestamp and the clock, in seconds. It limits the replay of a captured request. */
@@ -38,7 +38,9 @@ export interface WebhookScheme {
   readonly timestampHeader?: string;
 }
 
-/** The schemes, those that sign the delivery id first. Svix sends Standard Webhooks under its own names. */
+/**
+ * The supported schemes, with those that sign the delivery id first. Svix sends Standard Webhooks under its own names.
+ */
 const SCHEMES: readonly WebhookScheme[] = [
   { signatureHeader: "webhook-signature", idHeader: "webhook-id", timestampHeader: "webhook-timestamp" },
   { signatureHeader: "svix-signature", idHeader: "svix-id", timestampHeader: "svix-timestamp" },
@@ -48,8 +50,8 @@ const SCHEMES: readonly WebhookScheme[] = [
 /**
  * Returns the id that stays the same when a sender retries a delivery, if there is one.
  *
- * @param verifiedScheme the scheme of its signature. Only its id counts, so that an added header cannot replace a
- * signed id
+ * @param verifiedScheme the scheme of the verified signature. Only that scheme's id is read, so an added header cannot
+ *   replace a signed id
  */
 export function readDeliveryId(headers: Headers, verifiedScheme: WebhookScheme | undefined): string | undefined {
   const schemes = verifiedScheme === undefined ? SCHEMES : [verifiedScheme];
@@ -59,8 +61,8 @@ export function readDeliveryId(headers: Headers, verifiedScheme: WebhookScheme |
 /**
  * Verifies that a request is signed with one of several secrets.
  *
- * @param body It must be exactly the bytes that were sent.
- * @param secrets They have the form in which the sender shows them.
+ * @param body the raw body, byte for byte as it was sent
+ * @param secrets the secrets, in the form in which the sending service displays them
  * @param now the current time, in milliseconds since 1970
  * @returns the scheme of the signature
  * @throws {HttpError} If the signature is missing, wrong or out of date.

@@ -20,26 +20,28 @@ export interface ActiveResponse {
   /**
    * Ends the response.
    *
-   * @param reason The client receives it, if there is one.
+   * @param reason an error message for the client
    */
   end(reason?: string): void;
 }
 
 /** The client that a response is for. */
 export interface ResponseClient {
-  /** Its request. */
+  /** The client's request. */
   readonly request: Request;
   /** Permissions of the client; `undefined` allows everything. */
   readonly access: Access | undefined;
-  /** Its IP address, if it is known. */
+  /** The client's IP address, if it is known. */
   readonly address?: string;
   /** How the client reads events. */
   readonly kind: Exclude<ConnectionKind, "websocket">;
-  /** Which events it reads. */
+  /** The filters of the events that the client reads. */
   readonly filters: readonly string[];
-  /** The work group that it works in. */
+  /** The work group that the client works in. */
   readonly group?: string;
-  /** Whether the client keeps the response with new permissions. By default, these must allow all its filters. */
+  /**
+   * Whether the response may stay open under new permissions. By default, they must allow all of the client's filters.
+   */
   readonly mayRead?: (access: Access) => boolean;
 }
 
@@ -99,7 +101,6 @@ export class ActiveResponses {
   #closed = false;
 
   /**
-   * @param access reports permission changes
    * @param checkCapacity throws if there are as many connections as the hub accepts
    * @param options `pollGraceMs` is how long a client that polls counts as connected after its last request, in
    * milliseconds. `log` receives why a response was ended
@@ -121,7 +122,7 @@ export class ActiveResponses {
     return this.#clientsByResponse.size;
   }
 
-  /** Number of clients. One that polls counts between two requests, too. */
+  /** Number of clients. A polling client also counts between two requests. */
   get clientCount(): number {
     return this.#clients.size;
   }
@@ -131,7 +132,7 @@ export class ActiveResponses {
     return Array.from(this.#clients, toConnectionStatus);
   }
 
-  /** The number of clients, and what they were sent, by how they read events. */
+  /** The number of clients and their delivery counters, by kind of connection. */
   get stats(): readonly (readonly [kind: ResponseClient["kind"], clients: number, sent: ResponseCounters])[] {
     const counts = { stream: 0, poll: 0, worker: 0 };
     for (const { reader } of this.#clients) counts[reader.kind]++;
@@ -142,8 +143,7 @@ export class ActiveResponses {
    * Opens a response, and ends it if the client loses the permission to read it. Call {@linkcode delete} once it has
    * ended.
    *
-   * @param reader the client
-   * @param open makes the response, if the hub accepts another one
+   * @param open creates the response; called only if the hub has capacity for it
    */
   add<Active extends ActiveResponse>(reader: ResponseClient, open: () => Active): Active {
     this.#access.limiter.checkConnections(reader.access);
@@ -233,8 +233,6 @@ export class ActiveResponses {
   /**
    * Waits for an event.
    *
-   * @param reader the client
-   * @param timeoutMs maximum time to wait
    * @param find returns the event. Its signal is aborted after the maximum time, when the client disconnects or loses
    * its permission, and when the hub closes
    */
@@ -302,7 +300,7 @@ function toConnectionStatus({ id, since, reader, response }: TrackedClient): Con
 export class ResponseCounters {
   /** Events sent, counted once for each client. */
   delivered = 0;
-  /** Bytes of these events. */
+  /** Bytes of the events sent. */
   deliveredBytes = 0;
   /** Clients whose stream the hub ended because they did not read. */
   slowConsumers = 0;
@@ -310,11 +308,10 @@ export class ResponseCounters {
   readonly latency: LatencyHistogram = new LatencyHistogram();
 
   /**
-   * Counts events that a client has been sent together.
+   * Records a batch of events that was sent to a client.
    *
-   * @param events number of events
-   * @param bytes their length
-   * @param time when the oldest was published, if that is known
+   * @param bytes total size of the events
+   * @param time when the oldest event was published, if known
    * @param since when the client connected
    */
   recordDelivery(events: number, bytes: number, time: string | undefined, since: string): void {

@@ -91,9 +91,8 @@ export type Method = "GET" | "POST" | "DELETE";
 /**
  * Adds a route, which answers other methods with 405.
  *
- * @param app the routes so far
- * @param path It has Hono's syntax, such as `/work/:group`.
- * @param handlers The keys are HTTP methods.
+ * @param path a path in Hono's syntax, such as `/work/:group`
+ * @param handlers the handlers by HTTP method
  */
 export function addRoute<Socket>(
   app: App<Socket>,
@@ -134,7 +133,10 @@ function shouldReconnect({ method, headers }: Request, { status }: HttpError): b
   return method === "GET" && headers.get("accept") === "text/event-stream" && [429, 503, 504].includes(status);
 }
 
-/** An `EventSource` closes for good at any status but 200. It reconnects when a stream ends. */
+/**
+ * Converts an error to an empty event stream. An `EventSource` closes for good at any status but 200, but reconnects
+ * when a stream ends.
+ */
 function toEmptyEventStream({ message, headers }: HttpError): Response {
   const retryMs = Number(headers["retry-after"] ?? 1) * 1000;
   return createUncachedResponse(`: ${message.replace(/[\r\n]/g, " ")}\nretry: ${retryMs}\n`, "text/event-stream");

@@ -53,8 +53,8 @@ export function toResponseHeaders(headers: EventHeaders = {}): Record<string, st
 /**
  * Detects the media type of a payload whose event has no `content-type`.
  *
- * @param decoded the result of `readPayload` for them
- * @returns `undefined` if it is not text
+ * @param decoded the result of `readPayload` for the payload
+ * @returns `undefined` if the payload is not text
  */
 export function detectContentType(payload: Uint8Array, decoded = readPayload(payload)): string | undefined {
   if (decoded === undefined) return undefined;
@@ -103,7 +103,7 @@ export interface BodyLimits {
 /**
  * Reads the body of a request, and decodes it if it is compressed with gzip.
  *
- * @param request It must have a body.
+ * @param request a request that has a body
  * @param verify receives the body before it is decoded, and rejects to refuse it
  * @throws {HttpError} If it is too large before or after that, has another encoding, or does not arrive.
  */

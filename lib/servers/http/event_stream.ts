@@ -24,7 +24,7 @@ import type { ActiveResponses, ResponseClient, ResponseCounters } from "./active
 export interface EventStreamOptions extends RecordSourceOptions {
   /** An error to send first, if there is one. */
   readonly warning?: string;
-  /** Counts what the client is sent. */
+  /** Counts the events and bytes that are sent to the client. */
   readonly counters: ResponseCounters;
   /** Called with the reason before the stream ends because its client does not read. */
   readonly onStall?: (reason: string) => void;
@@ -100,7 +100,6 @@ export class EventStream {
   /**
    * Subscribes to the bus.
    *
-   * @param options the subscription, and the client's permissions
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the stream is to begin with stored events, and the bus keeps none.
    */
@@ -227,7 +226,7 @@ export interface StreamSelection {
   readonly filters: readonly string[];
   /** Where the stream begins. */
   readonly from: StartPosition;
-  /** Where it ends, if it does. */
+  /** Where the stream ends, if it does. */
   readonly until: SubscribeOptions["until"];
   /** Number of events after which the stream ends. */
   readonly limit: number;
@@ -248,7 +247,7 @@ export interface StreamFormat {
   begin(position: Position | undefined): Uint8Array;
   /** Formats an event. */
   event(event: BusEvent, position: Position | undefined): Uint8Array;
-  /** Formats a gap. A private one has no ids. */
+  /** Formats a gap. A private gap has no event ids. */
   gap(gap: GapError, position: Position | undefined, isPrivate: boolean): Uint8Array;
   /** Formats an error: of one event, if it is given, else of the stream. */
   error(code: ErrorCode, reason: string, event?: EventKey, position?: Position): Uint8Array;
@@ -296,7 +295,6 @@ class RecordSource {
   /**
    * Subscribes to the bus.
    *
-   * @param options the subscription, and the client's permissions
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the stream is to begin with stored events, and the bus keeps none.
    */

@@ -15,7 +15,7 @@ const BROTLI_QUALITY = 5;
  * Creates the handler of a file. It compresses the text once, at the first request.
  *
  * @param headers the headers of each response, including its `content-type`
- * @param brotli the text in Brotli, if it was compressed ahead
+ * @param brotli the text compressed with Brotli, if that was done at build time
  */
 export function createFileHandler(
   text: string,

@@ -34,7 +34,7 @@ export class BusMonitor {
   readonly #publishTimeoutMs: number;
   /** The error of each check that fails now. */
   readonly #failures = new Map<"ping" | "subscription", unknown>();
-  /** In the order of their deadlines. */
+  /** The unacknowledged batches, in the order of their deadlines. */
   readonly #inFlight = new Set<PendingBatch>();
   /** Number of batches that have timed out, and that the bus still tries to store. */
   #timedOutCount = 0;

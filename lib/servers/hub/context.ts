@@ -30,7 +30,7 @@ export interface HubContext {
   readonly logDrop: DropLog;
   /** Limits of each client. */
   readonly limits: HubLimits;
-  /** Limits of each name. */
+  /** The per-user rate limits and quotas. */
   readonly limiter: ClientLimiter;
   /** For each producer whose events wait for its rate, a function that drops them and closes their connection. */
   readonly throttledProducers: Map<string, () => void>;

@@ -24,10 +24,9 @@ export interface HubControls extends AsyncDisposable {
   /** The hub itself, for its counts and for sockets of other servers. */
   readonly hub: Hub;
   /**
-   * Replaces the tokens of a hub that has some. If a client uses what its token does not allow any more, the hub closes
-   * the connection with code 4401. Other clients notice nothing.
+   * Replaces all tokens of a hub that was started with tokens. If a client uses what its token does not allow any more,
+   * the hub closes the connection with code 4401. Other clients notice nothing.
    *
-   * @param tokens the new ones, all of them
    * @returns a promise that resolves once those connections are closed
    * @throws {BusError} If the hub was started without tokens.
    */
@@ -41,8 +40,8 @@ export interface HubHandler extends HubControls {
   /**
    * Responds to a request.
    *
-   * @param request the very request that `Deno.serve` has made. Deno cannot open a WebSocket for a copy, such as the
-   * one that Hono's `mount` makes
+   * @param request the original request of `Deno.serve`. Deno cannot open a WebSocket for a copy, such as the one that
+   *   Hono's `mount` makes
    * @param info the second argument of a handler of `Deno.serve`, which Hono calls `env`. It has the client's address
    */
   (request: Request, info?: Pick<ByteStream, "remoteAddr">): Promise<Response>;
@@ -59,8 +58,7 @@ export interface HubHandler extends HubControls {
  * Without `tokens` or `anonymous`, the hub is for this machine alone: it refuses other host names than `localhost`,
  * requests through a proxy, and clients whose address in `info` is not a loopback address.
  *
- * @param bus the bus to serve; it stays the caller's
- * @param options the prefix, which clients to let in, and limits
+ * @param bus the bus to serve; the caller closes it
  * @returns a promise of the handler, which resolves once its clients can miss no event
  * @throws {BusError} If the bus cannot be subscribed to, or `trustedProxies` cannot be used.
  *

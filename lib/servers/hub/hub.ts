@@ -1,6 +1,6 @@
 /**
- * The hub: delivers the events of a bus to the clients that subscribed to their topics, and publishes what clients
- * send.
+ * The hub: delivers the events of a bus to the clients that subscribed to their topics, and publishes the clients'
+ * events.
  *
  * It is independent of any server. {@linkcode Hub.addConnection} takes any socket, so the hub runs wherever there are
  * sockets: in Deno, Node, Bun and browsers.
@@ -105,7 +105,7 @@ export class Hub {
   #lastId = 0;
 
   /**
-   * Makes a hub, which subscribes to the bus at once.
+   * Creates a hub, which subscribes to the bus at once.
    *
    * @param bus the bus to serve; the caller closes it
    */
@@ -160,7 +160,7 @@ export class Hub {
    * The caller decides which clients to accept. A browser lets a page of any site connect, also to a hub on its user's
    * own machine. The `Origin` of the request names that site.
    *
-   * @param socket an open one
+   * @param socket an open socket
    */
   addConnection(socket: HubSocket, options: AddConnectionOptions = {}): HubConnection {
     this.removeConnection(socket);
@@ -212,8 +212,8 @@ export class Hub {
   /**
    * Handles a message of a client.
    *
-   * @param socket one that has been added; messages of others are dropped
-   * @param data text, or its bytes
+   * @param socket a socket that has been added; messages of other sockets are dropped
+   * @param data the message, as text or as the bytes of that text
    */
   receive(socket: HubSocket, data: unknown): void {
     const client = this.#clients.get(socket);
@@ -227,10 +227,9 @@ export class Hub {
    * Replaces the permissions of a client. If it has a subscription or works in a group that is not allowed any more,
    * the hub closes the connection with code 4401. A client that renews its token loses only those, and stays connected.
    *
-   * @param socket one that has been added; others are ignored
-   * @param access the new permissions; `undefined` if it may do nothing, so that its connection is
-   * closed
-   * @param reason the reason for closing the connection, if the client may do nothing
+   * @param socket a socket that has been added; other sockets are ignored
+   * @param access the new permissions; `undefined` revokes all, and closes the connection
+   * @param reason the close reason if `access` is `undefined`
    * @returns a promise that resolves once the connection is closed, if it has to be. Until then, the client's
    * subscriptions return only events that it may still read
    */
@@ -259,7 +258,7 @@ export class Hub {
   /**
    * Closes one connection as {@linkcode Hub.close} closes all.
    *
-   * @param socket one that has been added; others are ignored
+   * @param socket a socket that has been added; other sockets are ignored
    */
   async disconnect(socket: HubSocket): Promise<void> {
     const client = this.#clients.get(socket);
@@ -271,7 +270,7 @@ export class Hub {
   /**
    * Removes a connection, with its subscriptions and its queue. Does not close the socket.
    *
-   * @param socket one that has been added; others are ignored
+   * @param socket a socket that has been added; other sockets are ignored
    */
   removeConnection(socket: HubSocket): void {
     this.#clients.get(socket)?.session.close();

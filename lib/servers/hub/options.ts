@@ -80,7 +80,7 @@ export interface HubOptions {
    */
   readonly publishTimeoutMs?: number;
   /**
-   * The limits of the names with restricted tokens.
+   * The per-user rate limits and quotas for restricted tokens.
    *
    * @default one with the default limits
    */

@@ -67,7 +67,7 @@ export interface ServeHubOptions extends HubHandlerOptions {
 export interface ServedHub extends HubControls {
   /** Where the hub listens, such as `http://127.0.0.1:8080`. For `openBus`, replace `http` by `ws`. */
   readonly url: string;
-  /** The transport that it runs on. */
+  /** The transport that the hub runs on. */
   readonly transport: HubTransport;
   /**
    * Serves a client whose connection another listener has accepted, such as that of `serveIroh`. It speaks HTTP and
@@ -77,10 +77,9 @@ export interface ServedHub extends HubControls {
    */
   accept(stream: DuplexStream): void;
   /**
-   * Replaces the certificate of a hub that has one. Open connections stay, but the transport `deno` closes its
-   * WebSockets with code 1001, so that their clients reconnect.
+   * Replaces the TLS certificate for new connections. Open connections stay, but the transport `deno` closes its
+   * WebSockets with code 1001, so that their clients reconnect. The hub must have been started with a certificate.
    *
-   * @param certificate Only new connections use it.
    * @throws {BusError} If it cannot be used, or the hub was started without one. The old one stays.
    */
   changeCertificate(certificate: Certificate): void;
@@ -100,8 +99,7 @@ const HANDOVER_MS = 3000;
 /**
  * Serves a bus over WebSocket and HTTP, as `ollie hub` does, but in this process and with its permissions.
  *
- * @param bus the bus to serve; it stays the caller's
- * @param options where to listen, which clients to let in, and limits
+ * @param bus the bus to serve; the caller closes it
  * @returns a promise of the hub, which resolves once clients can connect and miss no event
  * @throws {BusError} If the hub cannot listen there, if the bus cannot be subscribed to, if one of `trustedProxies` is
  * not an address, or if other machines could use the hub without a token and `anonymous` does not allow it.

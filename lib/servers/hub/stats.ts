@@ -10,7 +10,7 @@ import type { LatencyStats } from "../shared/latency_histogram.ts";
 export interface HubStats {
   /** Connections now. */
   readonly connections: number;
-  /** Filters that they are subscribed to now. */
+  /** Filters that the connections are subscribed to now. */
   readonly subscriptions: number;
   /** Events published through the hub. */
   readonly published: number;
@@ -18,7 +18,7 @@ export interface HubStats {
   readonly receivedBytes: number;
   /** Events sent, counted once for each connection. */
   readonly delivered: number;
-  /** Bytes of these events. */
+  /** Bytes of the events sent. */
   readonly deliveredBytes: number;
   /** Connections that the hub closed because they read too slowly. */
   readonly slowConsumers: number;
@@ -34,16 +34,16 @@ export interface HubStats {
 
 /** The counters that only grow. The parts of a hub share them. */
 export class HubCounters {
-  /** As in {@linkcode HubStats}. */
+  /** Events published through the hub. */
   published = 0;
-  /** As in {@linkcode HubStats}. */
+  /** Bytes received from clients. */
   receivedBytes = 0;
-  /** As in {@linkcode HubStats}. */
+  /** Events sent, counted once for each connection. */
   delivered = 0;
-  /** As in {@linkcode HubStats}. */
+  /** Bytes of the events sent. */
   deliveredBytes = 0;
-  /** As in {@linkcode HubStats}. */
+  /** Connections that the hub closed because they read too slowly. */
   slowConsumers = 0;
-  /** As in {@linkcode HubStats}. */
+  /** Errors reported to clients. */
   errors = 0;
 }

@@ -71,7 +71,6 @@ const WRONG_SECRET_CODE = 401n;
  * It needs `--allow-ffi`, but no permission for the network: the native library of Iroh opens its own sockets.
  *
  * @param hub the hub, as `serveHub` returns it
- * @param options where to listen, the key and the relay
  * @throws {BusError} If there is no library for this machine, the port is in use, the key cannot be read, or the relay
  * does not answer.
  *
@@ -162,7 +161,7 @@ const GROUP_AND_OTHER_BITS = 0o077;
 const KEY_PATTERN = /^[\da-f]{64}(?:\r?\n)?$/;
 
 /**
- * Reads a key. Makes the file, with a new key, if it is missing.
+ * Reads a key file. If it is missing, creates it with a new key.
  *
  * @returns the key, 32 bytes
  * @throws {BusError} If the file cannot be read or made, other users may read it, or it has something else.

@@ -8,9 +8,9 @@ import { trySubscribe } from "../../core/bus/subscription/probe.ts";
 
 /** Capabilities of a bus besides delivering live events. */
 export interface Capabilities {
-  /** Whether it has the last retained event of each topic. */
+  /** Whether the bus has the last retained event of each topic. */
   readonly hasRetained: boolean;
-  /** Whether its events are known to carry headers. A channel of Redis refuses them, also behind a hub. */
+  /** Whether the bus's events are known to carry headers. A channel of Redis refuses them, also behind a hub. */
   readonly hasHeaders: boolean;
   /** Whether a subscription can begin at the position of an earlier one. */
   readonly canResume: boolean;

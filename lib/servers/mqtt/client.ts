@@ -39,9 +39,7 @@ const MQTT_SUBPROTOCOL = "mqtt";
 /**
  * Makes the only route of an MQTT server. It accepts a WebSocket; the `upgrade` of its peer receives the socket.
  *
- * @param originPolicy decides which web pages may connect
- * @param report receives a sentence when the server refuses a page
- * @param log receives internal errors
+ * @param report receives a message when the server refuses a page
  */
 export function createWebSocketApp(
   originPolicy: OriginPolicy,
@@ -91,10 +89,7 @@ export class MqttClient implements FilterOwner {
   #http: Duplex | undefined;
   #mqtt: MqttConnection | undefined;
 
-  /**
-   * @param stream the connection, which this object closes
-   * @param host the server
-   */
+  /** @param stream the connection, which this object closes */
   constructor(stream: DuplexStream, host: ProtocolHosts) {
     this.#stream = stream;
     this.#host = host;

@@ -39,11 +39,11 @@ export interface ClientHost {
 export interface ConnectedClient {
   /** The server. */
   readonly host: ClientHost;
-  /** The packets on its connection. */
+  /** The packets on the client's connection. */
   readonly packets: PacketStream;
-  /** Its client identifier. */
+  /** The MQTT client identifier. */
   readonly id: string;
-  /** Its permissions; `undefined` allows everything. They change with the tokens of the server. */
+  /** The client's permissions; `undefined` allows everything. They change with the tokens of the server. */
   access: Access | undefined;
   /** Its session. */
   readonly session: MqttSession;

@@ -38,7 +38,7 @@ export interface ConnectionHost extends ClientHost, PacketStreamOptions {
   readonly logIn: (password: string | undefined) => Promise<Login>;
   /** Logs why the server has closed the connection. `clientId` is known once the CONNECT has arrived. */
   readonly logDrop: (reason: string, clientId?: string) => void;
-  /** Is called when a client has logged in. */
+  /** Called when a client has logged in. */
   readonly onAuthenticated: () => void;
 }
 
@@ -58,7 +58,7 @@ export interface Login {
 /** Maximum time until the CONNECT of a client has arrived, in milliseconds. */
 const CONNECT_TIMEOUT_MS = 10_000;
 
-/** The reason for closing a connection after that time. */
+/** The reason for closing a connection after {@linkcode CONNECT_TIMEOUT_MS}. */
 export const CONNECT_TIMEOUT_REASON = "the client sent no CONNECT in time";
 
 /** Maximum time for which a write may wait until the client reads, in milliseconds. */
@@ -113,10 +113,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   readonly #closed = Promise.withResolvers<void>();
   readonly #ended = Promise.withResolvers<void>();
 
-  /**
-   * @param stream the connection, which this object closes
-   * @param host its server
-   */
+  /** @param stream the connection, which this object closes */
   constructor(stream: ByteStream, host: ConnectionHost) {
     this.#host = host;
     this.#packets = new PacketStream(stream, host, (reason) => this.#drop(reason));

@@ -39,7 +39,7 @@ export interface FeedOptions {
 export class Feed {
   /** The bus and the filter. */
   readonly options: FeedOptions;
-  /** The receiver that has waited longest for an event comes first. */
+  /** The receivers, starting with the one that has waited longest for an event. */
   readonly #receivers = new Set<FeedReceiver>();
   #subscription: Subscription | undefined;
   /** The position after the events that a receiver has taken, or all have declined. */
@@ -47,7 +47,6 @@ export class Feed {
   /** The next event, and a function that lets the feed read on. */
   #pending: { readonly event: BusEvent; readonly release: () => void } | undefined;
 
-  /** @param options the bus and the filter */
   constructor(options: FeedOptions) {
     this.options = options;
   }
@@ -145,7 +144,7 @@ export class SharedFeeds {
    * Returns the feed of a shared subscription, and a function that a session calls once when it leaves.
    *
    * @param filter the whole topic filter, such as `$share/workers/jobs/#`
-   * @param options They apply only if the feed is new.
+   * @param options used only if the feed does not exist yet
    */
   acquire(filter: string, options: FeedOptions): { readonly feed: Feed; readonly release: () => void } {
     // The permissions of a client can narrow its filters.

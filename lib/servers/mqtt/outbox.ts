@@ -48,7 +48,7 @@ export class Outbox {
   #awaitedDrain: Promise<void> | undefined;
   readonly #ended = new AbortController();
 
-  /** @param connect its first packet, which has its limits */
+  /** @param connect the client's CONNECT packet, which has its limits */
   constructor(client: ConnectedClient, { properties }: Mqtt.IConnectPacket) {
     this.#client = client;
     this.#maxInFlight = Math.min(properties?.receiveMaximum ?? Infinity, MAX_IN_FLIGHT);

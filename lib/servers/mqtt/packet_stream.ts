@@ -37,7 +37,10 @@ const MAX_UNBUDGETED_BYTES = 4096;
 /** Maximum bytes of a CONNECT. Each of its six long fields has 64 KB at most. */
 const MAX_CONNECT_BYTES = 6 * 64 * 1024;
 
-/** If more bytes or packets are queued, events wait. A small packet keeps a larger buffer of the library in memory. */
+/**
+ * Queued bytes and packets beyond which events wait. Packets count, too, since a small one keeps a larger buffer of the
+ * library in memory.
+ */
 const HIGH_WATER_BYTES = 64 * 1024;
 const HIGH_WATER_PACKETS = 32;
 
@@ -74,7 +77,10 @@ export class PacketStream {
     return this.#writingSince;
   }
 
-  /** When the wait for the next packet began, on the same clock; `Infinity` while the server is busy with one. */
+  /**
+   * When the wait for the next packet began, on the clock of `performance.now()`; `Infinity` while the server is busy
+   * with one.
+   */
   get readingSince(): number {
     return this.#readingSince;
   }
@@ -157,8 +163,9 @@ export class PacketStream {
   }
 
   /**
-   * Exists while many bytes are queued, and resolves when they are written. Check it again before queuing an event: a
-   * thousand subscriptions of the client may wait for the same promise, and the first event may fill the queue.
+   * Resolves when the queued bytes are written; `undefined` unless many are queued. Check it again before queuing an
+   * event: a thousand subscriptions of the client may wait for the same promise, and the first event may fill the
+   * queue.
    */
   get backpressure(): Promise<void> | undefined {
     // After a failed write, nothing is being written any more.
@@ -178,9 +185,8 @@ export class PacketStream {
   }
 
   /**
-   * Writes a packet.
+   * Writes an encoded packet.
    *
-   * @param packet its bytes
    * @returns a promise that resolves once the system has accepted all queued packets. It rejects if the connection has
    * closed.
    */

@@ -70,8 +70,7 @@ const TIMEOUT_CHECK_INTERVAL_MS = 1000;
  * Serves a bus over MQTT 3.1.1 and 5, as `ollie hub --mqtt` does. The topic `home.kitchen` is `home/kitchen` there.
  * After a client has subscribed, it first receives the last retained event of each topic.
  *
- * @param bus the bus to serve; it stays the caller's
- * @param options where to listen, authentication, and limits
+ * @param bus the bus to serve; the caller closes it
  * @returns a promise of the server, which resolves once clients can connect
  * @throws {BusError} If the server cannot listen there, if the bus cannot be subscribed to, or if other machines could
  * use the server without a password and `anonymous` does not allow it.

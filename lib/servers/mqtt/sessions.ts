@@ -32,7 +32,7 @@ export interface SubscriptionOptions {
 
 /** A topic filter that a client has subscribed to. */
 export interface SessionSubscription {
-  /** Reads its events. */
+  /** The feed that reads the subscription's events. */
   readonly feed: Feed;
   /** Leaves the feed for good. */
   readonly release: () => void;
@@ -48,7 +48,7 @@ export interface Delivery {
   readonly retain: boolean;
   readonly subscriptionIdentifier: number | undefined;
   readonly eventId: string;
-  /** A subscription with these filters, from this position, begins with the event. */
+  /** The filters with which a subscription from the delivery's position begins with the event. */
   readonly filters: readonly string[];
   readonly from: StartPosition;
   /** Receives the gap if the event has been removed. */
@@ -63,7 +63,7 @@ export class CachedEvent implements MemoryOwner {
   event: BusEvent | undefined;
   readonly #memory: MemoryBudget;
 
-  /** @param memory the memory to take its bytes from */
+  /** @param memory the budget that the event's bytes are charged to */
   constructor(event: BusEvent, memory: MemoryBudget) {
     this.#memory = memory;
     if (memory.reserve(this, estimateQueuedBytes(event))) this.event = event;
@@ -121,9 +121,9 @@ export class MqttSession {
 export interface Will {
   /** How long the server waits for the client to return, in milliseconds. */
   readonly delayMs: number;
-  /** Its approximate memory, in bytes. */
+  /** Approximate memory of the will, in bytes. */
   readonly bytes: number;
-  /** Publishes it. Never rejects. */
+  /** Publishes the will. Never rejects. */
   readonly publish: () => Promise<void>;
 }
 
@@ -135,7 +135,7 @@ interface OfflineSession {
   /** The will, until it is published. */
   will: Will | undefined;
   /**
-   * Its share of the limit: 1, and its subscriptions, messages and kilobytes of will at that moment. The
+   * The session's share of the limit: 1, and its subscriptions, messages and kilobytes of will at that moment. The
    * session may shrink later, when the bus refuses a message.
    */
   readonly size: number;
@@ -157,8 +157,8 @@ export class Sessions {
   readonly #maxOfflineSize: number;
 
   /**
-   * @param maxOfflineSize maximum number of sessions of offline clients, with their subscriptions and messages; the
-   * user who has most loses the oldest ones
+   * @param maxOfflineSize maximum number of sessions of offline clients, with their subscriptions and messages. Beyond
+   *   it, the user with the most loses the oldest
    */
   constructor(maxOfflineSize: number) {
     this.#maxOfflineSize = maxOfflineSize;
@@ -170,11 +170,10 @@ export class Sessions {
   }
 
   /**
-   * Opens the session of a client. Another connection with that name closes.
+   * Opens the session of a client, and closes any other connection that has a session of that name. Another connection
+   * with that name closes.
    *
-   * @param owner the connection
-   * @param options whether to begin anew, and how long the session outlasts the connection
-   * @returns the session, and whether it was there before
+   * @returns the session, and whether it already existed
    */
   async open(
     name: string,
@@ -194,7 +193,8 @@ export class Sessions {
   /**
    * Records that the connection of a session has closed.
    *
-   * @param will is published after its delay, or when the session ends, unless the client has resumed the session
+   * @param will the will to publish after its delay, or when the session ends, unless the client has resumed the
+   *   session
    */
   async release(name: string, session: MqttSession, will?: Will): Promise<void> {
     const { subscriptions, awaitingPubrel, inFlight } = session;

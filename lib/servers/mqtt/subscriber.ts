@@ -31,7 +31,6 @@ export class ClientSubscriber {
   /** Whether the connection has closed. Then another one may use the session, so this object must not change it. */
   #hasEnded = false;
 
-  /** @param outbox sends its messages */
   constructor(client: ConnectedClient, outbox: Outbox) {
     this.#client = client;
     this.#outbox = outbox;

@@ -21,7 +21,7 @@ const CLOCK_TOLERANCE_MS = 2000;
 
 /** A subscription of a session, on one connection. */
 export class MqttSubscription implements FeedReceiver, Sender {
-  /** The part that outlasts the connection. */
+  /** The subscription's state in the session, which outlasts the connection. */
   readonly state: SessionSubscription;
   readonly #client: ConnectedClient;
   readonly #outbox: Outbox;
@@ -35,10 +35,6 @@ export class MqttSubscription implements FeedReceiver, Sender {
   /** The ids of recent events that the search has sent, by their topics. The feed may offer them again. */
   readonly #sentRetainedIds = new Map<string, string>();
 
-  /**
-   * @param state the subscription in the session
-   * @param outbox sends its messages
-   */
   constructor(state: SessionSubscription, client: ConnectedClient, outbox: Outbox) {
     this.state = state;
     this.#client = client;

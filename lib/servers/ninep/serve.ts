@@ -68,7 +68,7 @@ export interface ServedNinep extends AsyncDisposable {
  *
  * 9P has no authentication here: every client that can connect can read and publish.
  *
- * @param bus the bus to serve; it stays the caller's
+ * @param bus the bus to serve; the caller closes it
  * @returns a promise of the server, which resolves once clients can connect to all its addresses
  * @throws {BusError} If an address is invalid or needs `anonymous`, or the server cannot listen there.
  *
@@ -111,8 +111,8 @@ export async function serveNinep(bus: Bus, options: ServeNinepOptions): Promise<
 /**
  * Serves a bus at listeners that the caller has made.
  *
- * @param bus the bus to serve; it stays the caller's
- * @param listening where clients connect; the server disposes of them
+ * @param bus the bus to serve; the caller closes it
+ * @param listening the listeners, which the server disposes of
  */
 export function serveOnListeners(
   bus: Bus,

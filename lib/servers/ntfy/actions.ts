@@ -32,9 +32,9 @@ export type Action =
 type Field = readonly [key: string | undefined, value: string];
 
 /**
- * Reads the actions of a message.
+ * Parses the actions of a message, in JSON or in ntfy's short form. The text is at most as long as a header of an
+ * event.
  *
- * @param text It may have either form, and is no longer than a header of an event.
  * @throws {NtfyError} If it is malformed, or an action is incomplete.
  */
 export function parseActions(text: string): Action[] {

@@ -30,7 +30,7 @@ export class NtfyError extends HttpError {
   readonly ntfyCode: number;
 
   /**
-   * @param part The server refuses this part of the request.
+   * @param part the part of the request that is refused
    * @param message the reason and the remedy
    */
   constructor(part: keyof typeof CODES, message: string) {

@@ -68,10 +68,9 @@ export function toNtfyMessage({ id, time, topic, payload, headers = {} }: EventP
 }
 
 /**
- * Makes a message of the server itself. Its id has the form of ntfy's, since some clients resume after it.
+ * Creates a message of the server itself. Its id has the form of ntfy's, since some clients resume after it.
  *
- * @param event its kind
- * @param topic It has the client's spelling.
+ * @param topic the topic as the client spelled it
  */
 export function createControlMessage(event: "open" | "keepalive", topic: string): Message {
   return { id: `c${crypto.randomUUID().slice(-11)}`, time: Math.floor(Date.now() / 1000), event, topic };

@@ -47,7 +47,7 @@ export class Parameters {
   readonly #query: URLSearchParams;
   readonly #overrides: ParameterValues;
 
-  /** @param overrides values from its path or its body. They replace those of its headers and its query */
+  /** @param overrides values from the request's path or body, which take precedence over its headers and query */
   constructor({ headers, url }: Request, overrides: ParameterValues = {}) {
     this.#headers = headers;
     this.#query = new URL(url).searchParams;

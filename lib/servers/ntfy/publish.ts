@@ -24,7 +24,7 @@ export interface NtfyEvent {
   readonly topic: string;
   readonly payload: Uint8Array;
   readonly headers: EventHeaders | undefined;
-  /** When to publish it, if not now. */
+  /** When to publish the event, if not now. */
   readonly due?: string;
 }
 
@@ -63,10 +63,8 @@ export function isUnifiedPush(parameters: Parameters): boolean {
 }
 
 /**
- * Reads a message.
+ * Reads a message to publish from a request.
  *
- * @param request its headers and its URL
- * @param body its text
  * @param overrides parameters from the path or the JSON
  * @throws {HttpError} If it is malformed, or asks for something that this server does not have.
  */
@@ -104,7 +102,6 @@ export function readMessage(request: Request, topic: string, body: Uint8Array, o
 /**
  * Reads a message that is JSON. The parameters of the request count where the JSON has none.
  *
- * @param request its headers and its URL
  * @throws {HttpError} If it is not such JSON, or asks for something that this server does not have.
  */
 export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
@@ -131,10 +128,10 @@ export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
 }
 
 /**
- * Makes the event that removes a notification.
+ * Creates the event that removes a notification.
  *
  * @param removal how the clients remove it
- * @param sequenceId its name, or the id of its message
+ * @param sequenceId the notification's sequence id, or the id of its message
  * @throws {HttpError} If that is malformed.
  */
 export function createRemovalEvent(removal: Removal, topic: string, sequenceId: string): NtfyEvent {

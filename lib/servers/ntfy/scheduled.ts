@@ -17,7 +17,7 @@ import { SEQUENCE_HEADER } from "./message.ts";
 /**
  * Checks that a bus can list its delayed events.
  *
- * @param action The error names it as the action that needs them.
+ * @param action the action that needs the list, for the error
  * @throws {HttpError} If it cannot.
  */
 export async function checkCanReadScheduled(bus: Bus, action: string): Promise<void> {
@@ -54,8 +54,8 @@ export async function* readScheduledEvents(
 /**
  * Finds the scheduled messages that a new message replaces.
  *
- * @param access the permissions of its client
- * @returns the ids of those that the client may cancel
+ * @param access the permissions of the publishing client
+ * @returns the ids of the replaced messages that the client may cancel
  */
 export async function findReplacedIds(
   bus: Bus,

@@ -26,9 +26,8 @@ export type ServedNtfy = Served;
 /**
  * Serves a bus to ntfy clients, as `ollie hub --ntfy` does: they publish and subscribe to its topics over HTTP.
  *
- * @param bus the bus to serve; it stays the caller's
- * @param options where to listen, authentication, and limits
- * @returns the server, which listens
+ * @param bus the bus to serve; the caller closes it
+ * @returns the server, which is already listening
  * @throws {BusError} If the server cannot listen there, or if other machines could use it without a token and
  * `anonymous` does not allow it.
  *

@@ -83,7 +83,6 @@ export class NtfyServer {
   /** Serializes replacements; otherwise two that replace the same scheduled message would both stay. */
   readonly #replacements = new FairSingleFlight();
 
-  /** @param options the bus, and which clients may use it */
   constructor(options: NtfyServerOptions) {
     this.#options = options;
     this.#access = new ClientAccess(options.tokens, options.anonymous, options.limiter);

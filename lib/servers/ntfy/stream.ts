@@ -26,9 +26,9 @@ import { parsePastTime } from "./time.ts";
 export interface NtfySubscription {
   /** Where the stream begins. */
   readonly from: StartPosition;
-  /** Whether it ends after the stored messages. */
+  /** Whether the stream ends after the stored messages. */
   readonly isPoll: boolean;
-  /** Whether the scheduled messages follow those. */
+  /** Whether the scheduled messages follow the stored ones. */
   readonly hasScheduled: boolean;
   /** Whether the client wants an event; `undefined` if it wants all. */
   readonly accepts: ((event: EventParts) => boolean) | undefined;
@@ -43,8 +43,8 @@ const NTFY_ID_PATTERN = /^[\w-]{12}$/;
 /**
  * Reads the subscription of a client.
  *
- * @param request a `GET`
- * @param bus decides which ids there are
+ * @param request a `GET` request
+ * @param bus the bus, which determines the valid ids
  * @param filters the topics in the path
  * @throws {HttpError} If it is malformed, or asks for something that this server does not have.
  */
@@ -153,10 +153,10 @@ export function isStreamFormatName(name: string): boolean {
 const utf8 = new TextEncoder();
 
 /**
- * Returns a format of streams.
+ * Returns the stream format with a name.
  *
- * @param name It must satisfy {@linkcode isStreamFormatName}.
- * @param topics They have the client's spelling.
+ * @param name a name that satisfies {@linkcode isStreamFormatName}
+ * @param topics the topics as the client spelled them
  * @param isPoll whether the stream ends after the stored messages, and has no `open` before them
  * @param warn receives the kind and the text of each gap and error, since ntfy clients know neither
  */
@@ -184,7 +184,7 @@ export function createStreamFormat(
 /**
  * Sends each line of a stream as a message, as fast as the client reads. Ends one when the other ends.
  *
- * @param body each of its chunks has whole lines
+ * @param body a stream in which each chunk has whole lines
  * @param socket an open WebSocket
  */
 export async function sendLines(body: ReadableStream<Uint8Array>, socket: WsSocket): Promise<void> {

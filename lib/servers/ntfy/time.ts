@@ -27,7 +27,7 @@ const WEEKDAYS = ["sunday", "monday", "tuesday", "wednesday", "thursday", "frida
 /**
  * Reads when to publish a message. A time of day is in the zone of the server.
  *
- * @returns in the form of `formatTime`
+ * @returns the time in the form of `formatTime`
  * @throws {NtfyError} If the text is not a future time.
  */
 export function parseDelay(text: string): string {
@@ -50,7 +50,7 @@ export function parseDelay(text: string): string {
 /**
  * Reads a time in the past: seconds since 1970, a duration before now, or a date.
  *
- * @returns in the form of `formatTime`; `undefined` if the text is none of them
+ * @returns the time in the form of `formatTime`; `undefined` if the text has none of these forms
  */
 export function parsePastTime(text: string): string | undefined {
   const durationMs = parseNtfyDuration(text);
@@ -91,7 +91,7 @@ function parseNextOccurrence(text: string, now: Date): number | undefined {
   return next.getTime();
 }
 
-/** Returns 1 to 7; `undefined` if the word is not a day. */
+/** Returns the days until the next weekday with a name, 1 to 7; `undefined` if the word is not a day. */
 function countDaysUntil(day: string, now: Date): number | undefined {
   if (day === "tomorrow") return 1;
   const weekday = WEEKDAYS.findIndex((name) => name.startsWith(day));

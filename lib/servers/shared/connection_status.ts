@@ -20,7 +20,7 @@ export type ConnectionKind = "websocket" | "stream" | "poll" | "worker";
 
 /** The state of one client connection. */
 export interface ConnectionStatus {
-  /** Unique within the hub, until it restarts. */
+  /** Id of the connection, unique within the hub until it restarts. */
   readonly id: string;
   /** How the client is connected. */
   readonly kind: ConnectionKind;
@@ -30,13 +30,13 @@ export interface ConnectionStatus {
   readonly address?: string;
   /** When the client connected: ISO 8601, UTC. */
   readonly since: string;
-  /** Its subscriptions: the first hundred filters, and fewer if they are long. */
+  /** The client's subscriptions: the first hundred filters, and fewer if they are long. */
   readonly filters: readonly string[];
-  /** The work groups that it works in. */
+  /** The work groups that the client works in. */
   readonly groups: readonly string[];
-  /** Age of the oldest event that it has yet to be sent, in milliseconds; 0 if it has received all. */
+  /** Age of the oldest event that the client has yet to be sent, in milliseconds; 0 if it has received all. */
   readonly behindMs: number;
-  /** Bytes queued for it. An event stream has no queue. */
+  /** Bytes queued for the client. An event stream has no queue. */
   readonly queuedBytes: number;
 }
 
@@ -55,7 +55,7 @@ export function truncateFilterList(filters: Iterable<string>): string[] {
 /**
  * Returns how old an event is.
  *
- * @param time This is the event's time; `undefined` counts as now.
+ * @param time the event's time; `undefined` counts as now
  * @returns milliseconds, at least 0: the clock of its publisher may be ahead
  */
 export function getAgeMs(time: string | undefined): number {

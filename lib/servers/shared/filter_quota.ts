@@ -18,18 +18,18 @@ export const FILTER_QUOTA_REASON = "the clients of this hub have too many filter
 
 /** A client that has filters. */
 export interface FilterOwner {
-  /** Number of its filters. */
+  /** Number of the client's filters. */
   readonly filters: number;
-  /** Its user, if that has limits. */
+  /** The client's user, if that user has limits. */
   readonly user?: LimitedUser;
-  /** Closes its connection, which drops them. */
+  /** Closes the client's connection, which drops its filters. */
   dropFilters(): void;
 }
 
 /** The filters of one server. */
 export class FilterQuota extends Quota<FilterOwner> {
   /**
-   * @param max maximum number of filters; there may be 1 % more
+   * @param max maximum number of filters; the total may exceed it by 1 %
    * @param owners returns all clients
    */
   constructor(max: number, owners: () => Iterable<FilterOwner>) {

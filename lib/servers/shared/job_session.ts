@@ -58,7 +58,7 @@ export class JobSession {
   #takenCount = 0;
 
   /**
-   * Joins the group.
+   * Creates the session, and joins the group.
    *
    * @throws {BusError} If the client may not join.
    * @throws {BusError} If the bus refuses the worker.
@@ -120,7 +120,9 @@ export class JobSession {
     return undefined;
   }
 
-  /** A call of `next()` cannot be cancelled. So a job that arrives after the abort goes back. */
+  /**
+   * Waits for the next job. A call of `next()` cannot be cancelled, so a job that arrives after the abort is released.
+   */
   #nextJob(signal: AbortSignal | undefined): Promise<Job | undefined> {
     return new Promise((resolve, reject) => {
       const abort = () => resolve(undefined);

@@ -54,7 +54,7 @@ export class LatencyHistogram implements LatencyStats {
   /**
    * Records that a client has been sent an event.
    *
-   * @param time This is the event's time, in ISO 8601 and UTC.
+   * @param time the event's time, in ISO 8601 and UTC
    * @param connectedAt when the client connected. Older events are replayed, and are not recorded.
    */
   record(time: string, connectedAt: string): void {

@@ -57,7 +57,7 @@ export interface ServeOptions {
    */
   readonly maxMessageBytes?: number;
   /**
-   * The limits of the names with restricted tokens.
+   * The per-user rate limits and quotas for restricted tokens.
    *
    * @default one with the default limits
    */
@@ -70,19 +70,17 @@ export interface ServeOptions {
 
 /** A server that listens. */
 export interface Served extends AsyncDisposable {
-  /** Where it listens, such as `http://127.0.0.1:2586` or `mqtt://127.0.0.1:1883`. MQTT takes WebSockets there, too. */
+  /** The server's URL, such as `http://127.0.0.1:2586` or `mqtt://127.0.0.1:1883`. MQTT takes WebSockets there, too. */
   readonly url: string;
   /**
-   * Replaces the tokens, if the server has some. Closes the connections of clients whose token is gone, or that may not
-   * keep a subscription.
-   *
-   * @param tokens the new ones
+   * Replaces all tokens of a server that was started with tokens. Closes the connections of clients whose token is
+   * gone, or that may not keep a subscription.
    */
   changeTokens(tokens: TokenVerifier): Promise<void>;
   /**
-   * Replaces the certificate of a server that has one. Open connections stay. Deno needs `--unstable-net` for that.
+   * Replaces the TLS certificate for new connections. The server must have been started with a certificate. Deno needs
+   * `--unstable-net` for this.
    *
-   * @param certificate Only new connections use it.
    * @throws {BusError} If it cannot be used, or the server was started without one. The old one stays.
    */
   changeCertificate(certificate: Certificate): void;
@@ -96,7 +94,8 @@ type Address = Pick<ListenOptions, "hostname" | "port">;
  * Returns the policy for the web pages that may use a server.
  *
  * @param protocolName name of the protocol, for the error
- * @param trustedProxies Only a hub has this list. Its transport depends on it, so tokens alone do not admit a proxy.
+ * @param trustedProxies the trusted proxies of a hub; other servers have none. A hub's transport depends on this list,
+ *   so tokens alone do not admit a proxy
  * @throws {BusError} If other machines could use the server without a token, and `anonymous` does not allow it.
  */
 export function createOriginPolicy(
@@ -124,10 +123,8 @@ export function createOriginPolicy(
 }
 
 /**
- * Starts to listen.
+ * Starts a server at the address in its options.
  *
- * @param options They include the server's address.
- * @param listen starts the server
  * @throws {BusError} If the server cannot listen there.
  */
 export function startListening<Options extends Address, Server>(
@@ -154,10 +151,8 @@ export function explainListenError(error: unknown, port: number): string {
 }
 
 /**
- * Replaces the certificate of a server. Open connections stay.
+ * Replaces a server's TLS certificate for new connections. Open connections stay.
  *
- * @param server the server, or its listener
- * @param certificate Only new connections use it.
  * @throws {BusError} If the certificate cannot be used, or the server was started without one. The old one stays.
  */
 export function changeCertificate(

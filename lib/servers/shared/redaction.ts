@@ -7,26 +7,25 @@
 import type { GapError } from "../../core/event/errors.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 
-/** Replaces an error that names the event. */
+/** The reason that replaces the error of an unreadable event, which would name the event. */
 export const REDACTED_UNREADABLE_REASON =
   "an event was passed by, since it cannot be read; the operator of this hub can find out why";
 
 /** A gap, as a `__gap` reports it. */
 export interface GapReport {
-  /** A sentence. */
+  /** A description of the gap for a person. */
   readonly reason: string;
   /** Id of the event before the gap, if the report names it. */
   readonly after: string | null;
-  /** Id of the last event in it; empty if the report does not name it. */
+  /** Id of the last event in the gap; empty if the report does not name it. */
   readonly at: string;
-  /** When the last event in it was published. */
+  /** When the last event in the gap was published. */
   readonly time: string;
 }
 
 /**
  * Describes a gap.
  *
- * @param gap It is as the bus has reported it.
  * @param isPrivate whether to hide the ids of events
  */
 export function toGapReport(gap: GapError, isPrivate: boolean): GapReport {

@@ -26,7 +26,7 @@ export interface ResumableRequest extends Pick<SubscribeOptions, "from" | "until
 /** A subscription with positions. */
 export interface ResumableSubscription
   extends Pick<Subscription, "ready" | "position" | "caughtUp" | "next" | "return"> {
-  /** The end of the stored events, once it is ready, if the client needs that to resume. */
+  /** The end of the stored events, if the client needs it to resume; set once the subscription is ready. */
   readonly end?: Position;
 }
 
@@ -36,7 +36,7 @@ type Callbacks = Pick<SubscribeOptions, "onGap" | "onUnreadable" | "onIdle" | "i
 const BATCH_BYTES = 1024 * 1024;
 
 /**
- * Subscribes.
+ * Subscribes for a client, with positions at which it can resume on another connection.
  *
  * @throws {BusError} If the bus does not store the requested events.
  */

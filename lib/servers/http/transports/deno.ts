@@ -27,7 +27,7 @@ const RETRY_DELAY_MS = 100;
 /**
  * Returns the client of a request to `Deno.serve`.
  *
- * @param request the very request that `Deno.serve` has made: Deno cannot upgrade a copy
+ * @param request the original request of `Deno.serve`; Deno cannot upgrade a copy
  * @param info the second argument of a handler of `Deno.serve`
  */
 export function createDenoPeer(request: Request, info?: Pick<ByteStream, "remoteAddr">): Peer<WebSocket> {
@@ -58,7 +58,10 @@ export function createDenoPeer(request: Request, info?: Pick<ByteStream, "remote
   };
 }
 
-/** Deno closes a WebSocket by itself if its client is silent or breaks the protocol. Only `error` has the reason. */
+/**
+ * Logs why Deno closes a WebSocket by itself: its client is silent or breaks the protocol. Only the event `error` has
+ * the reason.
+ */
 function logDrops(socket: WebSocket, address: string | undefined, logDrop: DropLog): WebSocket {
   socket.addEventListener("error", (event) => {
     const message = event instanceof ErrorEvent ? event.message : "";
@@ -70,7 +73,7 @@ function logDrops(socket: WebSocket, address: string | undefined, logDrop: DropL
   return socket;
 }
 
-/** Only the headers of a request that `Deno.serve` has made are immutable. */
+/** Whether a request is a copy. Only the headers of an original request of `Deno.serve` are immutable. */
 function isCopiedRequest({ headers }: Request): boolean {
   try {
     headers.delete("x-absent");

@@ -9,7 +9,7 @@ import type { Certificate, ListenOptions } from "../../../platform/network/liste
 
 /** The client of a request, as its transport knows it. */
 export interface Peer<Socket> {
-  /** Its IP address, or that of a proxy; `undefined` if that is unknown. */
+  /** The IP address of the client or of its proxy; `undefined` if it is unknown. */
   readonly address: string | undefined;
   /**
    * Turns the connection into a WebSocket. Call {@linkcode checkHandshake} first.
@@ -34,7 +34,7 @@ export interface HttpServerOptions<Socket> extends Omit<ListenOptions, "alpnProt
 
 /** A transport that listens. */
 export interface HttpServer {
-  /** Where it listens. */
+  /** The address at which the server listens. */
   readonly addr: Pick<ListenOptions, "hostname" | "port">;
   /**
    * Replaces the certificate of a server that speaks TLS.
@@ -52,7 +52,7 @@ export const IDLE_TIMEOUT_MS = 30_000;
 /** Maximum `Content-Length` of a body that a transport delivers in one piece. It needs no memory budget. */
 export const SMALL_BODY_BYTES = 8 * 1024;
 
-/** The reason for closing a WebSocket after that time. */
+/** The reason for closing a WebSocket after {@linkcode IDLE_TIMEOUT_MS}. */
 export const PING_TIMEOUT_REASON = "the client did not answer a ping";
 
 /** Whether a request asks for a WebSocket. */

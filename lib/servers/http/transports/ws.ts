@@ -99,7 +99,7 @@ class HttpConnection extends NodeStream {
   responsesSent: Promise<void> = Promise.resolve();
   /** The request that is being answered. */
   request: IncomingMessage | undefined;
-  /** When that request began, or the last one ended, and the bytes that had been received by then. */
+  /** When the current request began, or the last one ended, and the bytes that had been received by then. */
   phaseStartedAt = performance.now();
   bytesReadAtPhaseStart = 0;
   socket: WsSocket | undefined;
@@ -155,9 +155,15 @@ export class WsConnections {
   /** The connections that are not WebSockets, in the order of their last responses. */
   readonly #httpConnections = new Set<HttpConnection>();
   readonly #sendBudget = new SendBufferBudget(SEND_BUDGET_BYTES);
-  /** Pays for each request until its login, so that a thousand connections do not get a thousand times the turns. */
+  /**
+   * The fair-share account for each request until its login, so that a thousand connections do not get a thousand times
+   * the turns.
+   */
   readonly #newcomers = new Account();
-  /** Pays in its place after a request without a login, so that a flood of those delays no new connection. */
+  /**
+   * The account that replaces `#newcomers` after a request without a login, so that a flood of such requests delays no
+   * new connection.
+   */
   readonly #strangers = new Account(0.5);
   readonly #upgrader: WsUpgrader;
   readonly #logDrop: DropLog;
@@ -176,7 +182,6 @@ export class WsConnections {
   }, TIMEOUT_CHECK_INTERVAL_MS);
   #closing: PromiseWithResolvers<void> | undefined;
 
-  /** @param options the limit of a message, and the log */
   constructor(options: WsOptions) {
     this.#options = options;
     this.#logDrop = createDropLog(options.log);
@@ -203,7 +208,7 @@ export class WsConnections {
   /**
    * Serves a client.
    *
-   * @param stream the connection, which this closes
+   * @param stream the connection, which this method closes
    * @param handle responds to its requests
    * @returns the same connection. Its `destroy` closes it at once, and it emits `close`
    */
@@ -383,7 +388,10 @@ function toBody(incoming: IncomingMessage): BodyInit {
   return ReadableStream.from(length <= SMALL_BODY_BYTES ? joinChunks(chunks, length) : chunks);
 }
 
-/** A client can send each byte by itself, and a list of such chunks would take hundreds of times their size. */
+/**
+ * Joins the small chunks of a body. A client can send each byte by itself, and a list of such chunks would take
+ * hundreds of times their size.
+ */
 async function* joinChunks(chunks: AsyncIterable<Uint8Array>, length: number): AsyncGenerator<Uint8Array> {
   const body = new Uint8Array(length);
   let offset = 0;

@@ -32,7 +32,7 @@ export function isTransferTooSlow(elapsedMs: number, bytes: number): boolean {
 /** A text to send as one frame. Pass the same object for each socket, so that it is encoded once. */
 export interface TextMessage {
   readonly text: string;
-  /** The frames to send in its place, if there are any. */
+  /** The fragments to send instead of the whole text, if it is split. */
   readonly fragments?: readonly string[];
 }
 
@@ -75,9 +75,9 @@ export class WsUpgrader {
 
 /** The server's end of an open WebSocket. */
 export class WsSocket implements MemoryOwner {
-  /** The socket of the package. */
+  /** The underlying socket of the package `ws`. */
   readonly socket: Ws.WebSocket;
-  /** Its connection. */
+  /** The underlying connection. */
   readonly stream: NodeStream;
   readonly #memory: MemoryBudget;
   readonly #frames: WebSocketFrameCache;
@@ -87,7 +87,7 @@ export class WsSocket implements MemoryOwner {
   #hasPinged = false;
   /** Bytes of the incomplete message, without those that came in one read with the message before. */
   #incompleteBytes = 0;
-  /** When a check first found that message. */
+  /** When a check first found the incomplete message. */
   #incompleteSince: number | undefined;
 
   constructor(socket: Ws.WebSocket, stream: NodeStream, memory: MemoryBudget, frames: WebSocketFrameCache) {
@@ -185,7 +185,7 @@ export class WsSocket implements MemoryOwner {
     if (!this.#memory.reserve(this, bytes)) this.drop();
   }
 
-  /** A control frame may come between two fragments. */
+  /** Excludes a control frame from the size of the incomplete message, since it may come between two fragments. */
   #discountControlFrame({ length }: Buffer): void {
     this.#incompleteBytes -= length + CONTROL_HEADER_BYTES;
     if (this.#incompleteBytes <= 0) this.#finishMessage();

@@ -17,7 +17,7 @@ type ParameterSchema = v.GenericSchema & { readonly entries: v.ObjectEntries };
 /** The body of a request or a response. */
 export interface Body {
   readonly description: string;
-  /** Schemas by media type. That of NDJSON is an array of its lines. Opaque bytes have none. */
+  /** Schemas by media type. The schema of NDJSON is an array of its lines, and opaque bytes have none. */
   readonly content?: Readonly<Record<string, v.GenericSchema | undefined>>;
 }
 
@@ -26,16 +26,16 @@ export interface Operation {
   /** Names the method of a generated client. */
   readonly operationId: string;
   readonly method: Method;
-  /** As Hono writes it, such as `/work/:group`. */
+  /** The path in Hono's syntax, such as `/work/:group`. */
   readonly path: string;
   readonly tag: "events" | "workers" | "groups" | "hub" | "pages";
   readonly summary: string;
-  /** Paragraphs of Markdown. */
+  /** A description in Markdown. */
   readonly description?: string;
-  /** Where a token can be. A publisher's can also be in the URL. `@default {"client"}` */
+  /** Where the operation accepts a token. A publisher's token can also be in the URL. `@default {"client"}` */
   readonly security?: "none" | "bearer" | "client" | "publisher";
   readonly params?: ParameterSchema;
-  /** A strict object refuses unknown parameters. */
+  /** The query parameters. A strict object refuses unknown ones. */
   readonly query?: ParameterSchema;
   readonly headers?: ParameterSchema;
   readonly body?: Body;
@@ -62,7 +62,7 @@ export type Input<Op> = {
 /**
  * Validates the parameters of a request.
  *
- * @param pathParameters The router has decoded them.
+ * @param pathParameters the path parameters, already decoded by the router
  * @throws {HttpError} If a parameter is unknown, missing, repeated or invalid.
  * @throws {BusError} If the path has an invalid topic or group.
  */

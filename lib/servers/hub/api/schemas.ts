@@ -53,7 +53,10 @@ export function createEnumParameter<const Word extends string>(words: readonly W
   return v.picklist(words, words.join(words.length === 2 ? " or " : ", "));
 }
 
-/** Returns the schema of a parameter whose parser the other interfaces share. That returns `undefined` to refuse it. */
+/**
+ * Returns the schema of a parameter whose parser the other interfaces share. The parser returns `undefined` to refuse
+ * it.
+ */
 export function createParsedParameter<Value>(
   { expected, parse }: { readonly expected: string; parse(text: string): Value | undefined },
 ): v.GenericSchema<string, Value> {

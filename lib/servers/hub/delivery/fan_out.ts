@@ -25,19 +25,25 @@ import { DeliveryGroup } from "./frames.ts";
  */
 const MAX_LAG_BYTES = 4 * 1024 * 1024;
 
-/** The part of that lag that limited accounts may cause. No account pays for the deliveries, which all clients await. */
+/**
+ * The part of {@linkcode MAX_LAG_BYTES} that limited accounts may cause. No account pays for the deliveries, which all
+ * clients await.
+ */
 const MAX_LIMITED_LAG_BYTES = 64 * 1024;
 
 /**
- * Maximum bytes of events that the bus has yet to accept, counted likewise. A short queue keeps one client from
- * delaying the events of the others for long.
+ * Maximum bytes of events that the bus has yet to accept, counted as for {@linkcode MAX_LAG_BYTES}. A short queue keeps
+ * one client from delaying the events of the others for long.
  */
 const MAX_IN_FLIGHT_BYTES = 1024 * 1024;
 
-/** Bytes in flight, counted likewise, beyond which encoding the events takes much longer than a yield. */
+/**
+ * Bytes in flight, counted as for {@linkcode MAX_LAG_BYTES}, beyond which encoding the events takes much longer than a
+ * yield.
+ */
 const MANY_EVENTS_BYTES = 4096;
 
-/** Maximum bytes of the recent events, counted likewise. A replay that joins queues them all at once. */
+/** Maximum bytes of the recent events, each with its overhead. A replay that joins queues them all at once. */
 const MAX_RECENT_BYTES = 256 * 1024;
 
 /** Maximum number of topics and their receivers that the index caches. */
@@ -54,12 +60,12 @@ export class FanOut {
   #selection: Selection | undefined;
   /** Whether the subscription has no event at hand. */
   #isIdle = false;
-  /** Events that have yet to be delivered, and to whom. */
+  /** Events that have yet to be delivered, with their receivers. */
   #pendingGroup: DeliveryGroup | undefined;
   #receivers: readonly ClientSession[] = [];
   /** Bytes published through the hub since it last had received every event. */
   #lagBytes = 0;
-  /** The part of those bytes that limited accounts have published. */
+  /** The part of `#lagBytes` that limited accounts have published. */
   #limitedLagBytes = 0;
   /** Whether the hub is about to close, so that it need not catch up. */
   #isClosing = false;
@@ -68,7 +74,6 @@ export class FanOut {
   readonly #waitingPublishers = new FairQueue();
   readonly #catchUpListeners = new Set<() => void>();
 
-  /** @param context state that all sessions use */
   constructor(context: HubContext) {
     this.#context = context;
     this.recent = new RecentEvents(Math.min(MAX_RECENT_BYTES, context.limits.maxQueueBytes / 4));
@@ -119,8 +124,8 @@ export class FanOut {
   /**
    * Makes a filter of a session live.
    *
-   * @returns a promise that resolves once the session receives each new event, or a gap in its place; `undefined` if it
-   * does already
+   * @returns a promise that resolves once the session receives each new event, or a gap in its place; `undefined` if
+   *   that already holds
    * @throws {BusError} If the server of the bus refuses the filter. The session still has it.
    */
   subscribe(filter: string, session: ClientSession): Promise<void> | undefined {
@@ -141,7 +146,7 @@ export class FanOut {
    * Begins to read the bus: only the events that clients want, if it can select them. Call it only while no client has
    * a filter.
    *
-   * @returns the subscription
+   * @returns the hub's subscription to the bus
    * @throws {BusError} If it could not begin.
    */
   async start(callbacks: Pick<SubscribeOptions, "onGap" | "onUnreadable">): Promise<Subscription> {
@@ -316,9 +321,9 @@ export class FanOut {
 /** One of the {@linkcode RecentEvents}. */
 export interface RecentEvent {
   readonly event: BusEvent;
-  /** The position after it. */
+  /** The position after the event. */
   readonly position: Position;
-  /** Number of events that the ring had received before it. */
+  /** Number of events that the ring had received before this event. */
   readonly index: number;
 }
 

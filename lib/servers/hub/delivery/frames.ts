@@ -22,29 +22,28 @@ const REMAINING_TIME_TOLERANCE_MS = 10;
 export interface Frame {
   /** The text. */
   readonly text: string;
-  /** Its length in bytes of UTF-8. */
+  /** The text's length in bytes of UTF-8. */
   readonly bytes: number;
   /** When the event was published; `undefined` for other messages, and for copies. */
   readonly time: string | undefined;
-  /** Number of slow clients that it is queued for. Only `BacklogBudget` changes it. */
+  /** Number of slow clients that the frame is queued for. Only `BacklogBudget` changes it. */
   queues: number;
   /** If the event has a time to live: returns the frame to write at this moment, or `undefined` to write none. */
   readonly refresh: (() => Frame | undefined) | undefined;
 }
 
-/** Frames that several send queues may share. So none of them may change the list. */
+/** A list of frames that several send queues may share, so none may change it. */
 export interface FrameList {
   /** The frames, in the order to send them. */
   readonly list: readonly Frame[];
-  /** Their length together, in bytes. */
+  /** Total length of the frames, in bytes. */
   readonly bytes: number;
 }
 
 /**
- * Makes a frame of a text.
+ * Creates a frame from the text of an envelope.
  *
- * @param text an envelope
- * @param time when its event was published
+ * @param time when the envelope's event was published
  */
 export function createFrame(text: string, time?: string): Frame {
   return { text, bytes: measureUtf8(text), time, queues: 0, refresh: undefined };
@@ -76,7 +75,7 @@ function addRefresh(frame: Frame, expires: number | undefined, event: BusEvent, 
 }
 
 /**
- * Makes a list of frames.
+ * Creates a list of frames.
  *
  * @param list frames, in the order to send them
  */
@@ -94,12 +93,15 @@ export type MetadataLevel = "none" | "position" | "via";
 class EncodedEvent {
   /** The event. */
   readonly event: BusEvent;
-  /** Its frame without details. */
+  /** The event's frame without metadata. */
   readonly plain: Frame;
-  /** When it was published, to measure the delivery latency. `undefined` for a copy, since its link has delayed it. */
+  /**
+   * When the event was published, to measure the delivery latency. `undefined` for a copy, since its link has delayed
+   * it.
+   */
   readonly #time: string | undefined;
   readonly #expires: number | undefined;
-  /** Its frame for clients that have asked for no details. */
+  /** The event's frame for clients of the basic protocol, which have asked for no metadata. */
   #basicFrame: Frame | undefined;
   /** The last frame with details. Clients that resume together ask for the same one. */
   #lastMetadataFrame: { readonly members: string; readonly frame: Frame } | undefined;
@@ -112,7 +114,7 @@ class EncodedEvent {
   }
 
   /**
-   * Returns the frame with some details.
+   * Returns the event's frame with the requested metadata.
    *
    * @param metadataLevel which members to add
    * @param position the position after the event, which depends on the subscription that has returned it
@@ -134,7 +136,7 @@ class EncodedEvent {
     return this.#lastMetadataFrame.frame;
   }
 
-  /** Returns its envelope for a message that nests it, with the time that remains at this moment. */
+  /** Returns the event's envelope for a message that nests it, with the time that remains at this moment. */
   formatNested(metadataLevel: MetadataLevel): string {
     return addRemainingTime(this.frame(metadataLevel).text, this.#expires);
   }
@@ -177,9 +179,9 @@ export class BatchCache {
   #joined: Batch = { text: "", bytes: 0 };
 
   /**
-   * Joins frames, one a line.
+   * Joins frames into a batch, one frame a line.
    *
-   * @param frames at least one
+   * @param frames at least one frame
    */
   join(frames: readonly Frame[]): Batch {
     if (frames.length === 1) return frames[0];
@@ -201,18 +203,17 @@ export class BatchCache {
  * one list of frames.
  */
 export class DeliveryGroup {
-  /** Their topic. */
+  /** The topic of all events in the group. */
   readonly topic: string;
   /** The events, the oldest first, each with the position after it. */
   readonly events: { readonly encoded: EncodedEvent; readonly position: Position | undefined }[] = [];
   readonly #frames: { [Key in MetadataLevel]?: FrameList } = {};
 
-  /** @param topic All the events have this topic. */
   constructor(topic: string) {
     this.topic = topic;
   }
 
-  /** Returns the frames of its events. Add no event after the first call. */
+  /** Returns the frames of the group's events. Add no event after the first call. */
   frames(metadataLevel: MetadataLevel): FrameList {
     return this.#frames[metadataLevel] ??= createFrameList(
       this.events.map(({ encoded, position }) => encoded.frame(metadataLevel, position)),

@@ -71,7 +71,7 @@ export class Scheduler {
   /** Events buffered now, and at the last tick. */
   #bufferedEvents = 0;
   #bufferedAtLastTick = 0;
-  /** Whether one of them has several receivers. Otherwise to wait for more would save few writes. */
+  /** Whether a buffered event has several receivers. If none has, waiting for more events would save few writes. */
   #hasSharedEvent = false;
   /** When the newest buffered event came, and the first. */
   #newestEventAt = 0;
@@ -86,13 +86,12 @@ export class Scheduler {
   /** When the hub last resumed after a pause, and how many events it has read since. */
   #resumedAt = 0;
   #eventsSinceResume = 0;
-  /** Queues whose socket is full, with what it had sent when it last made progress. */
+  /** Queues whose socket is full, each with the bytes that it had sent when it last made progress. */
   readonly #blockedQueues = new Map<SendQueue, { sentBytes: number; since: number }>();
   #pollTimer: Timer | undefined;
   #pollIntervalMs = MIN_POLL_INTERVAL_MS;
   #isClosed = false;
 
-  /** @param options the callback and the thresholds for slow clients */
   constructor(options: SchedulerOptions) {
     this.#options = options;
   }
@@ -104,7 +103,7 @@ export class Scheduler {
     this.#scheduleTick();
   }
 
-  /** Adds the buffered events to the queues now, so that what is queued next comes after them. */
+  /** Adds the buffered events to the queues now, so that later frames come after them. */
   distribute(): void {
     this.#options.distribute();
   }
@@ -140,7 +139,7 @@ export class Scheduler {
    * unless a flush has come in between. The slice can expire without a flush, since it takes time to find the receivers
    * of an event, even if there are none.
    *
-   * @param bytes This is the size of the event that was buffered last.
+   * @param bytes size of the event that was buffered last
    * @returns `undefined` if the hub need not pause
    */
   throttle(bytes: number): Promise<void> | undefined {
@@ -196,7 +195,7 @@ export class Scheduler {
     queueMacrotask(this.#tick);
   }
 
-  /** Bound once, since it is called in nearly every time slice. */
+  /** Runs one step of the scheduler. It is bound once, since it is called in nearly every time slice. */
   readonly #tick = () => {
     if (this.#isClosed) return;
     const now = performance.now();

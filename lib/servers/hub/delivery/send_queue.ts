@@ -37,9 +37,9 @@ const NO_FRAMES: readonly Frame[] = [];
 
 /** The queue of one client. */
 export class SendQueue implements BudgetedQueue {
-  /** Whether the {@linkcode Scheduler} is about to flush it. */
+  /** Whether the {@linkcode Scheduler} is about to flush the queue. */
   isScheduled = false;
-  /** The {@linkcode Scheduler} calls it for a sample of the events, when the queue passes them to the socket. */
+  /** Called by the {@linkcode Scheduler} for a sample of the events, when the queue passes them to the socket. */
   readonly onSent: ((time: string) => void) | undefined;
   readonly onStall: (reason: string) => void;
   readonly #socket: SocketAdapter;
@@ -60,7 +60,6 @@ export class SendQueue implements BudgetedQueue {
   #totalWrittenBytes = 0;
   #capacityWaiter: PromiseWithResolvers<void> | undefined;
 
-  /** @param socket destination of the frames */
   constructor(socket: SocketAdapter, { writeBudget, backlogBudget, batches, onSent, onStall }: SendQueueOptions) {
     this.#socket = socket;
     this.#writeBudget = writeBudget;
@@ -194,7 +193,7 @@ export class SendQueue implements BudgetedQueue {
     return true;
   }
 
-  /** Drops all that is queued. */
+  /** Drops all queued frames. */
   close(): void {
     this.#clear();
     this.#capacityWaiter?.resolve();
@@ -232,7 +231,7 @@ export class SendQueue implements BudgetedQueue {
     return frame;
   }
 
-  /** Takes as many frames as the socket may hold, at least one. Each counts a byte more, for what separates them. */
+  /** Takes as many frames as the socket may hold, at least one. Each counts a byte more, for its separator. */
   #dequeueBatch(): readonly Frame[] {
     const begin = this.#writtenCount;
     if (begin === 0 && !this.#isBacklogged && this.#fitsWriteBudget(this.#bytes + this.#frames.length - 1)) {
@@ -273,7 +272,10 @@ const FRAME_OVERHEAD_BYTES = 100;
 export class BacklogBudget extends QueueBudget {
   readonly #maxBytes: number;
 
-  /** @param maxBytes maximum bytes, unless {@linkcode MIN_BYTES_PER_QUEUE} for each client are more */
+  /**
+   * @param maxBytes maximum bytes of all queues; raised to {@linkcode MIN_BYTES_PER_QUEUE} for each client if that is
+   *   more
+   */
   constructor(maxBytes: number) {
     super({ itemOverheadBytes: FRAME_OVERHEAD_BYTES });
     this.#maxBytes = maxBytes;

@@ -24,9 +24,9 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /** The content of a CloudEvent, as an event has it. */
 export interface CloudEventParts {
-  /** Its data. */
+  /** The CloudEvent's data. */
   readonly payload: Uint8Array | string;
-  /** Its attributes. */
+  /** The CloudEvent's attributes. */
   readonly headers: EventHeaders;
 }
 
@@ -96,7 +96,7 @@ function parseJsonBody(body: Uint8Array): { readonly value: unknown; readonly te
   }
 }
 
-/** @param json the value as it is written, with each digit of a number */
+/** @param json the value's original JSON text, which keeps every digit of a number */
 function formatAttribute(name: string, value: unknown, json = JSON.stringify(value)): string {
   if (!/^[a-z0-9]+$/.test(name)) {
     throw invalidCloudEventError(`the name ${JSON.stringify(name)} must have only letters in lower case and digits`);
@@ -130,7 +130,7 @@ export async function getCloudEventSource(bus: Bus): Promise<string> {
  * Formats an event as a CloudEvent. An event that was not published as one gets its attributes from the bus.
  * `ollietopic` is its topic, if that is not its type.
  *
- * @param source It applies to events that do not name their own.
+ * @param source the CloudEvent `source` for an event that has none of its own
  * @returns JSON on one line, without a newline
  */
 export function encodeCloudEvent({ id, time, topic, payload, headers = {} }: BusEvent, source: string): Uint8Array {
@@ -170,7 +170,7 @@ function encodeAttribute(text: string): string {
 /**
  * Decodes the value of a `ce-` header.
  *
- * @param value It is percent-encoded. An old client also puts it in quotes.
+ * @param value the percent-encoded value, which older clients also put in quotes
  * @returns the value itself if it cannot be decoded
  */
 export function decodeAttribute(value: string): string {

@@ -35,9 +35,9 @@ const CONTENT_SECURITY_POLICY = [
 ].join("; ");
 
 /**
- * Adds the routes of the files.
+ * Adds the routes of the static files: the dashboard and the client scripts.
  *
- * @param hasDashboard If it is false, the hub serves only the client scripts.
+ * @param hasDashboard `false` serves only the client scripts
  */
 export function addStaticRoutes(router: Router, hasDashboard: boolean): void {
   for (const [name, text] of Object.entries(FILES)) {

@@ -48,7 +48,6 @@ export class HttpJobs {
   /** The leases that end early if their client loses its permissions, by secret. */
   readonly #leaseWatches = new Map<string, LeaseWatch>();
 
-  /** @param log receives messages for the operator */
   constructor(log: (message: string) => void) {
     this.#log = log;
   }
@@ -111,7 +110,7 @@ export class HttpJobs {
   /**
    * Performs an action on a leased job.
    *
-   * @param token It identifies the lease.
+   * @param token the token that identifies the lease
    * @throws {HttpError} If the client does not have the job or should stop it.
    * @throws {BusError} If the group could not record the action.
    */

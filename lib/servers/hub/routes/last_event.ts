@@ -84,7 +84,7 @@ async function findLastEvent(bus: Bus, topic: string): Promise<BusEvent | undefi
 /**
  * Formats an event as a response.
  *
- * @param source If it is given, the response is a CloudEvent with this source.
+ * @param source if given, the response is a CloudEvent with this source
  */
 export function createEventResponse(event: BusEvent, source?: string): Response {
   const headers = { ...PAYLOAD_SECURITY_HEADERS, ...createCacheHeaders(event, source !== undefined) };

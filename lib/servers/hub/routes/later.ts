@@ -35,7 +35,7 @@ import type { RequestContext } from "./stream.ts";
 /** Maximum bytes of a payload in its preview. */
 const PREVIEW_BYTES = 200;
 
-/** Adds the routes. */
+/** Adds the routes of `/later`. */
 export function addDelayedRoutes(router: Router): void {
   router.add(LIST_DELAYED, async (context) => {
     const events = await listVisibleEvents(context);

@@ -33,9 +33,9 @@ export interface ServerStats {
 
 /** A value of a metric. */
 interface Sample {
-  /** Its labels, as Prometheus writes them. */
+  /** The sample's labels, in the text format of Prometheus. */
   readonly labels: string;
-  /** The number. */
+  /** The sample's value. */
   readonly value: number;
   /** Suffix of the metric's name: a histogram has values of several names. */
   readonly suffix?: "_bucket" | "_sum" | "_count";
@@ -43,23 +43,17 @@ interface Sample {
 
 /** A metric: a value, or one for each of its labels. */
 export interface Metric {
-  /** Its name. */
+  /** The metric's name. */
   readonly name: string;
-  /** Whether it only grows. A histogram counts in buckets. */
+  /** The metric's type in Prometheus. */
   readonly type: "gauge" | "counter" | "histogram";
-  /** Explains it to the operator. */
+  /** The metric's `HELP` text. */
   readonly help: string;
   /** The values. */
   readonly values: readonly Sample[];
 }
 
-/**
- * Formats the counters.
- *
- * @param hub counters of the hub
- * @param server counters of its server
- * @param extraMetrics further metrics
- */
+/** Formats the metrics of a hub and its server. */
 export function formatMetrics(hub: HubStats, server: ServerStats, extraMetrics: readonly Metric[]): string {
   const clients = [["websocket", hub.connections, hub] as const, ...server.clients];
   const sampleByKind = (getValue: (client: typeof clients[number]) => number) =>
@@ -152,17 +146,13 @@ export class GroupMetrics {
   /** Whether the last attempt failed. Only the first failure is logged. */
   #hasFailed = false;
 
-  /**
-   * @param bus the bus that has the groups
-   * @param log receives messages for the operator
-   */
   constructor(bus: Bus, log: (message: string) => void) {
     this.#bus = bus;
     this.#log = log;
   }
 
   /**
-   * Returns the metrics.
+   * Returns the metrics of the work groups.
    *
    * @param maySee whether the client may see a group
    */

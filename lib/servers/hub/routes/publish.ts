@@ -47,11 +47,10 @@ export interface ReadPublishOptions extends BodyLimits {
 const MAX_DELIVERY_ID_LENGTH = 256;
 
 /**
- * Reads a request.
+ * Reads a request to publish an event.
  *
- * @param request a `POST`
- * @param parseInput validates its parameters
- * @param options limits, and the permissions of the client
+ * @param request a `POST` request
+ * @param parseInput validates the request's parameters
  * @throws {HttpError} If the event cannot be published, or its body does not arrive.
  * @throws {TopicError} If the topic in the path breaks a rule.
  */

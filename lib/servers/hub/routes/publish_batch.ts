@@ -124,7 +124,10 @@ async function publishLines(
   return response;
 }
 
-/** With a schedule or a large event among them, each event is a batch, since limits apply to whole batches. */
+/**
+ * Splits events into batches. With a schedule or a large event among them, each event is its own batch, since limits
+ * apply to whole batches.
+ */
 function splitIntoBatches(events: readonly PublishRequest[]): (readonly PublishRequest[])[] {
   const isAlone = ({ payload, options }: PublishRequest) => isScheduled(options) || payload.length > MAX_SHARED_BYTES;
   return events.length > 1 && !events.some(isAlone) ? [events] : events.map((event) => [event]);

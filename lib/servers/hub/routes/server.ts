@@ -194,7 +194,7 @@ export class HubServer {
    * Closes the WebSockets and event streams one after another, so that their clients do not reconnect at the same
    * moment.
    *
-   * @param milliseconds how long that takes
+   * @param milliseconds the period over which the closes are spread
    */
   async drain(milliseconds: number): Promise<void> {
     const closeActions = [

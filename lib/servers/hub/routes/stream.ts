@@ -59,10 +59,9 @@ export interface RequestContext {
 }
 
 /**
- * Opens a stream.
+ * Opens an event stream for an HTTP client.
  *
- * @param context the hub and the client
- * @param filter It comes from the path, if the path has one.
+ * @param filter the filter in the URL's path, if there is one
  * @throws {HttpError} If the stream cannot be what the client asks for.
  * @throws {FilterError} If one of the filters is not a filter.
  */
@@ -149,7 +148,7 @@ type StreamFormatName = Output<typeof FORMAT>;
 export interface StreamRequest extends StreamSelection {
   /** The format of the events. */
   readonly format: StreamFormatName;
-  /** The encoding of their payloads. */
+  /** The encoding of the payloads. */
   readonly encoding: PayloadEncoding;
 }
 

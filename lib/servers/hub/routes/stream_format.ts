@@ -29,7 +29,10 @@ function memoizeLast<Text, Options extends readonly unknown[]>(
   };
 }
 
-/** Ignores the source, since all events of a bus have the same. */
+/**
+ * Encodes a CloudEvent, and caches the last result. The cache ignores the source, which is the same for all events of a
+ * bus.
+ */
 const encodeCloudEventCached = memoizeLast(encodeCloudEvent);
 
 /** How long an `EventSource` waits before it reconnects, in milliseconds. */

@@ -48,7 +48,7 @@ export function hasWebhookHeader(headers: readonly HttpHeader[]): boolean {
 /**
  * Reads the headers of an event from those of a webhook. If they are too long together, the longest are dropped.
  *
- * @param token This is the sender's token. A proxy may copy the URL into a header of any name.
+ * @param token the sender's token, which a proxy may have copied, with the URL, into a header of any name
  * @param isVerified whether the hub has verified the signature. It is then dropped, since it would let a subscriber
  * replay the request. Otherwise, a subscriber needs it to verify the request
  */

@@ -48,16 +48,15 @@ export class WorkRoutes {
   readonly #limits: BodyLimits;
   readonly #jobs: HttpJobs;
   readonly #singleFlight = new FairSingleFlight();
-  /** Searches take turns, so that they hold one payload in memory between them. */
+  /** Serializes the searches, so that only one payload is in memory at a time. */
   readonly #searches = new FairSingleFlight();
 
-  /** @param log receives messages for the operator */
   constructor(limits: BodyLimits, log: (message: string) => void) {
     this.#limits = limits;
     this.#jobs = new HttpJobs(log);
   }
 
-  /** Adds the routes. */
+  /** Adds the routes of `/work`. */
   addTo(router: Router): void {
     router.add(LIST_GROUPS, (context) => this.#listGroups(context));
     router.add(LIST_JOBS, (context, input) => this.#listJobs(authorizeGroup(context, input), input));
@@ -135,7 +134,10 @@ export class WorkRoutes {
     });
   }
 
-  /** Reads only payloads that the client may read, so that the duration reveals nothing of the others. */
+  /**
+   * Searches jobs for a text. Reads only payloads that the client may read, so that the duration reveals nothing about
+   * the others.
+   */
   async #searchJobs(context: GroupRequest, jobs: readonly JobStatus[], search: string, limit: number) {
     const { group, access, request } = context;
     const found: Output<typeof JOB>[] = [];

@@ -31,7 +31,7 @@ interface Worker {
   readonly ref: unknown;
   /** Maximum number of jobs that the client wants to have at once. */
   capacity: number;
-  /** Wakes the loop that sends its jobs, if that waits for capacity. */
+  /** Wakes the loop that sends the worker's jobs, if it waits for capacity. */
   readonly wakeup: Wakeup;
   /** Resolves once the hub has replied to the client's latest answer. */
   lastReply?: Promise<void>;
@@ -41,10 +41,9 @@ interface Worker {
 export class SessionJobs {
   readonly #session: ClientSession;
   readonly #context: HubContext;
-  /** By the names of their groups. */
+  /** The client's workers, by group name. */
   readonly #workers = new Map<string, Worker>();
 
-  /** @param context state that all sessions use */
   constructor(session: ClientSession, context: HubContext) {
     this.#session = session;
     this.#context = context;

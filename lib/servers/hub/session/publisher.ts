@@ -23,13 +23,13 @@ import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { ClientSession } from "./session.ts";
 
-/** Beyond so many bytes, the transport `ws` reads no further event from the client. */
+/** Queued bytes beyond which the transport `ws` reads no further event from the client. */
 const HIGH_WATER_BYTES = 1024 * 1024;
 
 /** Interval of the answers to pings that the hub has not read. A worker on Iroh gives up after 8 s of silence. */
 const PONG_INTERVAL_MS = 1000;
 
-/** A batch takes no further event beyond so many bytes, so that the events of other clients come in between. */
+/** Maximum bytes of a batch before it is closed, so that the events of other clients come in between. */
 const MAX_BATCH_BYTES = 64 * 1024;
 
 /** An event of a client. */
@@ -55,18 +55,16 @@ export class ClientPublisher {
   #chainEnd: Promise<unknown> | undefined;
   #isDraining = false;
   #drained: Promise<void> | undefined;
-  /** Exists once the client has had to wait for its rate. Aborting it ends that for good. */
+  /**
+   * Controls the client's throttling; set once it has had to wait for its rate limit. Aborting it ends throttling for
+   * good.
+   */
   #throttle: AbortController | undefined;
   #pongTimer: Timer | undefined;
   #producerId: string | undefined;
   /** Whether the client has several producers, as a chained server has. Not all of them may send their events again. */
   #hasOtherProducers = false;
 
-  /**
-   * @param session the session of the client, which receives the answers
-   * @param fanOut publishes the events
-   * @param context state that all sessions use
-   */
   constructor(session: ClientSession, fanOut: FanOut, context: HubContext) {
     this.#session = session;
     this.#fanOut = fanOut;
@@ -107,8 +105,9 @@ export class ClientPublisher {
   }
 
   /**
-   * Records the client's producer, and takes it over from a throttled earlier connection. The client sends the queue of
-   * that again. Both would share the rate, and a bus without producers would have each event twice.
+   * Records the client's producer id, and takes it over from an earlier connection that is throttled. The client
+   * resends that connection's queue. Otherwise both would share the rate limit, and a bus without producers would store
+   * each event twice.
    */
   claimProducer(id: string): void {
     if (!this.#isRestricted) return;
@@ -190,7 +189,7 @@ export class ClientPublisher {
     this.#isDraining = false;
   }
 
-  /** Whether an event may join a batch. That has the events of one chain, or unchained ones, or one schedule. */
+  /** Whether an event may join a batch. A batch holds the events of one chain, or unchained events, or one schedule. */
   #canJoin(batch: readonly QueuedEvent[], bytes: number, next: QueuedEvent): boolean {
     const last = batch[batch.length - 1];
     if (batch.length >= fitToWindow(MAX_BATCH_SIZE) || bytes + next.bytes > MAX_BATCH_BYTES) return false;
@@ -198,7 +197,10 @@ export class ClientPublisher {
     return last.follows === undefined ? next.follows === undefined : next.follows === (last.ref ?? NaN);
   }
 
-  /** A throttled event can wait for hours, in which the token may lose a right. */
+  /**
+   * Checks the permissions for an event again. A throttled event can wait for hours, in which the token may lose a
+   * right.
+   */
   #findRefusal({ topic, options }: QueuedEvent): Error | undefined {
     const { access } = this.#session;
     if (this.#throttle === undefined || access === undefined) return undefined;

@@ -16,7 +16,7 @@ import type { ClientSession } from "./session.ts";
 export interface Revocation {
   /** The missing right, such as `may not subscribe to "color"`. */
   readonly refusal: string;
-  /** Cancels it, and reports the reason to the client. */
+  /** Cancels the subscription or the worker, and reports the reason to the client. */
   revoke(reason: string): void;
 }
 

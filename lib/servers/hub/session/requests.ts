@@ -82,9 +82,9 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /** The requests of one client. */
 export class ClientRequests implements FilterOwner {
-  /** The client. */
+  /** The client's session. */
   readonly session: ClientSession;
-  /** A socket that the hub's caller has accepted has no client yet. */
+  /** The fair-share client. A socket that the hub's caller has accepted has none yet, and gets a new one. */
   readonly #client = getClient() ?? new Client();
   readonly #publisher: ClientPublisher;
   readonly #context: HubContext;
@@ -92,24 +92,20 @@ export class ClientRequests implements FilterOwner {
   readonly #subscriptions: SessionSubscriptions;
   readonly #jobs: SessionJobs;
   readonly #renewal: SessionRenewal;
-  /** Exists once the client has asked for a page. */
+  /** The client's history requests; created when it first asks for a page. */
   #history: SessionHistory | undefined;
   readonly #assembler: MessageAssembler;
   readonly #inboundQueue = new Queue<{ readonly data: unknown; readonly bytes: number }>();
-  /** Bytes of these messages. Each counts {@linkcode EVENT_OVERHEAD_BYTES} more than its length. */
+  /** Bytes of the queued messages. Each counts {@linkcode EVENT_OVERHEAD_BYTES} more than its length. */
   #queuedBytes = 0;
-  /** Exists while a message takes long or waits for the bus. Resolves when it and all messages behind it are done. */
+  /** Set while a message takes long or waits for the bus. Resolves when that message and all behind it are done. */
   #processing: Promise<void> | undefined;
   /** Whether the filters of a request are being added. */
   #isSubscribing = false;
   /** Whether the hub is about to close the connection. */
   #isDraining = false;
 
-  /**
-   * @param fanOut where events are published and live events come from
-   * @param context state that all sessions use
-   * @param options whether the client is a link, and when to start
-   */
+  /** @param options whether the client is a link, and when to start */
   constructor(session: ClientSession, fanOut: FanOut, context: HubContext, options: ClientRequestsOptions) {
     const { link, started, renewToken } = options;
     this.session = session;
@@ -124,7 +120,7 @@ export class ClientRequests implements FilterOwner {
     this.#processing = started?.then(() => runFor(this.#client, () => this.#processQueue()));
   }
 
-  /** Exists while the client should send nothing, and resolves when it may send more. */
+  /** Resolves when the client may send more; `undefined` without backpressure. */
   get backpressure(): Promise<void> | undefined {
     return this.#processing ?? this.#publisher.backpressure;
   }
@@ -188,7 +184,7 @@ export class ClientRequests implements FilterOwner {
     await this.waitUntilPublished();
   }
 
-  /** Number of its filters. */
+  /** Number of the client's filters. */
   get filters(): number {
     return this.#subscriptions.count;
   }
@@ -202,7 +198,7 @@ export class ClientRequests implements FilterOwner {
     return this.#publisher.bytes > 0;
   }
 
-  /** Bytes of its messages that wait for the hub or the bus. */
+  /** Bytes of the client's messages that wait for the hub or the bus. */
   get pendingBytes(): number {
     return this.#assembler.length + this.#queuedBytes + this.#publisher.bytes;
   }
@@ -262,7 +258,7 @@ export class ClientRequests implements FilterOwner {
   /**
    * Handles a message, a batch of them, or a fragment of one.
    *
-   * @param data text, or its bytes
+   * @param data the message, as text or as the bytes of that text
    */
   receive(data: unknown, bytes: number): void {
     runFor(this.#client, () => {

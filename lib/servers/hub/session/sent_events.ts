@@ -20,9 +20,9 @@ export class SentEvents {
   readonly #ids = { live: new Queue<string>(), replay: new Queue<string>() };
 
   /**
-   * Adds an event.
+   * Records that an event is sent to the client.
    *
-   * @param source where it comes from
+   * @param source whether the event is live or replayed
    * @param firstIndex {@linkcode count} when the replay of the event began. The client has asked for earlier ones again
    * @returns whether the client has yet to receive it
    */

@@ -83,7 +83,10 @@ export class ClientSession implements HubConnection {
   readonly liveFilters = new Set<string>();
   /** Lists the filters that are in replays. The subscriptions of the client set it. */
   listReplayedFilters: () => Iterable<string> = () => [];
-  /** Exists while an event can come both live and from a replay without a `ref`. */
+  /**
+   * The ids of sent events, to drop duplicates; set while an event can come both live and from a replay without a
+   * `ref`.
+   */
   sentEvents: SentEvents | undefined;
   /** The metadata that the client receives with each event. */
   metadataLevel: MetadataLevel = "none";
@@ -99,7 +102,6 @@ export class ClientSession implements HubConnection {
   /** Whether the client has closed the session, and not the hub. */
   isClosedByClient = false;
 
-  /** @param context state that all sessions use */
   constructor(context: HubContext, options: ClientSessionOptions) {
     const { id, socket, adapter, access, address, batches, hasSubprotocol, onClose } = options;
     this.hasSubprotocol = hasSubprotocol;
@@ -182,8 +184,8 @@ export class ClientSession implements HubConnection {
   /**
    * Reports live events that were removed before the hub read them. A replay reports its own gaps.
    *
-   * @param gap The hub's own subscription has reported it.
-   * @param topics those of the gap that the client's live filters match; `undefined` if they are unknown
+   * @param gap the gap that the hub's own subscription has reported
+   * @param topics the topics of the gap that the client's live filters match; `undefined` if they are unknown
    * @param position the position after the gap
    */
   deliverGap(gap: GapError, topics: readonly string[] | undefined, position: Position | undefined): void {
@@ -196,9 +198,7 @@ export class ClientSession implements HubConnection {
   }
 
   /**
-   * Sends a job. The caller awaits {@linkcode waitForCapacity} first.
-   *
-   * @param name The client answers with this name.
+   * Sends a job, under the name by which the client answers it. The caller awaits {@linkcode waitForCapacity} first.
    */
   deliverJob(name: string, job: Job): void {
     const text = this.#context.frameCache.event(job).formatNested("via");
@@ -284,8 +284,8 @@ export class ClientSession implements HubConnection {
   /**
    * Closes the session, and drops what is queued.
    *
-   * @param code a close code of RFC 6455, with which the call closes the socket as well
-   * @param reason a text for a person
+   * @param code a close code of RFC 6455; if given, the socket is closed as well
+   * @param reason a human-readable close reason
    */
   close(code?: number, reason = ""): void {
     if (!this.#isOpen) return;
@@ -372,7 +372,7 @@ export class ClientSession implements HubConnection {
   /**
    * Answers a `__subscribe`.
    *
-   * @param request what the answer repeats
+   * @param request the request, whose members the answer repeats
    * @param position the position of the live events, if the request begins now.
    */
   sendSubscribed({ topic, ref, until }: SubscribeRequest, position?: Position): void {

@@ -29,10 +29,6 @@ export class SessionSubscriptions {
   #cancelWait: (() => void) | undefined;
   #isClosing = false;
 
-  /**
-   * @param fanOut source of live events
-   * @param context state that all sessions use
-   */
   constructor(session: ClientSession, fanOut: FanOut, context: HubContext) {
     this.#session = session;
     this.#fanOut = fanOut;
@@ -69,7 +65,7 @@ export class SessionSubscriptions {
   }
 
   /**
-   * Subscribes.
+   * Subscribes the client to the filters of a request.
    *
    * @throws {EnvelopeError} If the client would have too many filters.
    */
@@ -157,10 +153,10 @@ export class SessionSubscriptions {
   }
 
   /**
-   * Unsubscribes.
+   * Cancels the client's subscriptions to some filters.
    *
-   * @param filters They may be live or in replays.
-   * @param ref if it is given, cancels the filters only in the replay of that request
+   * @param filters the filters, whether live or being replayed
+   * @param ref if given, the filters are cancelled only in the replay of that request
    */
   *cancel(filters: readonly string[], ref: unknown): SlicedTask {
     for (const filter of filters) {

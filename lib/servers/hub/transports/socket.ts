@@ -11,9 +11,9 @@ import { formatHubMessage } from "../../../protocols/hub/message.ts";
 
 /** A message to send. Other sockets may get the same object. */
 export interface SocketMessage {
-  /** Its text. */
+  /** The whole text of the message. */
   readonly text: string;
-  /** The frames to send in its place, if it is long and the client accepts that. */
+  /** The fragments to send instead of `text`, if it is long and the client accepts fragments. */
   readonly fragments?: readonly string[];
 }
 
@@ -27,13 +27,13 @@ export interface TextSocket {
   hold?(until: Promise<unknown>): unknown;
   /** Closes the connection. */
   close(code?: number, reason?: string): unknown;
-  /** 1 while it is open. */
+  /** The state of the socket, as in `WebSocket.readyState`: 1 while it is open. */
   readonly readyState?: number;
-  /** Bytes that it holds and has not sent. */
+  /** Bytes that the socket has buffered and not yet sent. */
   readonly bufferedAmount?: number;
-  /** Returns the same, in Bun. */
+  /** Returns the bytes that the socket has buffered. Bun has this method instead of `bufferedAmount`. */
   getBufferedAmount?(): number;
-  /** The type in which it returns binary messages. */
+  /** The type in which the socket returns binary messages. */
   binaryType?: string;
   /** Adds a listener, where the socket itself reports messages. */
   addEventListener?: AddEventListener;
@@ -90,7 +90,7 @@ export class SocketAdapter {
     for (const { text, fragments = [text] } of messages) fragments.forEach((frame) => this.#send(frame));
   }
 
-  /** Bytes that it holds and has not sent; 0 if it does not report them. */
+  /** Bytes that the socket has buffered and not yet sent; 0 if it does not report them. */
   get bufferedAmount(): number {
     const socket = this.#socket;
     if ("postMessage" in socket) return 0;
@@ -100,8 +100,8 @@ export class SocketAdapter {
   /**
    * Closes the connection. While the peer does not read, the socket may stay in `CLOSING`.
    *
-   * @param code RFC 6455 defines the close codes.
-   * @param reason It is meant for a person, and is cut if it is too long for a close frame.
+   * @param code a close code of RFC 6455
+   * @param reason a human-readable reason, which is truncated to fit a close frame
    */
   close(code: number, reason: string): void {
     const socket = this.#socket;
@@ -117,8 +117,6 @@ export class SocketAdapter {
   /**
    * Adds listeners, where the socket itself reports messages.
    *
-   * @param onMessage is called with each message
-   * @param onClose is called when the socket has closed
    * @param getBackpressure returns a promise while messages should wait at the client. Only a socket with `hold` can do
    * that
    */
@@ -143,7 +141,9 @@ export class SocketAdapter {
   }
 }
 
-/** Each message is split once, so that its receivers share the memory of the frames. */
+/**
+ * The split form of each long message. A message is split once, so that its receivers share the memory of the frames.
+ */
 const fragmentedMessages = new WeakMap<SocketMessage, SocketMessage>();
 
 function addFragments(message: SocketMessage): SocketMessage {

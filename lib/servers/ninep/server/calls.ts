@@ -19,7 +19,7 @@ export interface ReplySink {
 
 /** A request that has not been answered. */
 interface PendingCall {
-  /** The tags of the Tflushes that wait for it, in order. */
+  /** The tags of the Tflushes that wait for this request, in order. */
   readonly flushTags: number[];
   /** Cancels the request. Without this function, the request is answered before its Tflush. */
   readonly cancel?: () => void;
@@ -74,7 +74,6 @@ export class PendingCalls {
   /** Resolves when all requests are answered, once the server is closing. */
   #idle: PromiseWithResolvers<void> | undefined;
 
-  /** @param replies sends the replies */
   constructor(replies: ReplySink) {
     this.replies = replies;
   }
@@ -110,8 +109,8 @@ export class PendingCalls {
   /**
    * Adds a request that is answered when a promise settles.
    *
-   * @param answer returns the answer; is not called if the request has been cancelled
-   * @param cancel is called once the request is answered or cancelled. Without this, the request cannot be cancelled
+   * @param answer builds the answer; not called if the request has been cancelled
+   * @param cancel called once the request is answered or cancelled. Without it, the request cannot be cancelled
    */
   addPromise<Result>(
     tag: number,
@@ -157,8 +156,8 @@ export class PendingCalls {
   /**
    * Answers all requests with an error. Those that cannot be cancelled have some time for their own answers.
    *
-   * @param error the answer
-   * @param graceMs that time, in milliseconds
+   * @param error the error to answer with
+   * @param graceMs how long to wait for the requests that cannot be cancelled
    */
   async close(error: unknown, graceMs: number): Promise<void> {
     for (const [tag, call] of this.#calls) {

@@ -62,7 +62,7 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
   #shortfall: number | undefined;
 
   /**
-   * @param openMode the mode in which it was opened
+   * @param openMode the mode in which the directory was opened
    * @param mutex serializes the listings of the connection
    */
   constructor(directory: Directory, openMode: OpenMode, mutex: ListingMutex) {

@@ -14,7 +14,7 @@ export interface Fid {
   readonly path: readonly (File | Directory)[];
   /** Whether a Twalk without names copied it from the fid of a file: that is how a mount opens files. */
   readonly isCloned: boolean;
-  /** The file that it has opened, if any. */
+  /** The file that the fid has opened, if any. */
   opened: undefined | "opening" | OpenedFile;
 }
 
@@ -22,7 +22,7 @@ export interface Fid {
 export interface OpenedFile {
   /** The file. */
   readonly file: OpenFile;
-  /** The mode in which it was opened. */
+  /** The mode in which the file was opened. */
   readonly openMode: OpenMode;
 }
 
@@ -89,7 +89,8 @@ export class FidTable {
    * Walks from a fid. {@linkcode commitWalk} then adds the new one.
    *
    * @param names the steps, which may be `..`
-   * @param dialect In 9P2000.L, as in Unix, a walk may begin at an open file and have the step `.`.
+   * @param dialect the protocol version. In 9P2000.L, as in Unix, a walk may begin at an open file and have the step
+   *   `.`
    * @returns the walk; a promise if a directory on the way takes time to find an entry
    * @throws {NinepError} If the first step fails, or the new fid cannot be added.
    */
@@ -119,9 +120,8 @@ export class FidTable {
   }
 
   /**
-   * Removes a fid.
+   * Removes a fid, and returns it.
    *
-   * @returns the fid
    * @throws {NinepError} If there is none of that number.
    */
   take(number: number): Fid {

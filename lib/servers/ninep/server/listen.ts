@@ -12,7 +12,7 @@ import { SocketFile } from "./socket_file.ts";
 
 /** A listener of either kind. Disposing of it stops accepting connections. */
 export interface NinepListener extends Disposable {
-  /** Where it listens. A port 0 is replaced by the port in use. */
+  /** The address of the listener. A port 0 is replaced by the port in use. */
   readonly address: NinepAddress;
   /** Waits for the next connection; `undefined` once the listener has closed. */
   accept(): Promise<Deno.Conn | undefined>;

@@ -83,7 +83,6 @@ export class NinepServer {
   readonly #logDrop: DropLog;
   #lastConnectionId = 0;
 
-  /** @param root the directory to serve */
   constructor(root: Directory, options: NinepServerOptions = {}) {
     this.#root = root;
     this.#options = options;
@@ -142,7 +141,7 @@ export class NinepServer {
   /**
    * Closes the oldest connection whose client has not negotiated a version.
    *
-   * @returns whether there was one
+   * @returns whether there was such a connection
    */
   evict(): boolean {
     const [oldest] = this.#versionTimers.keys();

@@ -91,7 +91,7 @@ const INITIAL_MESSAGE_BYTES = 8192;
 const SHUTDOWN_GRACE_MS = 500;
 /** Bytes of unfinished writes to files above which the session reads no more requests. */
 const MAX_PENDING_WRITE_BYTES = 4 * 1024 * 1024;
-/** The same for all clients together. Beyond that, each of them may have only {@linkcode MIN_WRITE_BYTES}. */
+/** Bytes of unfinished writes of all clients together, beyond which each may have only {@linkcode MIN_WRITE_BYTES}. */
 const MAX_TOTAL_PENDING_WRITE_BYTES = 256 * 1024 * 1024;
 /** Maximum bytes of an incomplete message that is exempt from the memory budget. It fits in the usual buffer. */
 const MAX_UNBUDGETED_BYTES = 64 * 1024;
@@ -157,7 +157,9 @@ export class NinepSession implements ReplySink, MemoryOwner {
     return this.#fids.size;
   }
 
-  /** Approximate memory of its fids, filters and unanswered requests, in kilobytes. Four requests take one. */
+  /**
+   * Approximate memory of the session's fids, filters and unanswered requests, in kilobytes. Four requests take one.
+   */
   get kilobytes(): number {
     return this.#fids.kilobytes + Math.ceil(this.#calls.size / 4);
   }

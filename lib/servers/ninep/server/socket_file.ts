@@ -38,7 +38,6 @@ export class SocketFile implements Disposable {
   /**
    * Prepares a path for a socket.
    *
-   * @param path the path of the socket
    * @param mode permissions of the socket, as `chmod` takes them
    * @throws {BusError} If another server listens there, if another file is there, or if a socket cannot be made there.
    */
@@ -64,7 +63,7 @@ export class SocketFile implements Disposable {
     return this.#directory;
   }
 
-  /** Where to listen. */
+  /** The temporary path at which the server listens. */
   get path(): string {
     return `${this.#directory}/s`;
   }

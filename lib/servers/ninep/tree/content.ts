@@ -22,10 +22,10 @@ export class FixedContent implements OpenFile {
     request.answer(this.#content.subarray(start, start + request.count));
   }
 
-  /** Every read is answered at once. */
+  /** Does nothing, since every read is answered at once. */
   flush(): void {}
 
-  /** The file holds no resources. */
+  /** Does nothing, since the file holds no resources. */
   close(): void {}
 }
 

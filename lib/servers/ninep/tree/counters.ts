@@ -10,6 +10,6 @@ export interface Counters {
   subscriptions: number;
   /** Number of events that clients have published. */
   published: number;
-  /** Number of events that clients have read, once for each of them. */
+  /** Number of events that clients have read, counted once for each client. */
   delivered: number;
 }

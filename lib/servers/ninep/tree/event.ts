@@ -43,7 +43,7 @@ export interface EventFormat {
   checkRequest(request: EventRequest): void;
 }
 
-/** A bus, and what its readers share. */
+/** A bus, and the state that its readers share. */
 export interface EventSource {
   readonly bus: Bus;
   /** Counts the events. */
@@ -84,7 +84,7 @@ export class FidEventStream implements OpenFile {
     return openMode.write ? stream : stream.#ensureSubscribed().then(() => stream);
   }
 
-  /** A subscription takes two kilobytes, and each filter up to one. */
+  /** Approximate memory in kilobytes: two for a subscription, and up to one for each filter. */
   get kilobytes(): number {
     return 2 + this.#request.filters.length;
   }
@@ -121,7 +121,7 @@ export class FidEventStream implements OpenFile {
     this.#reads.fail(createClosedError());
   }
 
-  /** Yields first if needed: subscribing with ten thousand filters takes 20 ms. */
+  /** Subscribes, and yields first if needed: subscribing with ten thousand filters takes 20 ms. */
   async #subscribeInTurn(): Promise<void> {
     if (isTurnOver()) await waitForTurn();
     if (this.#isClosed) throw createClosedError();
@@ -181,7 +181,9 @@ export class FidEventStream implements OpenFile {
     }
   }
 
-  /** This is not an async function, since that would keep a long event in memory while it yields. */
+  /**
+   * Reads the next record. This is not an async function, since that would keep a long event in memory while it yields.
+   */
   #readRecord(subscription: ResumableSubscription): Promise<Uint8Array | undefined> {
     const before = subscription.position;
     return subscription.next().then(({ value: event }) => {

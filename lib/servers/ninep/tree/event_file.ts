@@ -28,12 +28,7 @@ export function toEventStat({ name, id, time, bytes }: CatalogEntry): Stat {
   });
 }
 
-/**
- * Returns the file of an event.
- *
- * @param catalog reads the payload
- * @param entry the event, with the name of the file
- */
+/** Returns the file of an event. */
 export function createEventFile(catalog: Pick<EventCatalog, "read">, entry: CatalogEntry): File {
   const payload = async () => {
     // It takes 5 ms to read 10 MiB, and thousands of fids may ask for that.
@@ -85,7 +80,7 @@ class OpenEventFile implements OpenFile, MemoryOwner {
     this.#renewReservation(payload);
   }
 
-  /** The budget evicts the oldest reservation, so renewing it gives LRU order. */
+  /** Marks the payload as recently used. The budget evicts the oldest reservation, so renewing it gives LRU order. */
   #renewReservation({ length }: Uint8Array): void {
     this.#memory.release(this);
     this.#memory.reserve(this, FILE_OVERHEAD_BYTES + length);

@@ -126,14 +126,13 @@ function createReadOnlyEntry(open: File["open"]): FileEntry {
 
 /** A bus as a directory of files for a {@linkcode NinepServer}. */
 export class EventTree {
-  /** The directory. */
+  /** The root directory of the tree. */
   readonly root: Directory & { readonly entries: StaticEntries };
   readonly #bus: Bus;
   /** Counts of subscriptions and events. */
   readonly counters: Counters = { subscriptions: 0, published: 0, delivered: 0 };
   readonly #latest: LatestEvents;
 
-  /** @param options more lines for `stats` */
   constructor(bus: Bus, options: EventTreeOptions = {}) {
     this.#bus = bus;
     const partialLineMemory = new MemoryBudget(PARTIAL_LINE_BUDGET_BYTES);

@@ -9,9 +9,9 @@ import type { Dialect, Stat } from "../../../protocols/ninep/message.ts";
 
 /** A directory. */
 export interface Directory {
-  /** Its attributes. */
+  /** The directory's attributes. */
   readonly stat: Stat;
-  /** The files and directories in it. */
+  /** The directory's files and subdirectories. */
   readonly entries: StaticEntries | DynamicEntries;
 }
 
@@ -31,10 +31,10 @@ export interface DynamicEntries {
 
 /** A file. */
 export interface File {
-  /** Its attributes. */
+  /** The file's attributes. */
   readonly stat: Stat;
   /**
-   * Returns its attributes as they are now, if they change. A mount keeps the fid of a name for any length of time.
+   * Returns the file's current attributes, if they can change. A mount keeps the fid of a name for any length of time.
    *
    * @throws {NinepError} If the file is gone.
    */
@@ -49,9 +49,9 @@ export interface File {
 
 /** The mode in which a file is opened. */
 export interface OpenMode {
-  /** Whether the client may read it. */
+  /** Whether the client may read the file. */
   readonly read: boolean;
-  /** Whether the client may write to it. */
+  /** Whether the client may write to the file. */
   readonly write: boolean;
   /** The dialect of the connection. */
   readonly dialect: Dialect;
@@ -67,9 +67,11 @@ export interface OpenMode {
 
 /** A file that a fid has opened. It answers each request exactly once, at once or later. */
 export interface OpenFile {
-  /** Approximate memory that it takes, in kilobytes, besides what {@linkcode OpenMode.memory} limits. `@default {0}` */
+  /**
+   * Approximate memory of the open file, in kilobytes, besides what {@linkcode OpenMode.memory} limits. `@default {0}`
+   */
   readonly kilobytes?: number;
-  /** The attributes of its content, which may be newer than those of the {@linkcode File}. */
+  /** The attributes of the opened content, which may be newer than those of the {@linkcode File}. */
   readonly stat?: Stat;
   /** Answers a read. Called only if the file was opened for reading. */
   read(request: ReadRequest): void;
@@ -81,7 +83,7 @@ export interface OpenFile {
    * Closes the file. Answers the reads that wait with an error, and a write in flight as usual.
    *
    * @param mode `"clunk"` if the client clunked the fid, `"hangup"` if the connection closed or was reset, and
-   * `"shutdown"` if the server stops
+   *   `"shutdown"` if the server stops
    * @throws {NinepError} The answer to a Tclunk, after which the fid is gone all the same.
    */
   close(mode: CloseCause): void | Promise<void>;

@@ -4,7 +4,7 @@
  * @module
  */
 
-/** Add a new file at the end, since its index is a part of its qid. */
+/** The names of the files. Add a new file at the end, since its index is a part of its qid. */
 export const FILE_NAMES = [
   "event",
   "event.json",
@@ -19,5 +19,5 @@ export const FILE_NAMES = [
   "capabilities",
 ] as const;
 
-/** The name of one of these files. */
+/** A name in {@linkcode FILE_NAMES}. */
 export type FileName = typeof FILE_NAMES[number];

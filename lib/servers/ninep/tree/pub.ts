@@ -35,10 +35,10 @@ const MAX_UNREAD_RESULTS = 65_536;
  * it are parsed again, since an event takes half a kilobyte.
  */
 const MAX_CACHED_EVENTS = 10_000;
-/** Number of events that all publishers keep in this way. */
+/** Number of events that all publishers keep in memory, up to {@linkcode MAX_CACHED_EVENTS}. */
 let cachedEventCount = 0;
 
-/** The complete lines of a write. Separate arrays of short lines would take fifty times their size. */
+/** Yields the complete lines of a write, lazily: separate arrays of short lines would take fifty times their size. */
 function splitLines(first: Uint8Array, others: Uint8Array): Iterable<Uint8Array> {
   return {
     *[Symbol.iterator]() {
@@ -66,7 +66,6 @@ export class LinePublisher implements OpenFile {
   /**
    * @param parse parses a line, or throws a {@linkcode NinepError}
    * @param mode the mode of the file; if it allows reading, the client can read each event's id and time
-   * @param counters counts the events
    * @param memory limits the bytes of all lines without a newline
    */
   constructor(
@@ -233,7 +232,7 @@ export class PublishResults implements MemoryOwner {
   /**
    * Waits for the next result.
    *
-   * @returns its record: `{"id","time"}` and a newline
+   * @returns the result's record: `{"id","time"}` and a newline
    * @throws {NinepError} If results have been dropped since the last call.
    */
   async next(): Promise<Uint8Array | undefined> {

@@ -23,7 +23,7 @@ interface ShortRead {
 /** The longest read of a mount through 9pfuse. */
 const FUSE_IOUNIT = 8192;
 
-/** Shared by all, since even an empty array takes 200 bytes. */
+/** An empty array that all fids share, since even an empty one takes 200 bytes. */
 const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
 /** A record that clients have read in part. Those that read the same event share its bytes. */
@@ -59,7 +59,10 @@ const partialRecords = new WeakMap<ArrayBufferLike, PartialRecord>();
 
 /** The reads of one fid. It answers them in the order in which they came. */
 export class RecordReads {
-  /** When the current record expires, in milliseconds since 1970. A record that a client has begun to read does not. */
+  /**
+   * When the current record expires, in milliseconds since 1970. A record no longer expires once a client has begun to
+   * read it.
+   */
   expires: number | undefined;
   readonly #openMode: OpenMode;
   readonly #nextRecord: () => Promise<Uint8Array | undefined>;
@@ -74,9 +77,9 @@ export class RecordReads {
   #failure: { readonly error: unknown } | undefined;
   /** Whether there are no more records. */
   #isAtEnd = false;
-  /** Whether it waits for the next record, a turn, or the output to drain. */
+  /** Whether the fid waits for the next record, a turn, or the output to drain. */
   #isBlocked = false;
-  /** Whether it has just yielded. It then fetches a record even if its turn is over. */
+  /** Whether the fid has just yielded. It then fetches a record even if its turn is over. */
   #hasYielded = false;
   /** Number of calls of {@linkcode discard}. A record that was requested before the last call is dropped. */
   #generation = 0;

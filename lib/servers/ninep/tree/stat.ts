@@ -20,11 +20,11 @@ export interface FileAttributes {
   readonly isDirectory?: boolean;
   /** The path of the qid: a number that no other file has. */
   readonly path: bigint;
-  /** Seconds since 1970. */
+  /** The modification time, in seconds since 1970. */
   readonly seconds: number;
-  /** Nanoseconds after these. */
+  /** The fraction of the modification time, in nanoseconds. */
   readonly nanoseconds?: number;
-  /** Bytes; 0 for a file that is a stream. */
+  /** Size in bytes; 0 for a file that is a stream. */
   readonly length?: number;
 }
 
@@ -57,7 +57,7 @@ export function createStat(attributes: FileAttributes): Stat {
 /**
  * Returns a number for the qid of a file in a changing directory.
  *
- * @param text names the file among all of them
+ * @param text a text that is unique to the file within the tree
  */
 export function hashQidPath(text: string): bigint {
   const [high, low] = computeHashPair(text);

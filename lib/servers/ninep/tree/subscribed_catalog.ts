@@ -65,11 +65,7 @@ export class SubscribedCatalog implements EventCatalog {
     }
   }
 
-  /**
-   * Subscribes to stored events. Leaves out those that cannot be read.
-   *
-   * @param options where to begin and to end
-   */
+  /** Subscribes to stored events. Leaves out those that cannot be read. */
   async *replayEvents(
     options: Pick<SubscribeOptions, "from" | "until">,
     filter = ">",

@@ -18,10 +18,10 @@ import type { Directory } from "./file.ts";
 import type { SubscribedCatalog } from "./subscribed_catalog.ts";
 
 /**
- * Returns the directory.
+ * Returns the directory `topics/`.
  *
  * @param latest the last event of each topic
- * @param catalog reads their payloads
+ * @param catalog reads the payloads of those events
  */
 export function createTopicsDirectory(latest: LatestEvents, catalog: EventCatalog, stat: Stat): Directory {
   const findLatestFile = async (name: string) => {
@@ -71,7 +71,7 @@ export class LatestEvents {
   /** When the first of the cached events expires, in milliseconds since 1970. */
   #firstExpiry = Infinity;
 
-  /** @param stored its stored events */
+  /** @param stored the stored events of the bus */
   constructor(bus: Bus, stored: SubscribedCatalog) {
     this.#bus = bus;
     this.#stored = stored;

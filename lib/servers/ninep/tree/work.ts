@@ -26,7 +26,7 @@ const JSON_SUFFIX = ".json";
 const NEWLINE = Uint8Array.of(10);
 const utf8 = new TextEncoder();
 
-/** One line, so that a shell's `read` takes the whole job. */
+/** Formats a job as text on one line, so that a shell's `read` takes the whole job. */
 const toText: JobFormat = (event) => concatBytes([formatEventText(event), NEWLINE]);
 
 const toJson: JobFormat = (event, attempt, { base64 }) => {
@@ -35,8 +35,8 @@ const toJson: JobFormat = (event, attempt, { base64 }) => {
 };
 
 /**
- * Returns the directory. It has a file for each name that a group can have. A group is created when its file is first
- * used.
+ * Returns the directory `work`. It has a file for each name that a group can have. A group is created when its file is
+ * first used.
  */
 export function createWorkDirectory(bus: Bus, stat: Stat): Directory {
   const { mtime: seconds } = stat;
@@ -96,11 +96,11 @@ class WorkerFile implements OpenFile, MemoryOwner {
   readonly #options: WorkerFileOptions;
   readonly #reads = new ContentReads();
   #request = parseWorkRequest("");
-  /** Exists while the worker is in the group. A request or a read joins it. */
+  /** The worker's session, while it is in the group. A request or a read joins the group. */
   #session: JobSession | undefined;
   /** The job that the client has not answered. */
   #currentJob: TakenJob | undefined;
-  /** That job as the client reads it. */
+  /** The current job, as the client reads it. */
   #content: Uint8Array | undefined;
   /**
    * The offset that stands for the start of the content: that of the first read, or of a later one before it. In a
@@ -140,7 +140,10 @@ class WorkerFile implements OpenFile, MemoryOwner {
     if (this.#reads.size === 0 && this.#currentJob === undefined) this.#leave().catch(() => {});
   }
 
-  /** An unanswered job has failed, also after a clunk: a mount clunks the fids of a process that was killed. */
+  /**
+   * Closes the file. An unanswered job has failed, also after a clunk: a mount clunks the fids of a process that was
+   * killed.
+   */
   close(mode: CloseCause): Promise<void> {
     this.#reads.close();
     this.#clearJob();
@@ -151,7 +154,10 @@ class WorkerFile implements OpenFile, MemoryOwner {
     this.#content = undefined;
   }
 
-  /** Makes the content. It returns without one if the worker has left, or has answered its job, in the meantime. */
+  /**
+   * Loads the content of the next job. Returns without it if the worker has left, or has answered its job, in the
+   * meantime.
+   */
   async #load(): Promise<void> {
     const { bus: { catalog }, format, memory } = this.#options;
     // It takes a millisecond to open a group. The client may drop its reads meanwhile.
