@@ -29,7 +29,6 @@ import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.
  *
  * For NATS, Redis or Iroh, first import `@ollie/ollie/nats`, `@ollie/ollie/redis` or `@ollie/ollie/iroh`.
  *
- * @param options options that are not in the address
  * @returns the bus, which has created nothing yet. Only a bus on NATS may have connected, to search for its stream
  * @throws {BusError} If no backend has such addresses, if it does not run here, if `ca` cannot be used, or if that
  * search fails.

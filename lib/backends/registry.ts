@@ -26,7 +26,7 @@ export const BACKENDS: readonly Backend<BusOptions>[] = [directory, sqlite, memo
 /**
  * Finds the backend of an address.
  *
- * @param address For example, `/tmp/a` or `ws://HOST:PORT`.
+ * @param address an address such as `/tmp/a` or `ws://HOST:PORT`
  * @throws {BusError} If no backend has such addresses.
  */
 export function findBackend(address: string): Backend<BusOptions> {
@@ -64,7 +64,7 @@ export function locateBus(address: string): BusFiles {
 /**
  * Returns the schemes of a backend's addresses.
  *
- * @returns such as `unix:` and `tcp:`
+ * @returns schemes such as `unix:` and `tcp:`
  */
 export function listSchemes({ addresses }: Pick<Backend, "addresses">): string[] {
   return addresses.map((address) => address.replace(/[A-Z].*/, ""));

@@ -24,7 +24,7 @@ export const MAX_DATABASE_PATH_BYTES = 503;
 /** Maximum bytes of the file `origin`. */
 const MAX_ORIGIN_BYTES = 32;
 
-/** One of the files of a database is a link, or another kind of file that must not be opened. */
+/** The error for a database file that is a link, or another kind of file that must not be opened. */
 export class UntrustedFileError extends Error {
   override name = "UntrustedFileError";
 }

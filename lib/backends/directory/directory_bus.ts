@@ -71,8 +71,8 @@ export interface DirectoryBusOptions {
   /**
    * Receives the progress while the index is brought up to date, which takes seconds in a large directory.
    *
-   * @param done number of files that it has handled
-   * @param total number of its files, if known
+   * @param done number of files handled so far
+   * @param total total number of files, if known
    */
   readonly onProgress?: (phase: "listing" | "indexing", done: number, total: number | undefined) => void;
 }
@@ -166,7 +166,10 @@ export class DirectoryBus extends AbstractBus {
     this.groups = new StoredGroups(this.#host);
   }
 
-  /** All but `select`. On a network file system, it has no keys, producers, schedules and work groups either. */
+  /**
+   * The optional features: all but `select`. On a network file system, deduplication, producers, schedules and work
+   * groups are missing, too.
+   */
   override get capabilities(): Capabilities {
     return this.#publisher.database.isOnNetwork ? NETWORK_CAPABILITIES : FILE_CAPABILITIES;
   }
@@ -361,7 +364,7 @@ class DirectoryCatalog extends TableCatalog {
   readonly #queryIndex: QueryIndex;
   readonly #follower: DirectoryFollower;
 
-  /** @param follower has that index while it is open */
+  /** @param follower holds the index while the bus is open */
   constructor(busPath: string, files: EventFiles, queryIndex: QueryIndex, follower: DirectoryFollower) {
     super();
     this.#busPath = busPath;
@@ -392,7 +395,10 @@ class DirectoryCatalog extends TableCatalog {
     return event;
   }
 
-  /** A lookup by name bypasses the index, and so may find an event whose publisher has yet to sync it. */
+  /**
+   * Syncs the names in `events/` unless an event is indexed. A lookup by name bypasses the index, and so may find an
+   * event whose publisher has yet to sync it.
+   */
   async #syncUnlessIndexed(name: string): Promise<void> {
     const { index } = this.#follower;
     const isIndexed = tryOrUndefined(() => {

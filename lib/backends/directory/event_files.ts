@@ -84,8 +84,7 @@ export class EventFiles {
   /**
    * Reads an event.
    *
-   * @param name the name of its file
-   * @param row its row in the index, which may have cached its payload
+   * @param row the event's row in the index, which may have cached its payload
    * @returns the event; `"gone"` if the file is missing; `"none"` for a directory, or for a
    * name that is not an event's
    * @throws {UnreadableEventError} If the file cannot be read, or is larger than a payload may be.
@@ -126,7 +125,7 @@ export class EventFiles {
     return payload;
   }
 
-  /** Does what {@linkcode read} does, but the event has no payload and no headers. */
+  /** Reads an event as {@linkcode read} does, but without its payload and its headers. */
   readHead(name: string): BusEvent | "gone" | "none" {
     const parsed = parseName(name);
     if (parsed === undefined) return "none";

@@ -31,7 +31,6 @@ const checkedDirectories = new Set<string>();
 /**
  * Checks that a subdirectory of a bus is a real directory, and returns its metadata.
  *
- * @param subdirectory the path within the bus
  * @throws {Deno.errors.NotFound} If the subdirectory is missing.
  * @throws {Error} If it is a link or another kind of file, or `checkPath` refuses the bus.
  */
@@ -56,7 +55,6 @@ export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): 
 /**
  * Creates a subdirectory of a bus and the directory of the bus, if they are missing.
  *
- * @param subdirectory the path within the bus
  * @throws {Error} If another kind of file is in its place.
  */
 export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory): FileInfo {

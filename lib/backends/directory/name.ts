@@ -32,9 +32,9 @@ const ZONE_INDEX = "2026-05-08T12:34:56,123456789".length;
  * may have. So a reader need not search for files that an event does not have.
  */
 const ZONE_SPELLINGS = {
-  /** No other file. */
+  /** The event has no sidecar file. */
   published: "+00:00",
-  /** A file in `headers/`. Old releases of coreutils spell the zone so, too. */
+  /** The event has a file in `headers/`. Old releases of coreutils spell the zone this way, too. */
   headed: "+0000",
   /** A link has copied the event: a file in `via/`, and one in `headers/`. */
   linked: "Z",
@@ -50,9 +50,9 @@ export const ORIGINS: readonly Origin[] = ["published", "headed", "linked"];
  * Formats the name of an event.
  *
  * @param timeNs nanoseconds since 1970-01-01T00:00:00Z
- * @param topic a topic that keeps the rules
+ * @param topic a valid topic
  * @param origin `"headed"` if the event has headers, and `"linked"` if a link has copied it
- * @returns such as `2026-05-08T12:34:56,123456789+00:00_color`
+ * @returns a name such as `2026-05-08T12:34:56,123456789+00:00_color`
  */
 export function formatName(timeNs: bigint, topic: string, origin: Origin = "published"): string {
   return `${formatTime(timeNs).replace(".", ",").replace("Z", ZONE_SPELLINGS[origin])}_${encodeTopic(topic)}`;
@@ -117,7 +117,7 @@ export function sortKeyToName(key: string): string {
 /**
  * Returns a key that sorts after the keys of the events dated before a time, and before all others.
  *
- * @param time For example, `2026-05-08T12:34:56.123456789Z`.
+ * @param time a time such as `2026-05-08T12:34:56.123456789Z`
  */
 export function toLowerBoundKey(time: string): string {
   return time.replace(".", ",").slice(0, -1);

@@ -28,7 +28,6 @@ export class DirectoryReader implements TableReader {
   #activeIndexQueries = 0;
   #failTail: ((error: unknown) => void) | undefined;
 
-  /** @param options how to open the index, and the progress callback for listings */
   constructor(busPath: string, options: Omit<FollowerOptions, "onError">) {
     this.name = busPath;
     this.follower = new DirectoryFollower(busPath, { ...options, onError: (error) => this.#failTail?.(error) });
@@ -37,7 +36,7 @@ export class DirectoryReader implements TableReader {
   /**
    * Adds a subscription, and brings the index up to date as far as the subscription needs that.
    *
-   * @param needsUpdate whether its start depends on events that have arrived a moment ago
+   * @param needsUpdate whether the subscription's start depends on events that have only just arrived
    * @throws {BusError} If the directory cannot be read.
    */
   async add(query: LogQuery, needsUpdate: boolean): Promise<void> {

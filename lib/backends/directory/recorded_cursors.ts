@@ -33,7 +33,7 @@ const MISSING_CURSOR_TTL_MS = 30 * 86_400_000;
 
 /** A cursor of a subscriber. */
 export interface RecordedCursor {
-  /** The absolute path of its file. */
+  /** The absolute path of the cursor's file. */
   readonly path: string;
   /** When the subscriber last acknowledged an event, or began: ISO 8601, UTC. */
   readonly changed: string;
@@ -42,7 +42,7 @@ export interface RecordedCursor {
 /**
  * Records a cursor, if this process may write to the bus.
  *
- * @param cursor the path of the cursor, which exists
+ * @param cursor the path of an existing cursor
  */
 export function recordCursor(busPath: string, cursor: string): void {
   if (!hasPermission("write", busPath)) return;

@@ -71,7 +71,7 @@ export class DirectoryWatcher {
   #heartbeatAt = performance.now();
 
   /**
-   * Starts watching.
+   * Starts watching a directory.
    *
    * @param path the path of `directory`; its subdirectories are not watched
    * @param indexPath the directory of the index, if it has one

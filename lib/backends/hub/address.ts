@@ -17,7 +17,7 @@ export interface HubAddress {
   readonly query?: string;
   /** Token for the hub, if there is one. */
   readonly token: string | undefined;
-  /** Further certificates to trust, PEM. */
+  /** Additional certificates to trust, in PEM format. */
   readonly ca?: string;
 }
 
@@ -30,7 +30,7 @@ export const SUBPROTOCOL_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
  * @param address `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`. `http:` stands for `ws:`,
  * and `https:` for `wss:`. In a browser, a path that begins with `/`, `./` or `../` is relative to the page
  * @param token the token, if the address has none
- * @param ca further certificates to trust, PEM
+ * @param ca additional certificates to trust, in PEM format
  * @throws {BusError} If it is not such an address, the token cannot be sent, or the certificates cannot be used.
  *
  * @example

@@ -18,7 +18,7 @@ import type { ClientSubscription, Subscriber } from "./subscriptions.ts";
 /** Bytes of unread events at which a subscription pauses. */
 const HIGH_WATER_BYTES = 4 * 1024 * 1024;
 
-/** Bytes of unread events at which it fails, if the bus keeps no events and so it cannot pause. */
+/** Bytes of unread events at which a subscription fails, if the bus keeps no events and so it cannot pause. */
 const MAX_BUFFERED_BYTES = 16 * 1024 * 1024;
 
 /** Options of a {@linkcode BufferedSubscription}. */
@@ -91,7 +91,7 @@ export class BufferedSubscription<Event extends EventKey> extends RemoteSubscrip
     if (this.bufferedBytes === 0) this.#client.subscriptions.resume(this.#subscription);
   }
 
-  /** Unsubscribes at once: further events would follow a gap. */
+  /** Fails the subscription, and unsubscribes at once: further events would follow a gap. */
   override fail(error: unknown): void {
     this.#unsubscribe();
     super.fail(error);

@@ -21,7 +21,7 @@ const WEBSOCKET_REFUSED_REASON =
 
 /** How and why a connection closed. */
 export interface CloseInfo {
-  /** Whether it had opened. */
+  /** Whether the connection had opened. */
   readonly opened: boolean;
   /** The reason, as a clause for an error message. */
   readonly reason: string;
@@ -34,7 +34,7 @@ export interface CloseInfo {
 /**
  * Determines why a connection could not be made.
  *
- * @param reason This is the platform's own text.
+ * @param reason the platform's own error message
  * @param status the HTTP status with which the hub refused the connection, where the platform reports it
  * @returns the reason, as a clause for an error message
  */
@@ -71,7 +71,6 @@ export async function explainConnectFailure(
 /**
  * Determines why an HTTP request to a hub got no response.
  *
- * @param error the value that the request has thrown
  * @param reason the platform's message, as a fallback
  * @returns the reason, as a clause for an error message
  */

@@ -38,7 +38,7 @@ export interface ConnectionTimeouts {
   readonly negotiateMs: number;
   /** Time without a frame from the hub before the client sends a `__ping`. */
   readonly idleMs: number;
-  /** Maximum time from that `__ping` until any frame arrives. */
+  /** Maximum time from a heartbeat's `__ping` until any frame arrives. */
   readonly pongMs: number;
 }
 
@@ -71,7 +71,7 @@ const OPEN = 1;
 export class ClientConnection {
   /** Whether the server has sent anything but errors. */
   hasAnswered = false;
-  /** The size of the largest batch that it has sent, in bytes. */
+  /** The size of the largest batch that this connection has sent, in bytes. */
   largestBatchBytes = 0;
   readonly #handlers: ConnectionHandlers;
   readonly #timeouts: ConnectionTimeouts;
@@ -119,12 +119,12 @@ export class ClientConnection {
     this.#connect(() => transport.connect());
   }
 
-  /** Whether it is open to a server that has not agreed to the extensions. */
+  /** Whether the connection is open to a server that has not agreed to the extensions. */
   get lacksExtensions(): boolean {
     return this.#state === "basic";
   }
 
-  /** Whether it is open. */
+  /** Whether the connection is open. */
   get isOpen(): boolean {
     return this.#state === "basic" || this.#state === "extended";
   }
@@ -133,7 +133,7 @@ export class ClientConnection {
     return this.#state === "closed";
   }
 
-  /** Aborted when it closes. */
+  /** Aborted when the connection closes. */
   get signal(): AbortSignal {
     return this.#endController.signal;
   }
@@ -157,7 +157,7 @@ export class ClientConnection {
     else if (this.#batch.size === 1) queueMicrotask(() => this.#flush());
   }
 
-  /** Drops the messages if the socket is closing: `onClose` is about to be called. */
+  /** Sends the collected messages. Drops them if the socket is closing, since `onClose` is about to be called. */
   #flush(): void {
     if (this.#batch.size === 0) return;
     const socket = this.#socket;
@@ -171,7 +171,7 @@ export class ClientConnection {
   }
 
   /**
-   * Sends an event or a control message with a new `ref`, and returns that.
+   * Sends an event or a control message with a new `ref`, and returns the `ref`.
    *
    * @param onReply receives each message with this `ref`, in its place among all others, until {@linkcode endRequest}
    * @param members further members of the envelope, each after a comma
@@ -194,7 +194,7 @@ export class ClientConnection {
     if (this.#drainCallbacks.push(callback) === 1) this.#pollBufferedAmount();
   }
 
-  /** A WebSocket has no event for an empty buffer. */
+  /** Polls until the socket's buffer is empty, since a WebSocket has no event for that. */
   #pollBufferedAmount(): void {
     this.#pollTimer = setTimeout(() => {
       if (this.#socket?.bufferedAmount || this.#socket?.readyState !== OPEN) return this.#pollBufferedAmount();
@@ -214,7 +214,7 @@ export class ClientConnection {
     if (this.#lastReceivedAt < sentAt && !this.lacksExtensions) this.#end("it did not answer after the page woke up");
   }
 
-  /** Closes it. Resolves when the hub has closed its end, too, after two seconds at most. */
+  /** Closes the connection. Resolves when the hub has closed its end, too, after two seconds at most. */
   async close(): Promise<void> {
     const wasOpen = this.isOpen;
     this.#end("the client has closed it");
@@ -270,7 +270,10 @@ export class ClientConnection {
     this.#timer = setTimeout(() => this.#timer = setTimeout(() => this.#openWithoutExtensions(), halfMs), halfMs);
   }
 
-  /** A server without extensions answers nothing, so it gets no heartbeat, and its handshake counts as an answer. */
+  /**
+   * Opens the connection to a server without extensions. Such a server answers nothing, so it gets no heartbeat, and
+   * its handshake counts as an answer.
+   */
   #openWithoutExtensions(): void {
     this.#state = "basic";
     this.hasAnswered = true;
@@ -342,7 +345,7 @@ export class ClientConnection {
     }, ms);
   }
 
-  /** Closes the socket and ignores what it still reports: with a dead peer, that may come minutes later. */
+  /** Closes the socket and ignores its further events: with a dead peer, that may come minutes later. */
   #end(reason: string, details: Pick<CloseInfo, "code" | "status"> = {}): void {
     if (this.#state === "closed") return;
     this.#flush();

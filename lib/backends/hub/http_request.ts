@@ -34,11 +34,9 @@ export function formatHttpRefusal({ status, text, isAnonymous }: HubResponse): s
 }
 
 /**
- * Sends a request.
+ * Sends an HTTP request to a hub.
  *
- * @param method For example, `GET`.
- * @param path It is relative to the address, since a proxy may serve the hub under a path of its own.
- * @param body text
+ * @param path a path relative to the address, since a proxy may serve the hub under a prefix
  * @throws {Error} If the hub cannot be reached.
  * @throws {DOMException} If the hub times out, before or during its response.
  */

@@ -30,7 +30,7 @@ class HubApi {
   readonly #transport: Transport;
   readonly #subject: string;
 
-  /** @param subject Errors name it, for example `work groups`. */
+  /** @param subject the name of the resource in errors, such as `work groups` */
   constructor(transport: Transport, subject: string) {
     this.#transport = transport;
     this.#subject = subject;

@@ -43,7 +43,10 @@ interface ClientLoad {
   bounded: number;
 }
 
-/** Half of a hub's limits, since it still counts a replay for a moment after its end. */
+/**
+ * Maximum load of one connection: half of a hub's limits, since the hub still counts a replay for a moment after its
+ * end.
+ */
 const MAX_LOAD = { filters: 5000, bounded: 50 };
 
 const clock = createIncreasingClock(systemClock);
@@ -52,7 +55,7 @@ const clock = createIncreasingClock(systemClock);
 export interface HubBusOptions {
   /** Token for the hub, if the address has none. With a function, the bus renews it before it expires. */
   readonly token?: string | TokenProvider;
-  /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
+  /** Additional certificates to trust, in PEM format: the hub's own, or its issuer's. Only Deno has this option. */
   readonly ca?: string;
   /**
    * Maximum bytes of published events that the hub has not acknowledged.
@@ -111,11 +114,11 @@ export class HubBus extends AbstractBus {
   /** The delayed and the recurring events of the hub's bus, as far as the token may subscribe to their topics. */
   readonly later: DelayedEvents;
   readonly #clients = new Map<HubClient, ClientLoad>();
-  /** The one that publishes. Any other closes with its last subscription, so that a program can exit. */
+  /** The client that publishes. Every other client closes with its last subscription, so that a program can exit. */
   #publisher: HubClient | undefined;
-  /** The identity on this connection. The next one may lead to another bus. */
+  /** The bus's identity on the current connection. The next connection may lead to another bus. */
   #identity: string | undefined;
-  /** Concurrent callers share one request, and so continue in the order of their calls. */
+  /** The pending request for the identity. Concurrent callers share it, and so continue in the order of their calls. */
   #identityRequest: Promise<string> | undefined;
   #reportedCapabilities: readonly string[] | undefined;
   /** The clients whose last connection the hub has refused with 429. */
@@ -269,7 +272,10 @@ export class HubBus extends AbstractBus {
     return this.#publisher = client;
   }
 
-  /** Returns a client with room for a further load. That of a closed bus is closed, and refuses each call. */
+  /**
+   * Returns a client with room for a further load. After the bus has closed, that client is closed, and refuses each
+   * call.
+   */
   #connect(filters: number, bounded: number): [HubClient, ClientLoad] {
     for (const [client, load] of this.#clients) {
       const hasRoom = load.filters + filters <= MAX_LOAD.filters && load.bounded + bounded <= MAX_LOAD.bounded;

@@ -93,7 +93,7 @@ export class HubClient {
   readonly #closed = Promise.withResolvers<void>();
   readonly #reconnectWakeup = new Wakeup();
   #connection: ClientConnection | undefined;
-  /** The same, once the views may use it. */
+  /** The current connection, once it is ready for the views to use. */
   #readyConnection: ClientConnection | undefined;
   /** Whether the server has agreed to the extensions, on any connection. */
   #isHub = false;
@@ -177,7 +177,7 @@ export class HubClient {
     }
   }
 
-  /** Does the same on one connection. Returns `undefined` if that closes first. */
+  /** Sends a request on one connection, without a retry. Returns `undefined` if the connection closes first. */
   async requestOnce<Type extends keyof typeof ANSWERS>(
     connection: ClientConnection,
     type: Type,
@@ -225,7 +225,7 @@ export class HubClient {
   /**
    * Closes the client. No event is received from then on. Published events are still sent, unless the hub stalls.
    *
-   * @returns when the connection has closed
+   * @returns a promise that resolves when the connection has closed
    */
   close(): Promise<void> {
     if (this.#failure === undefined) this.#drainAndClose();
@@ -245,7 +245,7 @@ export class HubClient {
     await this.#stop(error);
   }
 
-  /** Ends the client at once, and rejects all that waits for the hub. */
+  /** Ends the client at once, and rejects all pending calls. */
   async #stop(error: BusError): Promise<void> {
     if (this.#stopController.signal.aborted) return;
     this.#failure = error;

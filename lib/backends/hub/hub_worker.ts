@@ -36,7 +36,7 @@ type HubWorkRequest = WorkRequest & { readonly jobClass?: typeof Job };
 /**
  * Starts a worker on a connection of its own, since a hub has one worker of each group for a connection.
  *
- * @param onLeft is called when the worker has left
+ * @param onLeft called when the worker has left its group
  */
 export function connectWorker(transport: Transport, request: HubWorkRequest, onLeft: () => void): Jobs {
   const timeoutMs = getIdleTimeoutMs(transport);
@@ -51,9 +51,9 @@ function getIdleTimeoutMs({ idleMs = DEFAULT_TIMING.idleMs }: Transport): number
 
 /** A job of the worker. */
 interface HubJob {
-  /** Name that the hub has given to it. */
+  /** Name that the hub has given to the job. */
   readonly name: string;
-  /** Id of its event. */
+  /** Id of the job's event. */
   readonly id: string;
   /** Aborted when the job is cancelled or lost. */
   readonly abortController: AbortController;
@@ -148,7 +148,7 @@ export class HubWorker implements ClientObserver {
     this.#joined.resolve();
   }
 
-  /** The hub gives back the jobs of a connection that has closed. */
+  /** Marks all jobs as lost. The hub gives back the jobs of a connection that has closed. */
   #markJobsLost(): void {
     const reason = new BusError(
       "conflict",
@@ -222,7 +222,7 @@ export class HubWorker implements ClientObserver {
     }
   }
 
-  /** Sends all chunks at once, so that an answer cannot come between them. */
+  /** Sends a job's output. All chunks go at once, so that an answer cannot come between them. */
   async #sendOutput(job: HubJob, { text, skipped }: JobOutput): Promise<void> {
     await Promise.all(
       splitText(text, this.#maxTextLength).map((chunk, index) =>

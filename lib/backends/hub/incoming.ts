@@ -44,7 +44,7 @@ export interface ReceivedEvent {
   readonly type: "event";
   readonly topic: string;
   readonly envelope: ReceivedEnvelope;
-  /** The message that has carried it. */
+  /** The message that has carried the event. */
   readonly text: string;
 }
 
@@ -75,8 +75,7 @@ export function toBusError(hub: string, { code, reason, refused }: HubPayload<"_
 /**
  * Reads an envelope that has been parsed.
  *
- * @param value a JSON value
- * @returns `undefined` if it is not an envelope
+ * @returns `undefined` if the value is not an envelope
  */
 export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined {
   const members = toRecord(value);

@@ -112,7 +112,10 @@ export class PortSocket {
     this.#deliver(formatHubMessage("__error", { ref, code: "unsupported", reason, refused: true }));
   }
 
-  /** A socket never calls its client from within `send`. All messages take this path, so they keep their order. */
+  /**
+   * Delivers a message to the client later. A socket never calls its client from within `send`. All messages take this
+   * path, so they keep their order.
+   */
   #deliver(data: string): void {
     queueMicrotask(() => this.#listeners.message?.({ data }));
   }

@@ -21,7 +21,7 @@ export interface PresenceWatcher {
 
 interface EnteredTopic {
   readonly watchers: Set<PresenceWatcher>;
-  /** `undefined` until the hub has listed them. */
+  /** The topic's members; `undefined` until the hub has listed them. */
   members?: readonly PresenceMember[];
   /** `ref` of the `__enter`, with which the hub may refuse it at any time. */
   ref?: number;

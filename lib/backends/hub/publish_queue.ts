@@ -20,7 +20,10 @@ import type { ClientConnection, Reply } from "./connection.ts";
 import { toBusError } from "./incoming.ts";
 import { toBasicFrame } from "./without_extensions.ts";
 
-/** The default can be large: a caller that waits for the result of `publish` does not get far ahead of the hub. */
+/**
+ * Default maximum bytes of the queue. It can be large: a caller that waits for the result of `publish` does not get far
+ * ahead of the hub.
+ */
 const DEFAULT_MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 
 /** Maximum bytes in flight. They bound the `bufferedAmount` of the socket, and the load of a hub whose bus is slow. */
@@ -28,7 +31,7 @@ const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 
 /** Options of a queued event. Its envelope has the headers. */
 export interface QueuedEventOptions extends PublishOptions {
-  /** The event fails if an earlier one of the same series does. */
+  /** The series of the event, which fails if an earlier event of the same series does. */
   readonly series?: object;
 }
 
@@ -38,17 +41,19 @@ interface PendingEvent {
   readonly envelope: string;
   readonly bytes: number;
   readonly series: object | undefined;
-  /** Its number among the events of this producer. */
+  /** The event's number among those of this producer. */
   readonly token: number;
-  /** The numbers that another publisher gave it, for which this client passes it on. */
+  /** The producer and sequence that another publisher gave the event, if this client only passes it on. */
   readonly producer: ProducerSequence | undefined;
-  /** When its time to live began, in milliseconds since 1970. Unlike `performance.now()`, that counts a suspend. */
+  /**
+   * When the event's time to live began, in milliseconds since 1970. Unlike `performance.now()`, that counts a suspend.
+   */
   readonly queuedAt: number | undefined;
-  /** When it was first sent, in milliseconds since 1970. */
+  /** When the event was first sent, in milliseconds since 1970. */
   firstSentAt: number | undefined;
-  /** Whether an attempt has lost its answer, so that the bus may have it. */
+  /** Whether an attempt has lost its answer, so that the bus may already have the event. */
   isRetry: boolean;
-  /** Its `ref` on the last connection that sent it; `undefined` at a server without extensions. */
+  /** The event's `ref` on the last connection that sent it; `undefined` at a server without extensions. */
   ref?: number;
 }
 
@@ -86,7 +91,6 @@ export class PublishQueue {
   /**
    * Publishes an event.
    *
-   * @param event its envelope, with the payload and the headers
    * @returns id and time of the event, once the hub has acknowledged it
    * @throws {BusError} At once, if an option is invalid, the queue is full, or the client has ended.
    */
@@ -145,7 +149,7 @@ export class PublishQueue {
   /**
    * Rejects the largest event in flight, after the server has refused the size of a frame.
    *
-   * @param batchBytes A batch of this size was sent, too. It may be at fault unless the event is larger.
+   * @param batchBytes size of a batch that was also in flight. The batch may be at fault unless the event is larger
    * @returns whether an event was at fault
    */
   rejectLargest(batchBytes: number): boolean {

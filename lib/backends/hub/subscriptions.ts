@@ -48,7 +48,7 @@ export class ClientSubscriptions {
   #hasChanges = false;
   #closedError: BusError | undefined;
 
-  /** @param onGap is called once for each gap, however many subscriptions it concerns */
+  /** @param onGap called once for each gap, however many subscriptions it concerns */
   constructor(hubName: string, onGap: (reason: string) => void) {
     this.#hubName = hubName;
     this.#onGap = onGap;
@@ -145,7 +145,7 @@ export class ClientSubscriptions {
     for (const group of groupByPeriod(unsent)) this.#request(connection, group);
   }
 
-  /** Changes that are made synchronously share their requests. */
+  /** Schedules a flush, so that synchronous changes share their requests. */
   #scheduleFlush(): void {
     if (!this.#hasChanges) queueMicrotask(() => this.flush());
     this.#hasChanges = true;
@@ -171,7 +171,10 @@ export class ClientSubscriptions {
     });
   }
 
-  /** Such a server takes one topic in a request, and does not answer. A filter is live once it is sent. */
+  /**
+   * Subscribes at a server without extensions, which takes one topic in a request, and does not answer. A filter is
+   * live once it is sent.
+   */
   #subscribeWithoutExtensions(connection: ClientConnection, subscriptions: readonly ClientSubscription[]): void {
     for (const subscription of subscriptions) {
       const { subscriber: { filters }, period } = subscription;
@@ -233,7 +236,10 @@ export class ClientSubscriptions {
     this.#start(stream.subscriptions, position);
   }
 
-  /** A gap is reported only now, so that a subscriber that then reloads its state misses nothing more. */
+  /**
+   * Starts the subscriptions that the hub has accepted. A gap is reported only now, so that a subscriber that then
+   * reloads its state misses nothing more.
+   */
   #start(subscriptions: ReadonlySet<ClientSubscription>, position?: Position, end?: Position): void {
     const interrupted = [...subscriptions].filter(({ hasMissedEvents }) => hasMissedEvents);
     for (const subscription of interrupted) {
@@ -360,7 +366,7 @@ function groupByPeriod(subscriptions: readonly ClientSubscription[]): Iterable<C
   return groups.values();
 }
 
-/** The hub sends a topic that breaks a rule in its sanitized form, so the filters need that form, too. */
+/** Returns a subscriber's filters in sanitized form, in which the hub sends a topic that breaks a rule. */
 function sanitizeFilters({ filters }: Subscriber): string[] {
   return filters.map(sanitizeTopic).filter(({ length }) => length <= MAX_FILTER_CHARACTERS);
 }
@@ -383,7 +389,7 @@ export interface Subscriber extends Pick<SubscribeOptions, "from" | "until" | "i
   readonly texts?: readonly string[];
   /** Whether the events need their `via`. */
   readonly via?: boolean;
-  /** Whether it begins again at `from` after a reconnect, instead of resuming. */
+  /** Whether the subscription begins again at `from` after a reconnect, instead of resuming. */
   readonly restartsOnReconnect?: boolean;
   /** An event has been received. */
   onEvent(event: ReceivedEvent): void;
@@ -402,7 +408,7 @@ export interface Subscriber extends Pick<SubscribeOptions, "from" | "until" | "i
 /** Subscriptions that receive their events in one order: those of one request, or all that are live. */
 export interface Stream {
   readonly subscriptions: Set<ClientSubscription>;
-  /** The position after its last event. */
+  /** The position after the stream's last event. */
   position?: Position;
   /** The `ref` of the request. */
   ref?: number;
@@ -414,20 +420,22 @@ export interface Stream {
  */
 export class ClientSubscription {
   readonly subscriber: Subscriber;
-  /** Its stream, while the hub knows it. */
+  /** The subscription's stream, while the hub knows the subscription. */
   stream: Stream | undefined;
-  /** Whether it must report a gap, once it has begun again. */
+  /** Whether the subscription must report a gap, once it has begun again. */
   hasMissedEvents = false;
-  /** Whether the hub has accepted it, on any connection. */
+  /** Whether the hub has accepted the subscription, on any connection. */
   hasStarted = false;
   /** Whether the hub has sent the stored events, on this connection. */
   isConfirmed = false;
-  /** Where it begins while it has no position. */
+  /** Where the subscription begins while it has no position. */
   #from: StartPosition;
   #position: Position | undefined;
-  /** The end of the stored events when it began, if the hub has reported it. */
+  /** The end of the stored events when the subscription began, if the hub has reported it. */
   #end: Position | undefined;
-  /** The retained events that it has received. They have no positions, so they come again when it resumes. */
+  /**
+   * The retained events that the subscription has received. They have no positions, so they come again when it resumes.
+   */
   #retainedKeys: Set<string> | undefined;
   #ready = createReadyPromise();
 
@@ -436,12 +444,15 @@ export class ClientSubscription {
     this.#from = subscriber.from ?? "now";
   }
 
-  /** Resolves when it is confirmed on the present or the next connection, or cancelled. Rejects if it has failed. */
+  /**
+   * Resolves when the subscription is confirmed on the present or the next connection, or cancelled. Rejects if it has
+   * failed.
+   */
   get ready(): Promise<void> {
     return this.#ready.promise;
   }
 
-  /** Whether it would miss no event if it were requested again. */
+  /** Whether the subscription would miss no event if it were requested again. */
   get canResume(): boolean {
     const { until, restartsOnReconnect } = this.subscriber;
     if (!this.hasStarted || restartsOnReconnect || until === "now") return true;
@@ -449,7 +460,7 @@ export class ClientSubscription {
     return this.#from === "retained" ? this.#end !== undefined : this.#from !== "now";
   }
 
-  /** The members of its next `__subscribe`, besides the filters. */
+  /** The members of the next `__subscribe`, besides the filters. */
   get period(): Omit<ClientPayload<"__subscribe">, "topic"> {
     const { until, via, texts } = this.subscriber;
     // From now until now is empty. After a position, it would have the events of the outage.
@@ -477,7 +488,7 @@ export class ClientSubscription {
     this.subscriber.onEvent(event);
   }
 
-  /** Records that the hub has accepted it. */
+  /** Records that the hub has accepted the subscription. */
   start(position: Position | undefined, end?: Position): void {
     this.hasStarted = true;
     this.#end = end ?? this.#end;
@@ -490,13 +501,16 @@ export class ClientSubscription {
     this.#ready.resolve();
   }
 
-  /** Forgets how it began, since its position alone counts from now on. */
+  /** Forgets how the subscription began, since its position alone counts from now on. */
   endReplay(): void {
     this.#from = "now";
     this.#position = this.#end = this.#retainedKeys = undefined;
   }
 
-  /** Leaves its stream, and prepares to be requested again. If it cannot resume, it begins again from now. */
+  /**
+   * Takes the subscription off its stream, and prepares to request it again. If it cannot resume, it begins again from
+   * now.
+   */
   suspend(): void {
     this.#position = this.stream?.position ?? this.#position;
     this.stream?.subscriptions.delete(this);

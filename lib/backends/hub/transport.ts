@@ -23,13 +23,13 @@ export interface ClientSocket {
   readonly readyState: number;
   /** The subprotocol that the hub has chosen. */
   readonly protocol: string;
-  /** Bytes that it holds and has not sent. */
+  /** Bytes that the socket has buffered and not yet sent. */
   readonly bufferedAmount?: number;
   /** Sends one frame. */
   send(text: string): void;
   /** Closes the connection. */
   close(code?: number, reason?: string): void;
-  /** Closes it without waiting for the server, where the socket can. */
+  /** Closes the connection without waiting for the server, where the socket can. */
   terminate?(): void;
 }
 
@@ -41,7 +41,7 @@ export interface Transport {
   readonly proxy?: string;
   /** Whether another connection can follow one that has closed. */
   readonly canReconnect: boolean;
-  /** The source of its tokens, if they change. Connections and requests use the current one. */
+  /** The source of the transport's tokens, if they change. Connections and requests use the current one. */
   readonly tokens?: TokenSource;
   /**
    * Returns the socket of a connection, which may still have to open.
@@ -50,14 +50,14 @@ export interface Transport {
    */
   connect(): ClientSocket | Promise<ClientSocket>;
   /**
-   * Does the same without offering a subprotocol. Browsers and Node fail a handshake in which the server selects none
-   * of those that they have offered.
+   * Connects as `connect` does, but offers no subprotocol. Browsers and Node fail a handshake in which the server
+   * selects none of those that they have offered.
    */
   connectWithoutSubprotocol?(): ClientSocket | Promise<ClientSocket>;
   /**
    * Determines why a connection could not be made.
    *
-   * @param reason This is the socket's own text.
+   * @param reason the socket's own error message
    * @param status the HTTP status with which the hub refused it, if that is known
    * @returns the reason, as a clause for an error message
    */
@@ -67,16 +67,13 @@ export interface Transport {
   /**
    * Sends an HTTP request to the hub. This is how a client manages work groups.
    *
-   * @param method For example, `GET`.
-   * @param path It is relative to the hub's address.
-   * @param body text
+   * @param path a path relative to the hub's address
    * @throws If there is no answer.
    */
   request?(method: string, path: string, body?: string): Promise<HubResponse>;
   /**
    * Determines why a request got no response.
    *
-   * @param error the value that `request` has thrown
    * @returns the reason, as a clause for an error message
    */
   explainRequest?(error: unknown): Promise<string>;

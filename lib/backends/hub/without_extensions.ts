@@ -36,15 +36,15 @@ const EXTENSION_MEMBERS: { readonly [Member in keyof Envelope]?: string } = {
 /**
  * Returns the reason and the remedy of an error about an extension.
  *
- * @param extension For example, `headers`.
- * @param remedy The error suggests it besides another server.
+ * @param extension the name of the extension, such as `headers`
+ * @param remedy a remedy that the error suggests besides using another server
  */
 function formatMissingExtension(extension: string, remedy?: string): string {
   return `the server has not agreed to Ollie's extensions, so it has no ${extension}; ` +
     `${remedy === undefined ? "" : `${remedy}, or `}use ollie hub`;
 }
 
-/** Returns the error for a request, none of which such a server answers. */
+/** Returns the error for a request to a server without extensions, which answers none. */
 export function createRequestRefusal(server: string, type: ClientMessageType): BusError {
   return new BusError("unsupported", `${server}: ${formatMissingExtension(REQUEST_EXTENSIONS[type] ?? type)}`);
 }
@@ -89,7 +89,6 @@ export function toBasicFrame(server: string, topic: string, envelope: string): s
 /**
  * Reads an event. Further members of its envelope belong to the application, even if Ollie uses their names.
  *
- * @param text a frame
  * @returns `undefined` if the frame is not an envelope
  */
 export function parseBasicEvent(text: string): Incoming | undefined {

@@ -29,9 +29,8 @@ const ADDRESS_PATTERN = /^iroh:\/\/([\da-f]{32})(?::([\w!#$%&'*+.^`|~-]+))?@(end
 const ENDPOINT_PREVIEW_LENGTH = 20;
 
 /**
- * Parses an address.
+ * Parses an `iroh://` address, as `ollie hub --iroh` prints it.
  *
- * @param address It has the form that `ollie hub --iroh` prints.
  * @throws {BusError} If it is not such an address.
  */
 export function parseIrohAddress(address: string): IrohAddress {

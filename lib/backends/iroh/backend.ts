@@ -6,7 +6,7 @@
 import type { Backend } from "../../core/bus/backend.ts";
 import { createUnregisteredDriver, type Driver } from "../../core/bus/driver.ts";
 
-/** Importing `@ollie/ollie/iroh` registers it. */
+/** The driver of Iroh, which an import of `@ollie/ollie/iroh` registers. */
 export const driver: Driver<unknown> = createUnregisteredDriver("iroh");
 
 /** A hub as a bus, over Iroh. */

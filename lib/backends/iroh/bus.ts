@@ -28,7 +28,10 @@ async function openIrohBus(address: string): Promise<Bus> {
 }
 
 class IrohBus extends HubBus {
-  /** Deno aborts the process if the thread of a test ends during a call to the library, so this waits for those. */
+  /**
+   * Closes the bus, and waits for pending calls to the library. Deno aborts the process if the thread of a test ends
+   * during one.
+   */
   override async close(): Promise<void> {
     await super.close();
     await waitForEndpointsToClose();

@@ -32,15 +32,15 @@ interface SharedEndpoint {
   referenceCount: number;
 }
 
-/** The endpoints of this process, by what they can reach. */
+/** The endpoints of this process, by the hosts and the relay that they can reach. */
 const endpoints = new Map<string, SharedEndpoint>();
 let closing = Promise.resolve();
 
 /**
  * Returns a transport with which a `Spoke` or a `HubBus` connects to a hub over Iroh.
  *
- * @param address `ollie hub --iroh` prints it as `iroh://SECRET@ENDPOINT`. With a token, write
- * `iroh://SECRET:TOKEN@ENDPOINT`.
+ * @param address `iroh://SECRET@ENDPOINT`, as `ollie hub --iroh` prints it; with a token,
+ *   `iroh://SECRET:TOKEN@ENDPOINT`
  * @throws {BusError} If it is not such an address.
  *
  * @example
@@ -130,7 +130,7 @@ function createRequestOptions(address: IrohAddress, signal?: AbortSignal) {
 /**
  * Connects to a hub.
  *
- * @param signal ends the attempt; without it, the library does so after 30 s
+ * @param signal aborts the attempt; without it, the library gives up after 30 s
  */
 async function openStream(address: IrohAddress, signal?: AbortSignal): Promise<DuplexStream> {
   const library = await loadIroh();

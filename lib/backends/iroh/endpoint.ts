@@ -31,7 +31,6 @@ export interface EndpointOptions {
 /**
  * Opens an endpoint. It asks no server for the addresses of peers, and reports its own to none.
  *
- * @param options its addresses, key and relay
  * @throws If the port is in use. {@linkcode formatIrohError} reads the error.
  */
 export async function bindEndpoint(library: IrohLibrary, options: EndpointOptions): Promise<Endpoint> {

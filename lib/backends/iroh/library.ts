@@ -128,6 +128,6 @@ export interface Connection {
 /** The two directions of a stream. */
 export interface BidirectionalStream {
   readonly send: { writeAll(bytes: Bytes): Promise<void>; finish(): Promise<void> };
-  /** `read` returns no bytes at the end. */
+  /** The receiving direction. Its `read` returns no bytes at the end. */
   readonly recv: { read(maxBytes: number): Promise<Bytes>; readExact(bytes: number): Promise<Bytes> };
 }

@@ -98,7 +98,7 @@ export class MemoryBus extends AbstractBus {
   #isClosed = false;
   #publishedCount = 0;
 
-  /** Makes a bus that is separate from all others. */
+  /** Creates a bus that is separate from all others. */
   constructor(options: MemoryBusOptions = {}) {
     super();
     this.#backlog = new Backlog(options.maxQueueBytes);

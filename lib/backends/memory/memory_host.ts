@@ -118,7 +118,7 @@ export class MemoryHost implements GroupHost {
     return this.#groups.get(name)?.readAfter(Math.max(Number(position), Number(search?.after ?? 0)), search);
   }
 
-  /** A group drops an event together with its job. */
+  /** Returns the events that may come again: none, since a group drops an event together with its job. */
   selectRepeatable(): string[] {
     return [];
   }

@@ -8,7 +8,7 @@ import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { createUnregisteredDriver, type Driver } from "../../core/bus/driver.ts";
 import type { NatsOptions } from "./options.ts";
 
-/** Importing `@ollie/ollie/nats` registers it. */
+/** The driver of NATS, which an import of `@ollie/ollie/nats` registers. */
 export const driver: Driver<NatsOptions> = createUnregisteredDriver("nats");
 
 /** NATS as a bus. */

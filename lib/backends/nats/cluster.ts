@@ -19,7 +19,7 @@ export const CLUSTER_UNAVAILABLE = 10_008;
 /** JetStream's error code for a stream whose nodes are all offline. */
 export const STREAM_OFFLINE = 10_118;
 
-/** A node has answered for a stream without being its leader, so the answer may be stale. */
+/** The error for a node that has answered for a stream without being its leader, so that the answer may be stale. */
 class NoLeaderError extends Error {
   override message = "the stream has no leader; check that most of its nodes run and reach each other";
 }

@@ -41,12 +41,12 @@ const MIN_MINOR_VERSION = 14;
 const SCHEDULE_HEADER = "Nats-Schedule";
 const TARGET_HEADER = "Nats-Schedule-Target";
 const TIME_ZONE_HEADER = "Nats-Schedule-Time-Zone";
-/** The expression as its publisher wrote it. */
+/** The header with the cron expression as its publisher wrote it. */
 const CRON_HEADER = "Ollie-Cron";
-/** The time when a delayed event is due, which the id of one with a key does not have. */
+/** The header with the due time of a delayed event. The id of an event with a key does not contain that time. */
 const DUE_HEADER = "Ollie-Due";
 
-/** The server counts nanoseconds in 64 bits, so a much later time would overflow into the past. */
+/** The latest due time. The server counts nanoseconds in 64 bits, so a much later time would overflow into the past. */
 const MAX_DUE_TIME = "2262-01-01T00:00:00.000000000Z";
 
 /**
@@ -86,7 +86,7 @@ export class NatsDelayedEvents implements DelayedEvents {
   }
 
   /**
-   * Adds an event. It replaces the one with the same id.
+   * Adds a delayed or recurring event, which replaces any with the same id.
    *
    * @param dueOrRecurrence a time in the form of `formatTime`, or a recurrence
    * @throws {RefusedEventError} If the server is too old, or cannot express the recurrence.

@@ -60,7 +60,7 @@ export function parseEventId(id: string): EventIdParts {
 /**
  * Returns the id of a stream.
  *
- * @param created when the stream was created, as the server writes it
+ * @param created the stream's creation time, as the server writes it
  */
 export function toStreamId(created: string): string {
   return parseServerTime(created).toString(36);
@@ -91,8 +91,8 @@ export function parsePosition(position: Position): Offset {
 /**
  * Converts a server's time to the format of events. NATS writes up to nine digits after the point, in any time zone.
  *
- * @param text For example, `2026-05-08T12:34:56.1234Z`.
- * @returns such as `2026-05-08T12:34:56.123400000Z`
+ * @param text a time such as `2026-05-08T12:34:56.1234Z`
+ * @returns a time such as `2026-05-08T12:34:56.123400000Z`
  */
 export function normalizeServerTime(text: string): string {
   return formatTime(parseServerTime(text));

@@ -27,11 +27,14 @@ import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
 
 /** The header by which a stream recognizes a repeated event. */
 const MESSAGE_ID_HEADER = "Nats-Msg-Id";
-/** The server stores a message only if the last one of its subject has this number. */
+/** The header with which the server stores a message only if the last one of its subject has the given sequence. */
 export const EXPECTED_SEQUENCE_HEADER = "Nats-Expected-Last-Subject-Sequence";
-/** In the copy of a retained event: the id and the time of that event. */
+/** The header in the copy of a retained event that has the id and the time of that event. */
 export const ORIGINAL_HEADER = "Ollie-Original";
-/** In an event whose message id is its key: its producer and sequence, by which a retry is not a duplicate. */
+/**
+ * The header with the producer and sequence of an event whose message id is its key. By these, a retry is not a
+ * duplicate.
+ */
 export const PRODUCER_HEADER = "Ollie-Producer";
 const TIME_HEADER = "Ollie-Time";
 const VIA_HEADER = "Ollie-Via";
@@ -135,11 +138,7 @@ export interface ReceivedHeaders extends MessageHeaders {
   readonly messageId: string | undefined;
 }
 
-/**
- * Reads the headers of a message from any program.
- *
- * @param lines all headers of the message
- */
+/** Reads the headers of a message from any program. */
 export function readHeaders(lines: readonly HeaderLine[]): ReceivedHeaders {
   let messageId, times, via, eventLines: HeaderLine[] | undefined;
   for (const line of lines) {
@@ -207,22 +206,14 @@ export function findHeaderValue(lines: readonly HeaderLine[], header: string): s
   return lines.find(([name]) => name === header)?.[1];
 }
 
-/**
- * Returns the headers of a message from a subscription.
- *
- * @param message the message, as the client creates it
- */
+/** Returns the headers of a message from a subscription. */
 export function parseMessageHeaders(message: Msg): HeaderLine[] {
   // Number of bytes of the headers; negative if there are none.
   const length = message instanceof MsgImpl ? message._msg.hdr : 0;
   return length > 0 && message instanceof MsgImpl ? parseHeaders(message._rdata.subarray(0, length)) : [];
 }
 
-/**
- * Returns the headers of a message fetched directly from a stream.
- *
- * @param message the message, as the client creates it
- */
+/** Returns the headers of a message fetched directly from a stream. */
 export function parseStoredHeaders(message: StoredMsg): HeaderLine[] {
   // The client's type lacks the server's answer, which has the headers in base64.
   const { smr } = message as StoredMsg & { readonly smr: { readonly message: { readonly hdrs?: string } } };

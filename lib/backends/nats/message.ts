@@ -19,7 +19,7 @@ import type { Msg } from "./library.ts";
 import type { Stream } from "./stream/stream.ts";
 import { subjectToTopic } from "./subject.ts";
 
-/** The subjects of the copies of retained events begin with this. A copy has the id and the time of its event. */
+/** The prefix of the subjects of the copies of retained events. A copy has the id and the time of its event. */
 const RETAINED_PREFIX = "_ollie.retained.";
 
 /** When the server stored each event. The event's own time is that of its publisher's clock. */
@@ -27,13 +27,13 @@ const storeTimes = new WeakMap<BusEvent, string>();
 
 /** An event of a stream, with its position. */
 export interface StreamMessage {
-  /** Its number in the stream. */
+  /** The event's sequence in the stream. */
   readonly sequence: number;
-  /** Its number among the events that the consumer has delivered, from 1. */
+  /** The event's number among those that the consumer has delivered, from 1. */
   readonly consumerSequence: number;
   /** How many times the consumer has delivered this event, from 1. */
   readonly deliveries: number;
-  /** Number of events that the consumer had yet to deliver after it. */
+  /** Number of events that the consumer had yet to deliver after this one. */
   readonly pending: number;
   /** The event. */
   readonly event: BusEvent;
@@ -119,8 +119,7 @@ export function toEventOffset(event: BusEvent): Offset {
 /**
  * Converts a message from a server without a stream. If the publisher has not dated it, the time of receipt counts.
  *
- * @param prefix the prefix of the bus's subjects
- * @param clock never returns the same time twice
+ * @param clock a clock that never returns the same time twice
  */
 export function readLiveMessage(prefix: string, message: Msg, clock: Clock): BusEvent {
   const { messageId, time = formatTime(clock()), originalTime, via, headers } = readHeaders(

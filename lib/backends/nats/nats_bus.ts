@@ -124,7 +124,7 @@ export class NatsBus extends AbstractBus {
   #isClosed = false;
 
   /**
-   * Does not connect yet. The bus has a stream only if the options have `stream` or `createStream`.
+   * Creates the bus, without connecting yet. The bus has a stream only if the options have `stream` or `createStream`.
    *
    * @param address `nats://[USER:PASSWORD@]HOST[:PORT][,HOST…]/PREFIX`, or `tls://` for an encrypted connection
    * @throws {BusError} If the text is not such an address.
@@ -152,7 +152,6 @@ export class NatsBus extends AbstractBus {
    * Opens a bus, as `openBus` does. If the options name no stream, it connects and searches the one that stores the
    * prefix. The bus does not use a stream that is created later.
    *
-   * @param address an address, as the constructor takes it
    * @throws {BusError} If the text is not an address, or if the search gets no answer.
    */
   static async open(address: string, options: NatsOptions = {}): Promise<NatsBus> {
@@ -191,7 +190,7 @@ export class NatsBus extends AbstractBus {
     });
   }
 
-  /** Depends on the stream, and on the version of the server. */
+  /** The optional features, which depend on the stream and on the version of the server. */
   override get capabilities(): Capabilities {
     const hasStream = this.#hasStream;
     const noStream = this.#noStream;

@@ -7,7 +7,7 @@
 
 /** Options of a NATS bus. Other buses ignore them. */
 export interface NatsOptions {
-  /** Further certificates to trust, PEM: that of the server, or that of its issuer. */
+  /** Additional certificates to trust, in PEM format: the server's own, or its issuer's. */
   readonly ca?: string;
   /** The text of a credentials file, as `nsc generate creds` writes it. */
   readonly credentials?: string;

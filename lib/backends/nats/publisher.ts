@@ -47,7 +47,7 @@ const MAX_BATCH_BYTES = 1024 * 1024;
 const BATCH_HEADER_BYTES = 128;
 /** Time without any answer after which the stream may have no leader, in milliseconds. */
 const ACK_TIMEOUT_MS = 1000;
-/** Time between two checks of these limits, in milliseconds. */
+/** Time between two checks of the timeouts, in milliseconds. */
 const TIMEOUT_CHECK_INTERVAL_MS = 250;
 
 /** JetStream's error code for an overloaded stream. */
@@ -67,7 +67,7 @@ export const WRONG_LAST_SEQUENCE = [10_071, 10_164];
 
 /** A queued event. */
 interface PendingEvent {
-  /** Its number among the events of this publisher. */
+  /** The event's number among those of this publisher. */
   readonly token: number;
   readonly bytes: number;
   readonly isChained: boolean;
@@ -81,11 +81,11 @@ interface PendingEvent {
   readonly producer: string | undefined;
   /** Receives the subject of the first message, if the stream had the message id from an earlier call. */
   readonly onRepeat?: (subject: string) => void;
-  /** When it was queued, as `performance.now()`. */
+  /** When the event was queued, as `performance.now()`. */
   readonly queuedAt: number;
-  /** When it was first sent, also by an earlier call of its producer; `Infinity` until then. */
+  /** When the event was first sent, also by an earlier call of its producer; `Infinity` until then. */
   sentAt: number;
-  /** Number of times that it was sent and not refused. */
+  /** Number of times that the event was sent and not refused. */
   attempts: number;
   /** Whether the leader has reported since the last attempt that it has the event. */
   isInLog: boolean;

@@ -59,7 +59,9 @@ export class NatsRetainedEvents {
     this.sideStream = new SideStream(busStream, "retained");
   }
 
-  /** Does what {@linkcode NatsPublisher.publish} does. If the event is retained, it then stores the copy. */
+  /**
+   * Publishes an event as {@linkcode NatsPublisher.publish} does. If the event is retained, it then stores the copy.
+   */
   publish(subject: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
     if (!isRetained(options.headers)) return this.#publisher.publish(subject, payload, options);
     const topic = subjectToTopic(this.#busStream.prefix, subject);

@@ -33,13 +33,13 @@ type JetStreamRequest<Result = unknown> = (nats: NatsConnection) => Promise<Resu
 
 /** Callbacks of a {@linkcode ServerConnection}. */
 export interface ConnectionListener {
-  /** The connection is lost, and reconnects. */
+  /** Called when the connection is lost, and begins to reconnect. */
   onDisconnect?(): void;
-  /** It has reconnected. */
+  /** Called when the connection has reconnected. */
   onReconnect?(): void;
-  /** It is lost, and does not reconnect. */
+  /** Called when the connection is lost for good. */
   onLost(error: BusError): void;
-  /** The server has refused a subscription, because the connection has as many as it may have. */
+  /** Called when the server has refused a subscription, because the connection is at its limit. */
   onSubscriptionLimit?(): void;
 }
 
@@ -81,10 +81,9 @@ export class ServerConnection {
   }
 
   /**
-   * Connects.
+   * Connects to the servers of an address.
    *
-   * @param address the servers, and the login
-   * @param security the credentials, and further certificates to trust
+   * @param security the credentials, and additional certificates to trust
    * @param usesOnlySeeds whether to connect only to the named servers, and not to others of their cluster
    * @throws {BusError} If none of the servers accepts the connection.
    */
@@ -135,12 +134,12 @@ export class ServerConnection {
     }
   }
 
-  /** Whether it is connected, as far as is known. */
+  /** Whether the client is connected, as far as is known. */
   get isConnected(): boolean {
     return this.#isConnected;
   }
 
-  /** When it has connected last, in milliseconds since 1970. */
+  /** When the client last connected, in milliseconds since 1970. */
   get connectedAt(): number {
     return this.#connectedAt;
   }
@@ -273,7 +272,10 @@ export class ServerConnection {
     }
   }
 
-  /** The client does not reconnect after it was refused twice, for example because its credentials have expired. */
+  /**
+   * Handles the end of the connection. The client does not reconnect after it was refused twice, for example because
+   * its credentials have expired.
+   */
   #handleClosed(error: Error | void): void {
     if (this.#closed.signal.aborted) return;
     this.#closed.abort();

@@ -32,7 +32,6 @@ const utf8 = new TextEncoder();
 /**
  * Returns the subject of a topic.
  *
- * @param prefix the prefix of the bus's subjects
  * @param topic a valid topic
  *
  * @example
@@ -50,7 +49,6 @@ export function topicToSubject(prefix: string, topic: string): string {
 /**
  * Returns the topic of a subject. Other programs may have chosen it.
  *
- * @param prefix the prefix of the bus's subjects
  * @param subject a subject that begins with the prefix and a dot
  */
 export function subjectToTopic(prefix: string, subject: string): string {
@@ -63,9 +61,7 @@ export function subjectToTopic(prefix: string, subject: string): string {
 /**
  * Returns subjects that include all events for some filters, and few others. No event matches two of these subjects.
  *
- * @param prefix the prefix of the bus's subjects
  * @param filters valid filters
- * @param maxSubjects maximum number of subjects
  */
 export function filtersToSubjects(prefix: string, filters: readonly string[], maxSubjects = MAX_SUBJECTS): string[] {
   const catchAll = `${prefix}.>`;
@@ -82,7 +78,6 @@ export function filtersToSubjects(prefix: string, filters: readonly string[], ma
 /**
  * Returns a subject that includes all events for a filter, and few others.
  *
- * @param prefix the prefix of the bus's subjects
  * @param filter a valid filter
  */
 export function filterToSubject(prefix: string, filter: string): string {
@@ -99,7 +94,6 @@ export function filterToSubject(prefix: string, filter: string): string {
 /**
  * Whether the subject of a filter selects only the events of that filter.
  *
- * @param prefix the prefix of the bus's subjects
  * @param filter a valid filter
  */
 export function hasExactSubject(prefix: string, filter: string): boolean {
@@ -109,8 +103,8 @@ export function hasExactSubject(prefix: string, filter: string): boolean {
 /**
  * Whether a subject includes all subjects of another.
  *
- * @param wide a subject with or without wildcards
- * @param narrow another one
+ * @param wide a subject, which may have wildcards
+ * @param narrow a subject, which may have wildcards
  */
 export function coversSubject(wide: string, narrow: string): boolean {
   const tokens = narrow.split(".");

@@ -28,10 +28,10 @@ const CHUNK_BYTES = 16 * 1024;
 const CLOSE_TIMEOUT_MS = 500;
 /** The first line from a server. */
 const INFO_LINE_PATTERN = /^INFO\s+([^\r\n]+)\r\n/;
-/** Maximum length of that line in bytes. It lists all servers of a cluster. */
+/** Maximum length of the server's `INFO` line, in bytes. It lists all servers of a cluster. */
 const MAX_INFO_BYTES = 1024 * 1024;
 
-/** The fields of that line that matter here. */
+/** The fields of the server's `INFO` line that matter here. */
 interface ServerInfo {
   readonly tls_required?: boolean;
   readonly tls_available?: boolean;
@@ -57,7 +57,7 @@ export class DenoTransport implements Transport {
   #isConnected = false;
   readonly #caCerts: string[];
 
-  /** @param ca further certificates to trust, PEM */
+  /** @param ca additional certificates to trust, in PEM format */
   constructor(ca?: string) {
     this.#caCerts = ca === undefined ? [] : [ca];
   }

@@ -174,7 +174,7 @@ export class NinepClient implements AsyncDisposable {
   /**
    * Opens a file.
    *
-   * @param path It starts at the root, with `/` between names.
+   * @param path a path from the root, with `/` between names
    * @throws {NinepError} If the server refuses.
    */
   async open(path: string, mode: FileAccessMode): Promise<RemoteFile> {
@@ -194,7 +194,7 @@ export class NinepClient implements AsyncDisposable {
   /**
    * Returns the attributes of a file.
    *
-   * @param path It starts at the root.
+   * @param path a path from the root
    * @throws {NinepError} If the server refuses.
    */
   async stat(path: string): Promise<Stat> {
@@ -209,7 +209,7 @@ export class NinepClient implements AsyncDisposable {
   /**
    * Returns the attributes of the files in a directory.
    *
-   * @param path It starts at the root.
+   * @param path a path from the root
    * @throws {NinepError} If the server refuses.
    */
   async list(path: string): Promise<Stat[]> {
@@ -411,10 +411,7 @@ export class RemoteFile implements AsyncDisposable {
   readonly iounit: number;
   readonly #call: FidCall;
 
-  /**
-   * @param iounit maximum bytes of one read or write
-   * @param call sends a request about the file
-   */
+  /** @param call sends a request about the file */
   constructor(iounit: number, call: FidCall) {
     this.iounit = iounit;
     this.#call = call;
@@ -423,7 +420,6 @@ export class RemoteFile implements AsyncDisposable {
   /**
    * Sends one read.
    *
-   * @param options where and how much to read
    * @returns the bytes; none at the end of the file
    * @throws {NinepError} If the server refuses.
    */
@@ -439,7 +435,6 @@ export class RemoteFile implements AsyncDisposable {
   /**
    * Writes all bytes, in as many writes as that takes.
    *
-   * @param offset where to write them
    * @throws {NinepError} If the server refuses.
    */
   async write(data: Uint8Array, offset = 0n): Promise<void> {

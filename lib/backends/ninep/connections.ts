@@ -64,7 +64,7 @@ export class ConnectionManager {
   /**
    * Whether to retry a failed request on another connection.
    *
-   * @param connection the connection that it failed on; `undefined` if there was none
+   * @param connection the connection that the request failed on; `undefined` if there was none
    */
   shouldReconnect(error: unknown, connection: NinepConnection | undefined): boolean {
     const isShuttingDown = error instanceof ServerEndingError;

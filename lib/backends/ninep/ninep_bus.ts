@@ -92,7 +92,7 @@ export class NinepBus extends AbstractBus {
   #capabilities = PROTOCOL_CAPABILITIES;
 
   /**
-   * Does not connect yet.
+   * Creates the bus, without connecting yet.
    *
    * @param address `unix:PATH` or `tcp:HOST:PORT`
    * @throws {BusError} If it is another address.
@@ -146,7 +146,7 @@ export class NinepBus extends AbstractBus {
   }
 
   /**
-   * Subscribes.
+   * Subscribes, by reading the server's `event.json`.
    *
    * @throws {BusError} If the server would take one of the filters for something else.
    */

@@ -17,9 +17,8 @@ const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;
 const utf8 = new TextDecoder();
 
 /**
- * Parses a line.
+ * Parses one line of JSON from the server.
  *
- * @param line JSON
  * @param keys the required members, each a string
  * @param address the server, for the error
  * @throws {BusError} If one of them is missing.
@@ -42,7 +41,6 @@ export function parseRecord<Key extends string>(
 /**
  * Parses a line of `event.json` that was requested with `payload=base64`.
  *
- * @param line JSON
  * @param address the server, for errors
  * @returns the event, and the position after it, if the bus keeps events
  * @throws {BusError} If it is not an event.
@@ -71,7 +69,6 @@ export function parseEventRecord(line: Uint8Array, address: string): { event: Bu
 /**
  * Parses the first line of `event.json` that was requested with `tell=position`.
  *
- * @param line JSON
  * @param address the server, for errors
  * @returns the position where the events begin, and the end of the stored events, as far as the server reports them
  * @throws {BusError} If it is not a JSON object.

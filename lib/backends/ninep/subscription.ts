@@ -40,7 +40,7 @@ export interface NinepSubscriptionOptions {
   readonly address: string;
   /** Connects to the server. */
   readonly connections: ConnectionManager;
-  /** Is called once, when the subscription ends. */
+  /** Called once, when the subscription ends. */
   readonly release: () => void;
 }
 
@@ -77,7 +77,10 @@ export class NinepSubscription extends RemoteSubscription {
   readonly #seenRetained = new Set<string>();
   #drained = Promise.withResolvers<void>();
   readonly #released = Promise.withResolvers<void>();
-  /** It is `"started"` once a server has accepted the request. No event may be missed from then on. */
+  /**
+   * The state of the subscription, which is `"started"` once a server has accepted the request. No event may be missed
+   * from then on.
+   */
   #state: "starting" | "started" | "released" = "starting";
   /** The current file. After one read has failed, others may still return later events, which are ignored. */
   #file: RemoteFile | undefined;
@@ -117,7 +120,10 @@ export class NinepSubscription extends RemoteSubscription {
     return false;
   }
 
-  /** Without a position, a reconnect repeats the request. With `from: "now"`, that would miss events. */
+  /**
+   * Whether a reconnect misses no event. Without a position, it repeats the request, which misses events with
+   * `from: "now"`.
+   */
   get #canResume(): boolean {
     const { from = "now", until } = this.#options.options;
     if (this.#receivedPosition !== undefined) return true;

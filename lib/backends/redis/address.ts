@@ -84,7 +84,7 @@ interface ServerLocation extends Pick<RedisAddress, "servers" | "primary"> {
 /**
  * Parses the address of a Redis bus.
  *
- * @param address It has one of the forms above.
+ * @param address an address in one of the forms that the module comment lists
  * @throws {BusError} If the text is not such an address. The message does not contain the login.
  *
  * @example

@@ -8,7 +8,7 @@ import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { createUnregisteredDriver, type Driver } from "../../core/bus/driver.ts";
 import type { RedisOptions } from "./options.ts";
 
-/** Importing `@ollie/ollie/redis` registers it. */
+/** The driver of Redis, which an import of `@ollie/ollie/redis` registers. */
 export const driver: Driver<RedisOptions> = createUnregisteredDriver("redis");
 
 /** Redis as a bus. */

@@ -7,7 +7,7 @@
 
 /** Options of a Redis bus. Other buses ignore them. */
 export interface RedisOptions {
-  /** Further certificates to trust, PEM: that of the server, or that of its issuer. */
+  /** Additional certificates to trust, in PEM format: the server's own, or its issuer's. */
   readonly ca?: string;
   /**
    * The events to keep: a number such as `"100000"`, or an age such as `"7d"`. A program that publishes removes the

@@ -90,7 +90,7 @@ export class RedisBus extends AbstractBus {
   #isClosed = false;
 
   /**
-   * Does not connect yet.
+   * Creates the bus, without connecting yet.
    *
    * @param address `redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]/KEY`, `redis+sentinel://HOST[:PORT]/NAME/KEY` or
    * `redis+unix:///PATH?key=KEY`; `rediss` connects with TLS
@@ -133,7 +133,7 @@ export class RedisBus extends AbstractBus {
     this.#stream = { keys, publisher, tails };
   }
 
-  /** Depends on whether the address names a stream. */
+  /** The optional features, which depend on whether the address names a stream. */
   override get capabilities(): Capabilities {
     return this.#capabilities;
   }

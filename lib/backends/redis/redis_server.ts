@@ -37,13 +37,12 @@ export class RedisServer {
   #lastError: RedisConnectionError | undefined;
   #openedAt = 0;
   /**
-   * Whether it has been a primary server. If it becomes a replica, another server replaces it, and soon has its
+   * Whether the server has been a primary server. If it becomes a replica, another server replaces it, and soon has its
    * address.
    */
   #wasPrimary = false;
   readonly #closed = new AbortController();
 
-  /** @param topology finds the server */
   constructor(topology: Topology) {
     this.#topology = topology;
     this.address = topology.address;
@@ -78,7 +77,6 @@ export class RedisServer {
    * @param operation runs the commands on a connection; it also gets the number of attempts before this one. Commands
    * that change something must recognize that they have been run. A server closes the connection if an answer is too
    * long for its `client-output-buffer-limit`, so a reader then has to ask for less
-   * @param shouldRetry whether to try again
    * @throws {BusError} If the server refuses a command, or the caller stops the retries.
    */
   async runWithRetry<Result>(
@@ -106,7 +104,6 @@ export class RedisServer {
    * Runs commands whose result a user waits for. Unlike {@linkcode runWithRetry}, it gives up if the server is
    * unreachable for some seconds.
    *
-   * @param operation See {@linkcode runWithRetry}.
    * @throws {BusError} If the server refuses a command, or is unreachable.
    */
   async request<Result>(operation: (connection: RedisConnection) => Promise<Result>): Promise<Result> {
@@ -179,7 +176,7 @@ export class RedisConnection {
   /** The library's clients. Use them through {@linkcode call}, which converts their errors. */
   readonly route: Route;
   readonly #address: RedisAddress;
-  /** Is aborted, with the reason, when the connection is lost. */
+  /** Aborted, with the reason, when the connection is lost. */
   readonly #lossController: AbortController;
   #inFlightCount = 0;
   /** Since when commands have waited without any reply, on the clock of `performance.now()`. */

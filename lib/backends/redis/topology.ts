@@ -66,7 +66,7 @@ export class Topology {
   /** The servers to use for discovery, beginning with the last one that responded. */
   #seeds: readonly Endpoint[];
 
-  /** @param ca further certificates to trust, PEM */
+  /** @param ca additional certificates to trust, in PEM format */
   constructor(address: RedisAddress, ca?: string) {
     this.address = address;
     this.#ca = ca;
@@ -78,7 +78,7 @@ export class Topology {
    * single Sentinel may be cut off from the primary server.
    *
    * @param clients takes ownership of the clients, also if this fails
-   * @param onLost is called when they no longer lead to the server of the bus
+   * @param onLost called when the clients no longer reach the server of the bus
    * @throws {Error} If it fails. `classifyError` explains the error.
    */
   async connect(clients: DisposableStack, onLost: LossHandler): Promise<Route> {

@@ -16,9 +16,9 @@ import type { RedisConnection, RedisServer } from "./redis_server.ts";
 export interface UnacknowledgedEvent {
   readonly token: number;
   readonly bytes: number;
-  /** When it times out, on the clock of `performance.now()`. */
+  /** When the event times out, on the clock of `performance.now()`. */
   readonly deadline: number;
-  /** The result for the caller that has published it. */
+  /** The result for the caller that has published the event. */
   readonly result: PromiseWithResolvers<Published>;
 }
 
@@ -26,7 +26,7 @@ export interface UnacknowledgedEvent {
 export class UnacknowledgedEvents {
   readonly #server: RedisServer;
   readonly #ackTimeoutMs: number;
-  /** In the order in which they were published, which is that of their deadlines. */
+  /** The events in the order of their publication, which is that of their deadlines. */
   readonly pending: PendingEvents<UnacknowledgedEvent>;
   /** The events added with `isChained`. Rejecting one rejects them all. */
   readonly #chained = new Set<UnacknowledgedEvent>();
@@ -82,12 +82,12 @@ export class UnacknowledgedEvents {
     });
   }
 
-  /** The server has acknowledged an event. */
+  /** Resolves an event that the server has acknowledged. */
   resolve(event: UnacknowledgedEvent, published: Published): void {
     if (this.#delete(event)) event.result.resolve(published);
   }
 
-  /** An event could not be published. */
+  /** Rejects an event that could not be published. */
   reject(event: UnacknowledgedEvent, error: unknown): void {
     for (const failed of this.#chained.has(event) ? this.#chained : [event]) {
       if (this.#delete(failed)) failed.result.reject(error);

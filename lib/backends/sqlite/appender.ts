@@ -32,7 +32,7 @@ type ProducerRun = [id: string, sequence: number, oldest: number, events: number
 
 /** The events of one transaction, which have consecutive numbers. */
 export interface AppendedEvents {
-  /** The number before the first one; `undefined` if they begin an epoch. */
+  /** The number before the first event; `undefined` if the events begin an epoch. */
   readonly after: number | undefined;
   readonly events: readonly BusEvent[];
 }
@@ -44,12 +44,12 @@ export class Appender {
   /** The events of the transaction, and the rows that have yet to be inserted. */
   #events: BusEvent[] = [];
   #rows: NewRow[] = [];
-  /** The runs of producers among those rows. */
+  /** The runs of producers among the rows that have yet to be inserted. */
   #runs: { id: string; sequence: number; oldest: number; firstSeq: number; events: number }[] = [];
   #seq = 0;
   /** The time of the next event, in nanoseconds since 1970. */
   #nextTimeNs = 0n;
-  /** No stored key is higher. */
+  /** An upper bound of the stored keys. */
   #maxKey = "";
   /** Whether a producer has a result that is not in a row of the log: that of a schedule, or of a duplicate. */
   #hasUnloggedProgress = false;
@@ -170,7 +170,7 @@ export class Appender {
 
 /** The producers of a database: those in their table, and those in the tail of the log. */
 class LoggedProducers extends Producers {
-  /** The state of the database when it last read the log, and the last number there. */
+  /** The state of the database when this object last read the log, and the last number there. */
   #lastRead = { version: -1, rollbacks: 0, saves: 0, seq: 0 };
 
   override find(producer: ProducerSequence): Receipt | undefined {
@@ -187,7 +187,9 @@ class LoggedProducers extends Producers {
     this.#lastRead = { ...this.#lastRead, saves, seq: end };
   }
 
-  /** Learns what other processes have added to the log, and forgets what a rollback has undone. */
+  /**
+   * Reads the progress that other processes have added to the log, and forgets the progress that a rollback has undone.
+   */
   #catchUp(): void {
     const { sql } = this;
     const version = sql.readVersion();

@@ -38,7 +38,7 @@ export class CommitSignal {
   readonly #files: SignalFiles | undefined;
   #watch: Watch | undefined;
 
-  /** @param files `undefined` if the connection may only read */
+  /** @param files the signal files; `undefined` if the connection is read-only */
   constructor(databasePath: string, files: SignalFiles | undefined) {
     this.#files = files;
     this.#path = `${databasePath}-run`;

@@ -52,7 +52,7 @@ const DISK_FULL_WINDOW_MS = 5000;
 /** Maximum time for which emptying the WAL waits for the transactions of other connections, in milliseconds. */
 const CHECKPOINT_TIMEOUT_MS = 100;
 
-/** The files of an open database were removed, replaced or overwritten. A commit would be lost. */
+/** The error for an open database whose files were removed, replaced or overwritten. A commit would be lost. */
 export class ReplacedFilesError extends Error {
   override name = "ReplacedFilesError";
 
@@ -64,7 +64,7 @@ export class ReplacedFilesError extends Error {
 /** The files of a connection that may write. */
 interface WriteAccess {
   readonly sql: DurableSqlite;
-  /** `FILE-run/lock`, on which it has a shared lock. */
+  /** `FILE-run/lock`, on which the connection has a shared lock. */
   readonly lock: FileLock;
   readonly reserve: OpenFile;
   readonly signalFiles: SignalFiles;
@@ -73,13 +73,13 @@ interface WriteAccess {
 
 /** A transaction that has checked the files, written a stamp, and filled the reserve. */
 interface Check {
-  /** When it ran, on the clock of `performance.now()`. */
+  /** When the check ran, on the clock of `performance.now()`. */
   readonly at: number;
   /** The result of `readVersion`. */
   readonly version: number;
-  /** The kind of change whose headroom it has reserved. */
+  /** The kind of change whose headroom the check has reserved. */
   readonly kind: ChangeKind;
-  /** The bytes of the changes after it. */
+  /** The bytes of the changes since the check. */
   bytesSince: number;
 }
 
@@ -87,7 +87,9 @@ interface Check {
 export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   /** The path of the file, without symbolic links. */
   readonly path: string;
-  /** For queries, and for changes while their transaction runs. Hold no snapshot of it across an `await`. */
+  /**
+   * The connection for queries, and for changes while their transaction runs. Hold no snapshot of it across an `await`.
+   */
   readonly sql: Sqlite;
   /** A second connection, for long snapshots. It closes last and can only read, so SQLite leaves the side files. */
   readonly readOnlySql: Sqlite;
@@ -95,11 +97,11 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   readonly snapshotTasks = new SingleFlight();
   readonly table: DatabaseTable;
   readonly commitSignal: CommitSignal;
-  /** Is called after each commit that has moved the end of the log, with the events if it has added any. */
+  /** Called after each commit that has moved the end of the log, with the events if it has added any. */
   onCommit: ((appended: AppendedEvents | undefined) => void) | undefined;
   readonly #queue = new CommitQueue<ChangeKind>((changes) => this.#commit(changes));
   readonly #appender: Appender;
-  /** The reason if this process may only read. */
+  /** The files for writing, or the reason why this process may only read. */
   readonly #writeAccess: WriteAccess | Error;
   readonly #file: FileInfo;
   readonly #wal: FileInfo;

@@ -59,8 +59,7 @@ const FOREIGN_DATABASE_MESSAGE = "it is the database of another program; name an
 /**
  * Checks a database, and creates its side files.
  *
- * @param create whether to create a missing database
- * @returns its path without symbolic links
+ * @returns the path of the database, without symbolic links
  */
 export function prepareFiles(requestedPath: string, create: boolean): string {
   resolveTrustedSymlink(requestedPath);
@@ -87,7 +86,10 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
   return path;
 }
 
-/** A bus has no rollback journal. SQLite would roll back one that another user has forged, but ignores an empty one. */
+/**
+ * Refuses a rollback journal that is not empty. A bus has none, and SQLite would roll back one that another user has
+ * forged.
+ */
 function checkJournal(path: string, database: FileInfo): void {
   const [directory, journal] = [getParentDirectory(path), `${path}-journal`];
   if (!hasPermission("read", journal)) return;
@@ -228,9 +230,9 @@ export function describeError(error: unknown): string {
 }
 
 /**
- * Returns the error for a caller.
+ * Converts an error to a `BusError` that names the failed action.
  *
- * @param action For example, `publish to sqlite:bus.db`.
+ * @param action a verb and its object, such as `publish to sqlite:bus.db`
  */
 export function toBusError(action: string, error: unknown): BusError {
   return error instanceof BusError ? error : wrapError(error, `cannot ${action}: ${describeError(error)}`);

@@ -103,7 +103,7 @@ class DatabasePruning extends Pruner {
     this.#lastSeq = connection.table.head().seq;
   }
 
-  /** @param name names the bus in an error */
+  /** @param name the name of the bus, for errors */
   async run(name: string, rules: readonly Rule[]): Promise<PruneRun> {
     await this.#prune(rules).catch((error) => this.fail(name, describeError(error), error));
     return this;

@@ -49,7 +49,10 @@ export const DATABASE_SCHEMA: readonly string[] = [
 
 const ID_PATTERN = /^\d{23}Z(?:-[0-9a-z]{8,11})?$/;
 
-/** An id is the digits of its time and a Z, and is its own key. The table has each key twice, so it is short. */
+/**
+ * The ids of a database. An id is the digits of its time and a Z, and is its own key. It is short because the table has
+ * each key twice.
+ */
 export const DATABASE_ID_FORMAT: IdFormat = {
   store: "a database",
   example: "20260508123456123456789Z",

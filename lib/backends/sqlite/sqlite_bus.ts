@@ -84,11 +84,11 @@ export class SqliteBus extends AbstractBus {
   readonly #retentions: Retention[] = [];
   #connection: Promise<DatabaseConnection> | undefined;
   #reader: DatabaseReader | undefined;
-  /** Is set while the bus is served. */
+  /** The timer that checks the files while the bus is served. */
   #checkTimer: Timer | undefined;
 
   /**
-   * Opens no file yet. The first use creates a missing database.
+   * Creates the bus, without opening the file yet. The first use creates a missing database.
    *
    * @param path the file, in a directory that exists
    */
@@ -114,7 +114,7 @@ export class SqliteBus extends AbstractBus {
     this.groups = new StoredGroups(host);
   }
 
-  /** All but `select`. */
+  /** The optional features: all but `select`. */
   override get capabilities(): Capabilities {
     return FILE_CAPABILITIES;
   }
@@ -215,8 +215,8 @@ export class SqliteBus extends AbstractBus {
    * Prepares the bus for a server. Opens the file, and publishes delayed events until the bus is
    * closed.
    *
-   * @param onFailure Is called once if the files are replaced or damaged. The bus then takes no more events, so the
-   * server should exit.
+   * @param onFailure called once if the files are replaced or damaged. The bus then takes no more events, so the server
+   *   should exit
    */
   async serve(onFailure?: (error: BusError) => void): Promise<void> {
     const connection = await this.#connect();

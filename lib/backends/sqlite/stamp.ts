@@ -36,7 +36,7 @@ interface Stamp extends Inodes {
   /** The number of the stamp, a dash, and a random text. */
   readonly id: string;
   readonly parent: string;
-  /** A backup by SQLite has the stamp of its source, but another cookie. */
+  /** The schema cookie. A backup by SQLite has the stamp of its source, but another cookie. */
   readonly schemaCookie: number;
 }
 
@@ -110,7 +110,7 @@ export class StampChecker {
     this.#verified = this.#readFileState();
   }
 
-  /** Reveals a backup even beside an empty WAL. */
+  /** Whether the file has gone back to an earlier state. This reveals a backup even beside an empty WAL. */
   #hasRegressed({ id, usesWal }: FileState): boolean {
     const before = this.#verified;
     return before !== undefined && (parseInt(id) < parseInt(before.id) || (before.usesWal && !usesWal));

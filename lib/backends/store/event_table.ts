@@ -118,7 +118,7 @@ type Scope = "all" | "retained";
 export interface IdFormat {
   /** Names the kind of store in an error, such as `a directory`. */
   readonly store: string;
-  /** An id, for that error. */
+  /** An example id, for errors. */
   readonly example: string;
   isId(text: string): boolean;
   toKey(id: string): string;
@@ -145,28 +145,28 @@ export interface NewRow extends RowContent {
   readonly seq: number;
   readonly key: string;
   readonly topic: string;
-  /** The length of its payload. */
+  /** The length of the event's payload. */
   readonly bytes: number;
   /** The bytes that count towards a limit: {@linkcode measureStoredEvent}. */
   readonly size: number;
-  /** Whether its publisher has marked it as retained. */
+  /** Whether the publisher has marked the event as retained. */
   readonly isRetained: boolean;
-  /** When it expires, in milliseconds since 1970. */
+  /** When the event expires, in milliseconds since 1970. */
   readonly expires?: number | null;
-  /** The priority of its jobs. */
+  /** The priority of the event's jobs. */
   readonly priority: number;
-  /** The progress of its producer: `sqlite/appender.ts`. */
+  /** The progress of the event's producer: see `sqlite/appender.ts`. */
   producer?: string;
 }
 
 /** An event in the table, or its tombstone. */
 export interface Row extends Omit<NewRow, "topic" | "producer"> {
-  /** Its id, which has been checked. */
+  /** The event's id, which has been checked. */
   readonly id: string;
-  /** `undefined` for the tombstone that stands for all topics. */
+  /** The event's topic; `undefined` for the tombstone that stands for all topics. */
   readonly topic: string | undefined;
   readonly topicId: number;
-  /** The sequence number of its removal; 0 if it is stored. */
+  /** The sequence number of the event's removal; 0 if it is stored. */
   readonly removed: number;
 }
 
@@ -286,7 +286,10 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   // Changes. Call them in a transaction.
 
-  /** Whether its epoch has begun. Until then, a transaction that takes numbers must be synced before it is visible. */
+  /**
+   * Whether this object's epoch has begun. Until then, a transaction that takes numbers must be synced before it is
+   * visible.
+   */
   get hasEpoch(): boolean {
     const hasEpoch = this.#hasEpoch || this.findEpochEnd(this.#epoch) !== undefined;
     if (!this.database.isWriting) this.#hasEpoch = hasEpoch;
@@ -341,7 +344,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /**
    * Turns stored events into tombstones, and deletes expired ones. Returns the size of each one that was still stored.
    *
-   * @param removalSeq a new number
+   * @param removalSeq an unused sequence number for this removal
    */
   markRemoved(candidates: readonly Row[], removalSeq: number): number[] {
     this.#getWriteCache().end = undefined;
@@ -389,8 +392,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /**
    * Deletes topics, and merges their tombstones into the one for all topics.
    *
-   * @param ids some results of {@linkcode findUnusedTopics}
-   * @param upTo the last number that it has seen. A topic with a later row stays
+   * @param ids topic ids from {@linkcode findUnusedTopics}
+   * @param upTo the last sequence number that the search has seen. A topic with a later row stays
    */
   deleteTopics(ids: readonly number[], upTo: number): void {
     const unused = "SELECT value FROM json_each(?1) WHERE value NOT IN (SELECT topic FROM log WHERE seq > ?2)";
@@ -842,7 +845,7 @@ export function formatMetadata({ headers, via }: Metadata): string | null {
 /**
  * Returns the bytes that an event counts towards `maxBytes`, on each store.
  *
- * @param metadata its column `metadata`, if the caller has formatted that already
+ * @param metadata the event's column `metadata`, if the caller has already formatted it
  */
 export function measureStoredEvent(event: MeasuredEvent, metadata = formatMetadata(event)): number {
   return event.payload.length + measureUtf8(event.topic) + measureUtf8(metadata ?? "") + ROW_OVERHEAD_BYTES;

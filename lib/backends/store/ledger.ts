@@ -71,11 +71,11 @@ export interface Advance {
 export interface NewEvent extends Omit<PublishOptions, "due" | "cron" | "timeZone"> {
   readonly topic: string;
   readonly payload: Uint8Array;
-  /** Makes it a delayed or a recurring event. */
+  /** The schedule, if the event is a delayed or a recurring one. */
   readonly schedule?: ScheduleTimes & Partial<Recurrence> & { readonly id: string };
-  /** The id of a schedule that it cancels, since it has the same key and is due already. */
+  /** The id of a schedule that the event cancels, since it has the same key and is due already. */
   readonly replaces?: string;
-  /** Makes it an occurrence of a schedule. */
+  /** The schedule to advance, if the event is one of its occurrences. */
   readonly advance?: Advance;
 }
 
@@ -134,7 +134,7 @@ export class Ledger {
   /**
    * Takes an event. The caller saves the producers afterwards.
    *
-   * @param append is called if the event is to be stored now, in the same transaction
+   * @param append called in the same transaction if the event is to be stored now
    * @throws {BusError} If it refuses the event, which changes nothing: a retry that is stale or cannot be recognized, or
    * an occurrence whose schedule another process has changed.
    */

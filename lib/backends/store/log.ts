@@ -21,7 +21,7 @@ import { type EventTable, type IdFormat, MAX_KEY, type Row, ROWS_PER_PAGE, type 
 export interface TableReader {
   /** Names the bus in errors. */
   readonly name: string;
-  /** Names its table there, such as `its index`. */
+  /** Names the bus's table in errors, such as `its index`. */
   readonly tableName: string;
   readonly ids: IdFormat;
   readonly tails: Tails<Offset>;
@@ -60,7 +60,7 @@ export class TableLog implements Log<Offset> {
   readonly #options: TableLogOptions;
   readonly #reader: TableReader;
   readonly #ids: IdFormat;
-  /** The key from which on the subscriber wants no events. */
+  /** The exclusive upper bound of the keys that the subscriber wants. */
   readonly #endKey: string;
 
   constructor(query: LogQuery, options: TableLogOptions) {
@@ -349,7 +349,7 @@ export interface ReplayRange {
   readonly upTo: number;
   /** Whether the replay has only the last event of each topic. */
   readonly isLatest?: boolean;
-  /** The date of its first event, as `toKeyPrefix` returns it, and the number of that event. */
+  /** The date of the replay's first event, as `toKeyPrefix` returns it, and the number of that event. */
   readonly floor?: { readonly time: string; readonly seq: number };
 }
 
@@ -430,7 +430,7 @@ const MAX_CACHE_BYTES = 4 * 1024 * 1024;
  */
 export class SharedEventCache {
   readonly #load: LoadEvent;
-  /** By sequence number, since a new file can have the name of a removed one. */
+  /** The cached events by sequence number, not by id, since a new file can have the name of a removed one. */
   readonly #events = new Map<number, BusEvent>();
   #bytes = 0;
   /** When the whole cache expires, on the clock of `performance.now()`. */

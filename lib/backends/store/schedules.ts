@@ -234,7 +234,7 @@ function readEvent(sql: Sqlite, id: string): EventParts | undefined {
 /** The next step of a schedule. */
 interface Plan {
   readonly advance: Advance;
-  /** When its event was due, in milliseconds since 1970; `undefined` if its times are only corrected. */
+  /** When the schedule's event was due, in milliseconds since 1970; `undefined` if its times are only corrected. */
   readonly dueAt?: number;
 }
 

@@ -71,10 +71,10 @@ interface Summary {
 
 /** The events to find. */
 export interface Search {
-  /** The ids of their topics. The caller may delete some between two chunks. */
+  /** The ids of the topics to search. The caller may delete some between two chunks. */
   readonly topics: ReadonlySet<number>;
   readonly withLate: boolean;
-  /** The range of their numbers. */
+  /** The range of sequence numbers to search. */
   readonly after: number;
   readonly upTo: number;
   readonly direction: Direction;
@@ -83,7 +83,7 @@ export interface Search {
 /** The events of one list in one chunk. */
 export interface FoundEvents {
   readonly topic: number;
-  /** Their numbers, rising. */
+  /** The sequence numbers of the events, ascending. */
   readonly seqs: number[];
 }
 
@@ -243,7 +243,7 @@ export class Summaries {
   /**
    * Builds a summary from the rows of the log.
    *
-   * @param topics The summary may leave out all others.
+   * @param topics the ids of the topics that are needed; the summary may leave out all others
    */
   #summarize(after: number, upTo: number, topics?: ReadonlySet<number>): Summary {
     // One text takes a fifth of the time of as many rows.

@@ -53,9 +53,9 @@ export const INDEX_LOCKED_MESSAGE =
 
 /** The open database of an index. */
 export class IndexDatabase extends Sqlite {
-  /** Its directory; `undefined` if it is in memory. */
+  /** The database's directory; `undefined` if it is in memory. */
   readonly directory: string | undefined;
-  /** Whether it has replaced a corrupt database. */
+  /** Whether this database has replaced a corrupt one. */
   wasDamaged = false;
   readonly #path: string;
   /** The database and its side files, as they were last seen. */
@@ -80,8 +80,7 @@ export class IndexDatabase extends Sqlite {
    * Opens the database in a directory. Replaces one that is missing or damaged, has another schema, or belongs to
    * another directory.
    *
-   * @param directory It must exist, and must not be a link.
-   * @param name The database has this name in the directory.
+   * @param directory an existing directory that is not a symbolic link
    * @param schema the statements that create the tables
    * @throws {UntrustedFileError} If one of the files is not a plain one.
    */
@@ -152,7 +151,7 @@ export class IndexDatabase extends Sqlite {
     this.#verifiedAt = now;
   }
 
-  /** Its file, as it was last seen; `undefined` if it is in memory. */
+  /** The database's file, as it was last seen; `undefined` if it is in memory. */
   get file(): FileInfo | undefined {
     return this.#files[0];
   }
@@ -160,7 +159,7 @@ export class IndexDatabase extends Sqlite {
   /**
    * Runs a transaction that writes.
    *
-   * @param change may be called twice, if the disk is full
+   * @param change the body of the transaction; it may be called twice if the disk is full
    */
   write<Result>(change: () => Result): Result {
     this.verify();

@@ -73,8 +73,8 @@ export class EventIndex extends EventTable<IndexDatabase> {
   }
 
   /**
-   * No event has arrived after the last change of `events/`. So a future date is detected even after the clock has
-   * passed it.
+   * Returns the key after which dates are in the future. No event has arrived after the last change of `events/`, so a
+   * future date is detected even after the clock has passed it.
    */
   findFutureKey(): string {
     const mtimeMs = ignoreNotFound(() => checkSubdirectory(this.busPath, "events"))?.mtime?.getTime() ?? Date.now();

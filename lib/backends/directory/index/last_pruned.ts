@@ -29,19 +29,19 @@ const MAX_FILE_BYTES = (MAX_TOPICS + 1) * 4096;
 /** A name in the file. */
 export interface PrunedName {
   readonly name: string;
-  /** The topic that it stands for; `undefined` for all topics. */
+  /** The topic that the name stands for; `undefined` for all topics. */
   readonly topic: string | undefined;
 }
 
 /** A record. The file is a list of them, with the one that has changed last at its end. */
 interface LastPruned {
-  /** Whether it stands for all topics, and not only for that of its events. */
+  /** Whether the record stands for all topics, and not only for the topic of its events. */
   readonly isMerged: boolean;
   /** The name of the event with the highest number. */
   readonly byNumber: string;
   /** The name of the event with the latest `ctime`. */
   readonly byTime: string;
-  /** That time, in milliseconds since 1970. */
+  /** The latest `ctime`, in milliseconds since 1970. */
   readonly time: number;
 }
 
@@ -49,7 +49,7 @@ interface LastPruned {
 export interface Removal {
   readonly name: string;
   readonly seq: number;
-  /** The `ctime` of its file, in milliseconds since 1970. */
+  /** The `ctime` of the event's file, in milliseconds since 1970. */
   readonly time: number;
 }
 

@@ -16,7 +16,8 @@ import { NameSet } from "./name_set.ts";
 import { SortedKeys } from "./sorted_keys.ts";
 
 /**
- * The same as {@linkcode MTIME_GRANULARITY_MS}, on a file system whose timestamps have the resolution of a kernel tick.
+ * Time after a change, in milliseconds, in which another may leave the modification time the same. It replaces
+ * {@linkcode MTIME_GRANULARITY_MS} on a file system whose timestamps have the resolution of a kernel tick.
  */
 const FINE_MTIME_GRANULARITY_MS = 30;
 
@@ -111,7 +112,7 @@ export async function refreshIndex(index: EventIndex, options: ListingOptions = 
  * dated since it began. The others may still have waited for their syncs then. So if the directory has changed, it is
  * read again until no more of them appear.
  *
- * @param isAlreadyDone whether another process has done the work meanwhile
+ * @param isAlreadyDone returns whether another process has done the work meanwhile
  */
 export async function rescanDirectory(
   index: EventIndex,

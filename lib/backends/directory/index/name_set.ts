@@ -25,10 +25,7 @@ export class NameSet {
   #markedCount = 0;
   readonly #hash = new Uint32Array(WORDS_PER_ENTRY);
 
-  /**
-   * @param expectedSize number of names, if known: a table that has to grow leaves smaller ones to the garbage
-   * collector
-   */
+  /** @param expectedSize number of names, if known. Growing the table later leaves the smaller ones as garbage */
   constructor(expectedSize = 0) {
     let slots = MIN_SLOTS;
     while (exceedsLoadFactor(expectedSize, slots)) slots *= 2;

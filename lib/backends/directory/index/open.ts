@@ -24,7 +24,7 @@ export function createMemoryIndex(busPath: string): EventIndex {
 /**
  * Opens the private index of a cursor.
  *
- * @param directory where the index is; it is created if it is missing
+ * @param directory the directory of the index, which is created if it is missing
  */
 export async function openPrivateIndex(busPath: string, directory: string): Promise<EventIndex> {
   // Another user could forge a journal there, with which SQLite would remove any file.
@@ -61,7 +61,7 @@ export async function openSharedIndex(busPath: string): Promise<EventIndex | und
   }
 }
 
-/** Does what {@linkcode openSharedIndex} does, but only warns of a planted link. */
+/** Opens the shared index as {@linkcode openSharedIndex} does, but only warns of a planted link. */
 export async function tryOpenSharedIndex(busPath: string): Promise<EventIndex | undefined> {
   try {
     return await openSharedIndex(busPath);

@@ -58,7 +58,6 @@ const TEMPORARY_NAME_PATTERN = new RegExp(`^${TEMPORARY_FILE_PREFIX}.*-[0-9a-f-]
 /**
  * Removes old events from a directory, as `ollie prune` does, and the files that killed publishers have left in it.
  *
- * @param directory the path of the bus
  * @param options the limits, or rules with limits; without any, only expired events are removed
  * @returns the counts of removed events and bytes
  * @throws {BusError} If there is no bus, or a file cannot be removed. The message counts the events removed before.
@@ -101,7 +100,7 @@ function findFollowedIndex({ index, usedAt = Infinity }: IndexCache = {}): Event
 }
 
 /**
- * Does what {@linkcode prune} does, for a caller that prunes repeatedly.
+ * Prunes as {@linkcode prune} does, for a caller that prunes repeatedly.
  *
  * @param indexCache holds the shared index between runs, since each opening that writes takes an epoch; the caller
  * closes it
@@ -132,7 +131,7 @@ export async function pruneOnce(
 
 /** One run over one directory. */
 class DirectoryPruning extends Pruner {
-  /** Each batch waits for the disk three times. */
+  /** Maximum rows of a batch. It is large because each batch waits for the disk three times. */
   protected override readonly maxBatchRows = 512;
   /** The shared index, which records the removals. */
   #sharedIndex: EventIndex | undefined;
@@ -277,8 +276,8 @@ class DirectoryPruning extends Pruner {
   }
 
   /**
-   * Deletes what the work groups and the ledger remember of removed events. A full run checks all their rows, as it does
-   * for sidecar files. So it makes up for a failure here, and for files that were removed by hand.
+   * Deletes the rows of removed events from the work groups and the ledger. A full run checks all their rows, as it
+   * does for sidecar files. So it makes up for a failure here, and for files that were removed by hand.
    */
   async releaseRows(): Promise<void> {
     const { isQuick, dryRun } = this.options;

@@ -22,7 +22,6 @@ import { type IndexCache, pruneOnce } from "./prune.ts";
  * Keeps a directory within limits until it is closed, as `--retention` of `ollie hub` does. It removes events when
  * somewhat more are there than the limits allow, and waits for a directory that does not exist yet.
  *
- * @param directory the path of the bus
  * @param options the limits, or rules with limits; without any, only expired events are removed
  * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
  *

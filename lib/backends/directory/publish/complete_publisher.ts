@@ -63,7 +63,8 @@ export class CompletePublisher extends DirectoryPublisher {
   }
 
   /**
-   * With `time` and no `deduplicationId`, an event of the same time, topic and payload is not written again.
+   * Begins to publish an event. With `time` and no `deduplicationId`, an event of the same time, topic and payload is
+   * not written again.
    *
    * @throws {RefusedEventError} If the payload is too long, or an option is invalid.
    */

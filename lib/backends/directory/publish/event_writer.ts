@@ -50,11 +50,11 @@ export interface EventFile extends Pick<PublishOptions, "sync" | "via" | "header
    * another process. If the event needs no file, it returns the id of the event or the schedule that stands for it.
    */
   readonly names: Iterator<string | undefined, string>;
-  /** The event as the ledger takes it, if that has to decide about it. */
+  /** The event as the ledger takes it, if the ledger has to decide about it. */
   readonly entry?: NewEvent;
-  /** Whether it must fail if an earlier event with this flag fails while it waits. `@default {false}` */
+  /** Whether the event must fail if an earlier event with this flag fails while it waits. `@default {false}` */
   readonly isChained?: boolean;
-  /** Is called when the event is in `events/`, in the order of the events. `stored` settles after step 4. */
+  /** Called when the event is in `events/`, in the order of the events. `stored` settles after step 4. */
   readonly onRenamed?: (name: string, stored: Promise<unknown>) => void;
 }
 
@@ -67,21 +67,23 @@ interface PendingWrite {
 /** An event of a batch. */
 export interface StagedWrite extends PendingWrite {
   readonly name: string;
-  /** Its file in `tmp/`, if it needs one. It is open until step 3. */
+  /** The event's file in `tmp/`, if it needs one. The file is open until step 3. */
   readonly file: OpenFile | undefined;
 }
 
 /** An event after step 3. */
 interface StoredWrite extends PendingWrite {
   readonly published: Published;
-  /** Whether the batch has added its file. Otherwise the directory had the event already, or it is a schedule. */
+  /**
+   * Whether the batch has added the event's file. Otherwise the directory had the event already, or it is a schedule.
+   */
   readonly isNew: boolean;
 }
 
 /** The decision of the ledger about an event. */
 export interface Decision {
   readonly result: PublishResult;
-  /** Whether the ledger lists its file, or may. That file must then not be removed. */
+  /** Whether the ledger lists the event's file, or may. The file must then not be removed. */
   readonly isStaged: boolean;
 }
 
@@ -113,7 +115,7 @@ export class EventWriter {
   #isRunning = false;
   #isBusSynced = false;
 
-  /** @param ledger is needed for events that have an `entry` */
+  /** @param ledger required for events that have an `entry` */
   constructor(busPath: string, ledger?: BatchLedger) {
     this.#busPath = busPath;
     this.#ledger = ledger;
@@ -154,7 +156,7 @@ export class EventWriter {
     this.#isRunning = false;
   }
 
-  /** Does step 1 for the events at the front of the queue. */
+  /** Stages the events at the front of the queue (step 1). */
   async #stage(batch: Batch): Promise<StagedWrite[]> {
     const staged: StagedWrite[] = [];
     for (let write; staged.length < MAX_BATCH_SIZE && (write = this.#queue.first) !== undefined;) {
@@ -183,7 +185,7 @@ export class EventWriter {
     return staged;
   }
 
-  /** Does steps 2 and 3. Returns the events that are published. */
+  /** Syncs and renames the staged files (steps 2 and 3). Returns the events that are published. */
   async #rename(batch: Batch, staged: readonly StagedWrite[]): Promise<StoredWrite[]> {
     const syncing = batch.sync();
     const [syncFailure, decisions] = await Promise.all([
@@ -278,7 +280,10 @@ export class EventWriter {
   }
 }
 
-/** A conflict is a stale retry, whose producer has had its result. The chain has the events of other clients, too. */
+/**
+ * Whether an error must fail the later events of a chain. A conflict does not: it is a stale retry, whose producer has
+ * had its result, and the chain has the events of other clients, too.
+ */
 function breaksChain({ isChained }: EventFile, error: unknown): boolean {
   return isChained === true && toErrorCode(error) !== "conflict";
 }
@@ -379,7 +384,8 @@ class Batch {
   /**
    * Closes the files, which unlocks them. To close one in `events/` would cause a second watch event.
    *
-   * @param renews whether to date old files anew. They would count as abandoned, unless the ledger lists them
+   * @param renews whether to update the times of old files, which would otherwise count as abandoned unless the ledger
+   *   lists them
    */
   close(renews: boolean): void {
     this.expireChecks();
@@ -448,7 +454,7 @@ const CHECKS_BEFORE_NODE_FS = 700;
  */
 class FreeNameChecker {
   #existingPath: string | undefined;
-  /** Whether `existsSync` has found that file. */
+  /** Whether `existsSync` has found a file that is known to exist, and so can be trusted. */
   #isExistsSyncReliable = false;
   #checkCount = 0;
   #existsSync: typeof NodeFs.existsSync | undefined;
@@ -462,7 +468,6 @@ class FreeNameChecker {
   /**
    * Whether a path is free, so that a file can be created there. A link without a target may count as free.
    *
-   * @param path the path of the new file
    * @throws {Error} If the directory cannot be read.
    */
   isFree(path: string): boolean {

@@ -66,7 +66,7 @@ export class DirectoryPublisher implements Publisher {
   /**
    * Checks an event, and begins to write it.
    *
-   * @param options Only `sync`, `via` and `headers` apply. The caller has checked the headers.
+   * @param options only `sync`, `via` and `headers` apply; the caller has checked the headers
    */
   protected startPublish(topic: string, payload: Uint8Array | string, options: QueueOptions = {}): Promise<Published> {
     checkTopic(topic);

@@ -161,7 +161,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   /**
    * Opens the database.
    *
-   * @param create whether to create a missing one. Then `work/` must exist
+   * @param create whether to create the database if it is missing; `work/` must then exist
    * @throws {Deno.errors.NotFound} If it is missing.
    */
   static async open(busPath: string, create: boolean): Promise<DirectoryDatabase> {
@@ -205,7 +205,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     }
   }
 
-  /** Whether its file has been removed or replaced. */
+  /** Whether the database's file has been removed or replaced. */
   get isRemoved(): boolean {
     const file = ignoreNotFound(() => Deno.lstatSync(this.#path));
     return file === undefined || !isSameInode(file, this.#file);
@@ -258,7 +258,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
 
 /** A file that reserves disk space for the database. */
 class DiskReserve {
-  /** Whether less than half of it is left. */
+  /** Whether less than half of the reserve is left. */
   isLow = false;
   readonly #busPath: string;
   /** Earliest time of the next refill, on the clock of `performance.now()`. */

@@ -107,7 +107,7 @@ export class DirectoryHost extends TableHost implements GroupHost {
     signal.addEventListener("abort", () => clearInterval(timer));
   }
 
-  /** Any stored event may come again, since the index may be replaced. */
+  /** Returns the events that may come again, which is any stored event, since the index may be replaced. */
   selectRepeatable(_group: GroupCursor, ids: readonly string[]): string[] {
     return ids.filter((id) => isEventName(id) && statEvent(this.name, id) !== undefined);
   }

@@ -29,10 +29,7 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
   #bufferedEvents: BusEvent[] | undefined;
   #bufferedBytes = 0;
 
-  /**
-   * @param prefix the prefix of the bus's subjects
-   * @param onEnd is called once when this subscription has ended
-   */
+  /** @param onEnd called once when this subscription has ended */
   constructor(connection: ServerConnection, prefix: string, onEnd: () => void) {
     super(connection.address, onEnd);
     this.#connection = connection;
@@ -64,7 +61,9 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
     this.#interest.replaceQueueGroup();
   }
 
-  /** The client has subscribed again. Events that were published in between are lost. */
+  /**
+   * Handles a reconnect, after which the client has subscribed again. Events that were published in between are lost.
+   */
   async onReconnect(): Promise<void> {
     await this.#reportGapWhenSubscribed("was away");
   }
@@ -122,9 +121,9 @@ const MAX_SUBSCRIPTIONS = 100_000;
 
 /** The state of a subject that has readers, or recently had some. */
 interface SubjectEntry extends InterestEntry {
-  /** Whether its events come by the queue group. */
+  /** Whether the subject's events come by the queue group. */
   isInQueueGroup: boolean;
-  /** `undefined` if there were too many subscriptions. The subscription to all events then replaces it. */
+  /** The subject's subscription; `undefined` if there were too many, and the subscription to all events replaces it. */
   subscription: Subscription | undefined;
 }
 
@@ -134,11 +133,11 @@ export interface SubjectInterestOptions {
   readonly catchAllSubject: string;
   /** Receives each event once. */
   readonly onMessage: (message: Msg) => void;
-  /** Is called when the server has ended a subscription. */
+  /** Called when the server has ended a subscription. */
   readonly onLost: (error: BusError) => void;
   /** How long to keep a subject without readers, in milliseconds. `@default {10_000}` */
   readonly unusedMs?: number;
-  /** As {@linkcode MAX_SUBSCRIPTIONS}. */
+  /** Maximum number of subscriptions. `@default {MAX_SUBSCRIPTIONS}` */
   readonly maxSubscriptions?: number;
 }
 

@@ -29,7 +29,7 @@ const RECONNECT_DELAY_MS = 5000;
 
 /** A connection to each server of a cluster, called its observer. */
 export class SubscriptionBarrier {
-  /** Resolves when it has connected to the servers that can be reached. */
+  /** Resolves when the barrier has connected to the servers that can be reached. */
   readonly ready: Promise<unknown>;
   readonly #subject = `_INBOX.${createRandomName()}`;
   /** The connections that have received the last probe message. */
@@ -44,7 +44,7 @@ export class SubscriptionBarrier {
   #probeCount = 0;
   #isClosed = false;
 
-  /** @param connectors each connects to one server */
+  /** @param connectors one function for each server, which connects to it */
   constructor(connectors: readonly (() => Promise<ServerConnection>)[]) {
     this.ready = Promise.all(connectors.map((open) => this.#connect(open)));
   }
@@ -52,7 +52,7 @@ export class SubscriptionBarrier {
   /**
    * Waits until the servers know the subscriptions of a connection.
    *
-   * @param connection It must have sent the subscriptions to its server.
+   * @param connection a connection that has already sent its subscriptions to its server
    */
   async waitForPropagation(connection: ServerConnection): Promise<void> {
     const missing = new Set([...this.#responsiveObservers].filter(({ isConnected }) => isConnected));

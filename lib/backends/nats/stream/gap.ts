@@ -12,17 +12,17 @@ import type { Stream, StreamState } from "./stream.ts";
 
 /** Removed events of a stream. */
 export interface RemovedRange {
-  /** The sequence of the event before them; 0 if there is none. */
+  /** The sequence of the event before the range; 0 if there is none. */
   readonly after: number;
-  /** The sequence of the last of them. */
+  /** The sequence of the last removed event. */
   readonly until: number;
-  /** The time of the last of them, or that of the next event. */
+  /** The time of the last removed event, or that of the next event. */
   readonly time: string;
 }
 
 /** A jump in the sequence of the received events: the stream may have removed those between two others. */
 export interface SequenceJump {
-  /** The index of the event after it. */
+  /** The index of the event after the jump. */
   readonly at: number;
   readonly after: number;
   readonly before: number;
@@ -32,7 +32,7 @@ export interface SequenceJump {
  * Inserts one gap for the events that a stream has removed in some jumps. It removes its oldest events. So if there is
  * a gap in any jump, there is one in the first.
  *
- * @param jumps They must be in order.
+ * @param jumps the jumps in sequence order
  * @param state the events that the stream holds, as it reported after the jumps
  */
 export function insertGap(
@@ -74,11 +74,7 @@ export function toPage(
   return { entries, reached: scannedSequence > offset.passed ? { ...offset, passed: scannedSequence } : offset };
 }
 
-/**
- * Returns the error for events that a stream has removed before a subscriber received them.
- *
- * @param removed the events
- */
+/** Returns the error for events that a stream has removed before a subscriber received them. */
 export function createRemovedGap(stream: Stream, { after, until, time }: RemovedRange): GapError {
   return new GapError(stream.connection.address, {
     after: after === 0 ? undefined : formatEventId({ sequence: after, streamId: stream.id }),
@@ -90,7 +86,7 @@ export function createRemovedGap(stream: Stream, { after, until, time }: Removed
  * Returns the error for the id of an event that is not in this stream: it is from another one, or the stream has lost
  * its last events.
  *
- * @param state the events that it holds
+ * @param state the stream's current range of events
  * @param id the event to resume after
  */
 export function createReplacedGap(stream: Stream, { first, firstTime }: StreamState, id: string): GapError {

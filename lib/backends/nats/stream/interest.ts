@@ -21,7 +21,7 @@ export class StreamInterest {
   /** Whether the tail should replace its consumer. */
   hasChanged = false;
   /**
-   * Exists from a lost connection until the next consumer has caught up. That consumer reads the skipped events again,
+   * Set from a lost connection until the next consumer has caught up. That consumer reads the skipped events again,
    * also for filters that have been added since.
    */
   recovery: PromiseWithResolvers<void> | undefined;
@@ -54,7 +54,7 @@ export class StreamInterest {
 
   // The subscribers' side.
 
-  /** Adds a filter. It has to be deleted as often. */
+  /** Adds a filter. A filter that is added several times has to be deleted as often. */
   add(filter: string): void {
     const coarse = toCoarseFilter(filter);
     const count = this.#referenceCounts.get(coarse) ?? 0;
@@ -128,7 +128,10 @@ export class StreamInterest {
     for (const coarse of this.#pending.keys()) if (this.#isDelivered(coarse)) this.#resolvePending(coarse);
   }
 
-  /** A new filter does not wait for a server that is unreachable. It receives all events of the next consumer. */
+  /**
+   * Resolves the waits of all new filters, which must not wait for an unreachable server. They receive all events of
+   * the next consumer.
+   */
   #resolveAllPending(): void {
     this.#confirmedSubjects = undefined;
     for (const coarse of this.#pending.keys()) this.#resolvePending(coarse);

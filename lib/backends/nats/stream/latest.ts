@@ -14,7 +14,10 @@ import type { Stream } from "./stream.ts";
 
 /** The last events. Their topics match the subjects of the filters, which may be more. */
 export interface LatestEvents {
-  /** An event that is published meanwhile is among them, or has a higher sequence than this. */
+  /**
+   * The sequence that bounds the search. An event that is published meanwhile is in the result, or has a higher
+   * sequence.
+   */
   readonly maxSequence: number;
   readonly batches: Iterable<readonly BusEvent[]> | AsyncIterable<readonly BusEvent[]>;
 }

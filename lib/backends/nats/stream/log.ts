@@ -230,7 +230,10 @@ export class NatsLog implements Log<Offset> {
     return last;
   }
 
-  /** A search by time reads all subjects, since NATS takes long to count the events of some. */
+  /**
+   * Replays only the headers of events. A search by time reads all subjects, since NATS takes long to count the events
+   * of some.
+   */
   #replayHeaders(from: ConsumerStart, filters: readonly string[] = [">"]): StreamReplay {
     const { signal } = this.#query;
     return new StreamReplay(this.#stream, this.#stream.toFilterSubjects(filters), from, { headersOnly: true, signal });

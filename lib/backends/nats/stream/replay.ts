@@ -39,13 +39,13 @@ export interface Batch {
 /** A JetStream consumer that delivers events on request. */
 interface PullConsumer {
   readonly name: string;
-  /** Number of events that it had when it was created. */
+  /** Number of events that the consumer had when it was created. */
   readonly pending: number;
-  /** The sequence that it begins after, as far as the server reports it. */
+  /** The sequence that the consumer begins after, as far as the server reports it. */
   readonly start: number;
   /** Whether no events have been requested yet. */
   isNew: boolean;
-  /** Number of events that it has delivered. */
+  /** Number of events that the consumer has delivered. */
   delivered: number;
 }
 
@@ -56,13 +56,13 @@ export class StreamReplay implements Disposable {
   readonly #stream: Stream;
   readonly #subjects: readonly string[];
   readonly #from: ConsumerStart;
-  /** Whether it reads all events after a sequence, so that a missing one has been removed. */
+  /** Whether the replay reads all events after a sequence, so that a missing one has been removed. */
   readonly #reportsGaps: boolean;
   readonly #headersOnly: boolean;
   readonly #signal: AbortSignal | undefined;
   /** The sequence up to which events have been read; 0 if that is not known yet. */
   #lastSequence: number;
-  /** Whether the stream had further events after that one. If none comes, the stream has removed them. */
+  /** Whether the stream had further events after `#lastSequence`. If none comes, the stream has removed them. */
   #hasMore: boolean;
   /** The leader's last sequence when a replay without an end first ran out of events. */
   #head: number | undefined;
@@ -76,7 +76,7 @@ export class StreamReplay implements Disposable {
   #abort: (() => void) | undefined;
 
   /**
-   * Sends no request yet.
+   * Creates the replay, without sending a request yet.
    *
    * @param subjects the subjects of the events
    * @param from the first event to read
@@ -110,7 +110,7 @@ export class StreamReplay implements Disposable {
     }
   }
 
-  /** Does what {@linkcode readBatches} does, for a reader that ignores gaps. */
+  /** Reads events as {@linkcode readBatches} does, for a reader that ignores gaps. */
   async *readEvents(until = Infinity): AsyncGenerator<BusEvent[]> {
     for await (const { arrivals } of this.readBatches(until)) {
       yield arrivals.filter((event) => event instanceof BusEvent);

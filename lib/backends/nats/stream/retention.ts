@@ -31,7 +31,7 @@ const PER_TOPIC_UNSUPPORTED =
 /**
  * Sets the limits that a policy names. The other limits of the stream stay, since its operator may rely on them.
  *
- * @param copies the stream of its retained events
+ * @param copies the side stream of the bus's retained events
  * @throws {BusError} If a stream cannot express the policy.
  */
 export async function limitStream(stream: Stream, options: RetentionOptions, copies?: SideStream): Promise<void> {
@@ -78,7 +78,7 @@ export async function limitStream(stream: Stream, options: RetentionOptions, cop
  * Purges the oldest events, up to the first one that is within all limits. It reads them first, since a purge knows
  * neither ages nor bytes.
  *
- * @param copies the stream of its retained events
+ * @param copies the side stream of the bus's retained events
  * @throws {BusError} If a purge cannot express the options.
  */
 export async function purgeStream(stream: Stream, options: PruneOptions, copies?: SideStream): Promise<Pruned> {

@@ -14,14 +14,14 @@ import { isPermanentError, type Stream, type StreamState } from "./stream.ts";
 /** Where a reader continues. */
 export interface Resumption {
   readonly after: Offset;
-  /** Is set if the stream has lost the reader's offset. */
+  /** The gap, if the stream has lost the reader's offset. */
   readonly gap?: GapError;
 }
 
 /**
  * Checks an offset from before an interruption against the stream as it is now.
  *
- * @param signal ends the retries
+ * @param signal aborts the retries
  */
 export async function findResumption(
   stream: Stream,
@@ -55,7 +55,7 @@ export async function findResumption(
 /**
  * Returns the offset at a sequence. It has no time if the event was removed, or this user may not fetch it.
  *
- * @param signal ends the retries
+ * @param signal aborts the retries
  */
 export async function fetchOffset(stream: Stream, sequence: number, signal: AbortSignal): Promise<Offset> {
   const message = sequence === 0 ? null : await fetchMessage(stream, { seq: sequence }, signal);

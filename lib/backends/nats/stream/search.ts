@@ -22,23 +22,22 @@ import { isStreamNotFound, requestStreamInfo } from "./stream.ts";
 /** Maximum time for an answer of JetStream, in milliseconds. */
 const REQUEST_TIMEOUT_MS = 5000;
 /**
- * The same if the server itself has no JetStream. Another server of its network may have it. If none has, the server
- * reports that at once, unless a client has subscribed to all subjects.
+ * Maximum time for an answer of JetStream if the server itself has none, in milliseconds. Another server of its network
+ * may have it. If none has, the server reports that at once, unless a client has subscribed to all subjects.
  */
 const REMOTE_REQUEST_TIMEOUT_MS = 1000;
 
 /** Why a bus has no stream. */
 export interface NoStream {
-  /** `"taken"` means that streams which the bus cannot use store its subjects. */
+  /** The cause. `"taken"` means that streams which the bus cannot use store its subjects. */
   readonly kind: "unnamed" | "missing" | "taken" | "forbidden" | "disabled";
   /** `REASON; REMEDY`, for an error. */
   readonly explanation: string;
 }
 
 /**
- * Searches the stream of a bus.
+ * Finds the stream that stores the subjects of a prefix.
  *
- * @param prefix the prefix of the bus's subjects
  * @returns the name of the stream, or why there is none
  * @throws {BusError} If the server has JetStream, but cannot answer now. A publisher must not mistake that for a bus
  * without acknowledgements.

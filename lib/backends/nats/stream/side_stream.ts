@@ -23,7 +23,7 @@ export interface OpenSideStream {
 
 /** The second stream of a bus. */
 export class SideStream {
-  /** The prefix of its subjects. No bus has such a prefix. */
+  /** The prefix of the side stream's subjects. No bus has such a prefix. */
   readonly prefix: string;
   readonly #busStream: Stream;
   readonly #name: string;
@@ -35,7 +35,7 @@ export class SideStream {
   readonly #opening = new Map<boolean, Promise<OpenSideStream | undefined>>();
 
   /**
-   * @param purpose the last word of its name
+   * @param purpose the last word of the side stream's name
    * @param config the options of a new stream
    */
   constructor(busStream: Stream, purpose: string, config: Partial<StreamConfig> = { max_msgs_per_subject: 1 }) {
@@ -48,8 +48,7 @@ export class SideStream {
   /**
    * Opens the stream.
    *
-   * @param create whether to create it if it is missing
-   * @returns `undefined` if it is missing
+   * @returns `undefined` if the stream is missing and is not to be created
    * @throws {BusError} If the server refuses it.
    */
   open(create: true): Promise<OpenSideStream>;

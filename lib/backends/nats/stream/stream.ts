@@ -35,7 +35,7 @@ import { coversSubject, filtersToSubjects, subjectToTopic } from "../subject.ts"
 
 /** The name of a stream, and whether to create it. */
 export interface StreamOptions {
-  /** Its name. */
+  /** Name of the stream. */
   readonly name: string;
   /** Whether to create the stream if it is missing. */
   readonly create: boolean;
@@ -51,21 +51,21 @@ export interface PublishPolicy {
   readonly isAtomic: boolean;
   /** Maximum size of a message with its headers, in bytes. */
   readonly maxMessageBytes: number;
-  /** Whether it refuses new events at its limits, instead of removing old ones. */
+  /** Whether the stream refuses new events at its limits, instead of removing old ones. */
   readonly refusesWhenFull: boolean;
 }
 
 /** The events that a stream holds. */
 export interface StreamState {
-  /** The sequence of its first event. If the stream is empty, it is one more than `last`. */
+  /** The sequence of the stream's first event. If the stream is empty, it is one more than `last`. */
   readonly first: number;
   /** When the first event was stored; if the stream is empty, when the last one was. */
   readonly firstTime: string;
-  /** The sequence of its last event; 0 if there never was one. */
+  /** The sequence of the stream's last event; 0 if there never was one. */
   readonly last: number;
   /** When the last event was stored. */
   readonly lastTime: string;
-  /** The offset after that event. */
+  /** The offset after the last event. */
   readonly head: Offset;
 }
 
@@ -99,7 +99,7 @@ export const CONSUMER_NOT_FOUND = 10_014;
 
 /** A stream on one connection. */
 export class Stream {
-  /** Its name. */
+  /** Name of the stream. */
   readonly name: string;
   /** The connection to the server. */
   readonly connection: ServerConnection;
@@ -209,7 +209,7 @@ export class Stream {
     }
   }
 
-  /** Whether several nodes store it. A consumer may then run on one that lags behind the leader. */
+  /** Whether several nodes store the stream. A consumer may then run on one that lags behind the leader. */
   get isReplicated(): boolean {
     return this.#isReplicated;
   }
@@ -269,8 +269,8 @@ export class Stream {
    * Returns the options of all consumers except those of work groups. They deliver each event once, in order, and do
    * not use the server's disk.
    *
-   * @param start where they begin
-   * @param subjects the subjects of the events; none stands for all events of the stream
+   * @param start where the consumer starts
+   * @param subjects the subjects of the events; an empty list selects all events of the stream
    */
   createConsumerConfig(start: ConsumerStart, subjects: readonly string[]): Partial<ConsumerConfig> {
     return {
@@ -291,7 +291,6 @@ export class Stream {
   /**
    * Sends a request, and retries it while the server is unreachable or not ready.
    *
-   * @param shouldRetry whether to retry
    * @throws {BusError} If the server refuses the request, or the caller stops the retries.
    */
   async requestWithRetry<Result>(request: () => Promise<Result>, shouldRetry: () => boolean): Promise<Result> {

@@ -23,8 +23,9 @@ import type { Stream } from "./stream.ts";
 const HEARTBEAT_INTERVAL_MS = 2000;
 
 /**
- * The same for changing filters, and the minimum that a server accepts. Only heartbeats move the tail past unwanted
- * events. A replay that is ahead waits for that, and a consumer with a new subject reads its events from there.
+ * The heartbeat interval of a consumer with changing filters, in milliseconds: the minimum that a server accepts. Only
+ * heartbeats move the tail past unwanted events. A replay that is ahead waits for that, and a consumer with a new
+ * subject reads its events from there.
  */
 const SELECTION_HEARTBEAT_INTERVAL_MS = 100;
 
@@ -38,7 +39,7 @@ const MAX_SKIPPED_EVENTS = 1000;
  * Follows a stream until the signal is aborted. After a reconnect, a lost message or a change of the filters, a new
  * consumer continues.
  *
- * @param filters fixed filters, or changing ones
+ * @param filters a fixed list of filters, or an interest that changes
  * @throws {BusError} If the stream is removed or replaced, or the server refuses a request.
  */
 export async function followStream(
@@ -107,13 +108,13 @@ async function findStart(stream: Stream, offset: Offset | undefined, signal: Abo
   return { after, gaps: insertGap(stream, [], [{ at: 0, after: after.passed, before: Infinity }], state) };
 }
 
-/** A consumer has ended, and another one can continue. */
+/** The error for a consumer that has ended. Another consumer can continue. */
 class ConsumerLostError extends Error {}
 
 /** The messages that a consumer has received. */
 interface ReceivedBatch {
   readonly events: BusEvent[];
-  /** The positions among them where the stream may have removed events. */
+  /** The positions among the events where the stream may have removed some. */
   readonly jumps: SequenceJump[];
   /** The sequence up to which the server has searched. */
   scannedSequence: number;
@@ -126,15 +127,15 @@ class PushConsumer implements ConnectionListener, Disposable {
   readonly #signal: AbortSignal;
   readonly #name = `ollie-${crypto.randomUUID()}`;
   readonly #inbox: Subscription;
-  /** The server's flow control bounds them, since it is answered only when they are read. */
+  /** The unread messages. The server's flow control bounds them, since it is answered only when they are read. */
   #messages: Msg[] = [];
   #waiter: { receive?(): void; reject(error: Error): void } | undefined;
   #failure: Error | undefined;
-  /** Number of events that it has delivered. */
+  /** Number of events that the consumer has delivered. */
   #deliveredCount = 0;
-  /** Number of events that the stream had for it when it was created. */
+  /** Number of events that the stream had for the consumer when that was created. */
   #initialBacklog = 0;
-  /** Whether the server had further events for it after the last one. */
+  /** Whether the server had further events for the consumer after the last one. */
   #hasPending = false;
   #hasRecentMessage = true;
   #heartbeatTimer: ReturnType<typeof setInterval> | undefined;
@@ -162,7 +163,7 @@ class PushConsumer implements ConnectionListener, Disposable {
     signal.addEventListener("abort", this.#end);
   }
 
-  /** Creates it on the server. */
+  /** Creates the consumer on the server. */
   async create(after: number, heartbeatMs: number): Promise<void> {
     const stream = this.#stream;
     const { num_pending, delivered } = await stream.manager.consumers.add(stream.name, {
@@ -194,7 +195,7 @@ class PushConsumer implements ConnectionListener, Disposable {
     });
   }
 
-  /** Whether it has yet to deliver events that were stored before it was created. */
+  /** Whether the consumer has yet to deliver events that were stored before it was created. */
   get isCatchingUp(): boolean {
     return this.#deliveredCount < this.#initialBacklog;
   }
@@ -202,7 +203,7 @@ class PushConsumer implements ConnectionListener, Disposable {
   /**
    * Waits for the entries after an offset.
    *
-   * @param interest drops the events of its new subjects
+   * @param interest the interest whose newly added subjects are left out of the page
    */
   async readPage(offset: Offset, interest?: StreamInterest): Promise<Page<Offset>> {
     const stream = this.#stream;
@@ -285,7 +286,7 @@ class PushConsumer implements ConnectionListener, Disposable {
     }
   }
 
-  /** The server may have restarted, and messages may be lost. */
+  /** Handles a reconnect. The server may have restarted, and messages may be lost. */
   onReconnect(): void {
     this.#end();
   }

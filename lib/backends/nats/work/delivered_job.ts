@@ -29,7 +29,7 @@ export interface GroupContext {
 export interface Delivery {
   /** The event. */
   readonly event: BusEvent;
-  /** Its number in the stream. */
+  /** The event's sequence in the stream. */
   readonly sequence: number;
   /** The subject for the answer to the delivery. */
   readonly subject: string;
@@ -44,7 +44,7 @@ export interface Delivery {
 /** The parts of a worker that its jobs need. */
 export interface WorkerState {
   readonly options: WorkOptions;
-  /** The jobs that it is handling. */
+  /** The jobs that the worker is handling. */
   readonly activeJobs: Set<DeliveredJob>;
 }
 
@@ -54,7 +54,7 @@ export class DeliveredJob implements JobOwner {
   readonly attempt: number;
   readonly #lossController = new AbortController();
   readonly signal = this.#lossController.signal;
-  /** When the worker received it, in milliseconds since 1970. */
+  /** When the worker received the job, in milliseconds since 1970. */
   readonly #receivedAt = Date.now();
   readonly #delivery: Delivery;
   readonly #job: AttemptedJob;
@@ -85,7 +85,7 @@ export class DeliveredJob implements JobOwner {
     return { ...job, state: "running", worker: this.#worker.options.worker, since: formatEpochMs(this.#receivedAt) };
   }
 
-  /** Whether the worker must have begun to stop it by a time, in milliseconds since 1970. */
+  /** Whether the worker must have begun to stop the job by a time, in milliseconds since 1970. */
   mustStopBy(time: number): boolean {
     return time + (this.#worker.options.graceMs ?? 0) >= this.#ackDeadline;
   }
@@ -123,7 +123,7 @@ export class DeliveredJob implements JobOwner {
   /**
    * Takes the job from the worker, and requeues it unless the worker is answering it. Resolves even if that fails.
    *
-   * @param delayMs time until another worker may have it, in milliseconds
+   * @param delayMs milliseconds until another worker may receive the job
    */
   async release(delayMs?: number): Promise<void> {
     const answering = this.#answering ?? this.answer({ type: "release", delayMs });
@@ -177,7 +177,7 @@ export class DeliveredJob implements JobOwner {
 /**
  * Formats a negative acknowledgement, which requests redelivery.
  *
- * @param delayMs time until a worker may have it again, in milliseconds
+ * @param delayMs milliseconds until a worker may receive the job again
  */
 export function formatNak(delayMs: number): string {
   return delayMs > 0 ? `-NAK ${JSON.stringify({ delay: Math.round(delayMs * 1e6) })}` : "-NAK";

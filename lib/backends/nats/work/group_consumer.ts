@@ -75,8 +75,7 @@ export class GroupConsumer {
   /**
    * Returns the group of a consumer.
    *
-   * @param info the consumer
-   * @returns `undefined` if it is not a work group of this bus
+   * @returns `undefined` if the consumer is not a work group of this bus
    */
   static from(stream: Stream, info: ConsumerInfo): GroupConsumer | undefined {
     const [, prefix, filters] = DESCRIPTION_PATTERN.exec(info.config.description ?? "") ?? [];
@@ -96,7 +95,8 @@ export class GroupConsumer {
   /**
    * Finds a group, or creates it.
    *
-   * @param filters its events; `undefined` stands for those that it has, and for all events if it is new
+   * @param filters the group's events; `undefined` keeps the filters of an existing group, and selects all events for a
+   *   new one
    * @param options the events that a new group begins with, and the worker's time to stop
    * @throws {BusError} If the group has other filters, or JetStream refuses it.
    */
@@ -184,7 +184,6 @@ export class GroupConsumer {
    *
    * @param subject the reply subject of the delivery
    * @param job the number of the event in the stream, and when it was delivered, in milliseconds since 1970
-   * @param shouldRetry whether to send it again
    * @throws {BusError} If the server has not confirmed it.
    */
   async acknowledge(

@@ -27,19 +27,19 @@ const COUNT_SUBJECT_SUFFIX = "count.unhandled";
 
 /** A job that workers have tried. */
 export interface JobRecord {
-  /** Id of its event. */
+  /** Id of the job's event. */
   readonly id: string;
-  /** Time of its event. */
+  /** Time of the job's event. */
   readonly time: string;
-  /** Topic of its event. */
+  /** Topic of the job's event. */
   readonly topic: string;
-  /** Its state once the last attempt had ended. */
+  /** The job's state after the last attempt. */
   readonly state: Exclude<OpenJobState, "running">;
   /** Number of deliveries so far. Further ones without a record are attempts whose workers vanished. */
   readonly deliveries: number;
   /** Number of attempts that have failed. */
   readonly failures: number;
-  /** Why the last one has failed. */
+  /** Why the last attempt has failed. */
   readonly reason?: string;
   /** When the record was made, in milliseconds since 1970. */
   readonly since: number;
@@ -59,7 +59,7 @@ export interface RecordedLease {
   readonly options: Pick<WorkOptions, "retries" | "backoffMs" | "graceMs" | "worker" | "address">;
   /** Why the attempt before this one has failed. */
   readonly lastReason?: string;
-  /** Whether its holder has answered `done`. JetStream may not have the acknowledgement yet. */
+  /** Whether the holder of the lease has answered `done`. JetStream may not have the acknowledgement yet. */
   readonly isDone?: boolean;
 }
 
@@ -190,7 +190,10 @@ export class JobRecords {
       : (await readCount(records.stream, this.#formatSubject(group, COUNT_SUBJECT_SUFFIX))).count;
   }
 
-  /** Adds to that number. A wrong count hinders no worker, so after a failure, the next call adds these, too. */
+  /**
+   * Adds to a group's count of unhandled deliveries. A wrong count hinders no worker, so after a failure, the next call
+   * adds these, too.
+   */
   async addUnhandledDeliveries(group: string, deliveries: number): Promise<void> {
     const add = (count: number) => this.#pendingCounts.set(group, (this.#pendingCounts.get(group) ?? 0) + count);
     add(deliveries);

@@ -205,11 +205,7 @@ export class NatsGroups implements WorkGroups {
   }
 }
 
-/**
- * Returns the error for an action that needs finished jobs.
- *
- * @param action a verb and its object
- */
+/** Returns the error for an action that needs finished jobs. */
 function createNoHistoryError(action: string): BusError {
   return new BusError(
     "unsupported",

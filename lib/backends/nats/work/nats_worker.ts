@@ -35,7 +35,7 @@ const HEARTBEAT_INTERVAL_MS = 5000;
 /**
  * Adds a worker to a group.
  *
- * @param onLeft is called when the worker has left
+ * @param onLeft called when the worker has left its group
  * @throws {BusError} If NATS cannot honour an option.
  */
 export function startNatsWorker(connect: () => Promise<GroupSource>, request: WorkRequest, onLeft: () => void): Jobs {
@@ -110,7 +110,9 @@ interface PullRequest {
 class NatsWorker implements ConnectionListener, WorkerState {
   readonly options: WorkOptions;
   readonly activeJobs = new Set<DeliveredJob>();
-  /** When it last ran its timer, in milliseconds since 1970. The server has sent each new delivery after that. */
+  /**
+   * When the worker last ran its timer, in milliseconds since 1970. The server has sent each new delivery after that.
+   */
   #lastRenewalAt = Date.now();
   /** Notified when the worker may need another request. */
   readonly wakeup = new Wakeup();

@@ -37,7 +37,7 @@ export class ChannelReader extends LiveSource {
 
   /**
    * @param server the server, for this reader alone
-   * @param onEnd is called once when it has ended
+   * @param onEnd called once when the reader has ended
    * @param unusedMs how long to receive a channel after its last subscription has ended, in milliseconds
    */
   constructor(server: RedisServer, onEnd: () => void, unusedMs?: number) {
@@ -137,7 +137,7 @@ function findChannelProblem(name: Uint8Array, topic: string): string | undefined
   return topicToChannel(topic) === channel ? undefined : "no topic has this channel";
 }
 
-/** The first character of a name shows its kind: `key:*` is a pattern, but also the channel of the id `*`. */
+/** The tags that begin a name and show its kind, since `key:*` is a pattern, but also the channel of the id `*`. */
 const CHANNEL_TAG = "c";
 const PATTERN_TAG = "p";
 
@@ -173,10 +173,7 @@ class ChannelInterest extends Interest<ChannelEntry> {
   /** The names whose subscriptions the server has yet to confirm. */
   readonly #unconfirmed = new Set<string>();
 
-  /**
-   * @param address the address of the bus, for messages
-   * @param unusedMs how long to keep a channel without readers, in milliseconds
-   */
+  /** @param unusedMs how long to keep a channel without readers, in milliseconds */
   constructor(address: string, receive: Receiver, unusedMs?: number) {
     super(unusedMs);
     this.#address = address;
@@ -253,7 +250,7 @@ class ChannelInterest extends Interest<ChannelEntry> {
     }
   }
 
-  /** Subscribes. An error about missing rights names them. */
+  /** Subscribes to a channel or a pattern. An error about missing rights names them. */
   async #sendSubscribe(connection: RedisConnection, name: string): Promise<void> {
     const method = name.startsWith(CHANNEL_TAG) ? "subscribe" : "pSubscribe";
     const listener = (message: Uint8Array, channel: Uint8Array) => this.#receive(name, channel, message);

@@ -28,11 +28,11 @@ export function encodeOptionalFields({ headers, via, time }: PublishOptions): st
 
 /** An entry of a stream. */
 export interface StreamEntry {
-  /** Its id. */
+  /** The entry's id. */
   readonly offset: string;
   /** The event; `undefined` if the entry has no topic, so that it is not an event. */
   readonly content: BusEvent | undefined;
-  /** Size of its fields in bytes, without their names. */
+  /** Size of the entry's fields in bytes, without their names. */
   readonly bytes: number;
 }
 
@@ -121,7 +121,7 @@ function equalsBytes(bytes: Uint8Array, reply: Reply): boolean {
   return true;
 }
 
-/** Returns `undefined` for invalid headers, which other programs may write. */
+/** Parses the field `headers`. Returns `undefined` for invalid headers, which other programs may write. */
 function parseHeaders(text: string): EventHeaders | undefined {
   const headers: unknown = tryOrUndefined(() => JSON.parse(text));
   return isHeaders(headers) ? headers : undefined;

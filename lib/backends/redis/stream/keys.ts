@@ -19,7 +19,6 @@ export class StreamKeys {
   /** A key that never exists, for checking that the server accepts writes. */
   readonly probe: string;
 
-  /** @param stream the key of the stream */
   constructor(stream: string) {
     this.stream = stream;
     this.latest = `{${stream}}:latest`;

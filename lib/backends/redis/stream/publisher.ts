@@ -39,15 +39,15 @@ const BATCH_TTL_SECONDS = 300;
 /** Time for which the server remembers an event of a producer, in seconds. It has no limit on their number. */
 const PRODUCER_TTL_SECONDS = 3600;
 
-/** Begins the id of the event whose topic and deduplication id a new one repeats. */
+/** The prefix of a result that is the id of an earlier event with the same topic and deduplication id. */
 const DUPLICATE_MARK = "=";
 
-/** Begins the id of a stored event that the user may not publish on its channel. */
+/** The prefix of a result that is the id of a stored event which the user may not publish on its channel. */
 const CHANNEL_DENIED_MARK = "!";
 
 /**
- * Keys: the stream, the publisher's last batch, the last event of each topic, and the retained events.
- * In the third key, the field without a name counts the events.
+ * The script that publishes a batch. Keys: the stream, the publisher's last batch, the last event of each topic, and
+ * the retained events. In the third key, the field without a name counts the events.
  *
  * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if events go to channels, too. Then
  * for each event: topic, payload, the name of its key and its window in seconds, the name of its producer's slot and its
@@ -127,7 +127,7 @@ export class RedisPublisher {
   readonly #server: RedisServer;
   readonly #keys: StreamKeys;
   readonly #options: PublisherOptions;
-  /** Remembers the last batch of this publisher. */
+  /** The key under which the server remembers the last batch of this publisher. */
   readonly #batchKey: string;
   readonly unacknowledged: UnacknowledgedEvents;
   /** The events that have yet to be sent. */
@@ -158,7 +158,7 @@ export class RedisPublisher {
    * Publishes one event.
    *
    * @param topic a valid topic
-   * @param options Headers and times have the same form as in events.
+   * @param options the event's options; headers and times have the same form as in events
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
   publish(topic: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {

@@ -13,8 +13,8 @@ import { BEFORE_FIRST, decrementId, idToTime, isAfterId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 
 /**
- * Returns nothing if the entry with the given id exists. Otherwise, returns the ids of three entries: the last that
- * there ever was, the newest that `XDEL` has removed, and the first that exists.
+ * A script that returns nothing if the entry with the given id exists. Otherwise, returns the ids of three entries: the
+ * last that there ever was, the newest that `XDEL` has removed, and the first that exists.
  */
 const PROBE_SCRIPT = `
 if ARGV[1] ~= '' and redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1])[1] then return {} end
@@ -25,7 +25,7 @@ for at = 1, #info, 2 do found[info[at]] = info[at + 1] end
 local first = found['first-entry']
 return {found['last-generated-id'], found['max-deleted-entry-id'], first and first[1] or ''}`;
 
-/** Returns the first of some ids whose entry exists; an empty text if there is none. */
+/** A script that returns the first of some ids whose entry exists; an empty text if there is none. */
 const FIRST_EXISTING_SCRIPT = `
 for _, id in ipairs(ARGV) do
   if redis.call('XRANGE', KEYS[1], id, id)[1] then return id end
@@ -76,7 +76,7 @@ export class StreamReader {
   /** The ids of the last entries that were read, the oldest first. The very first id is the position before them. */
   #recentIds: string[] = [];
 
-  /** @param signal ends the retries */
+  /** @param signal aborts the retries */
   constructor(server: RedisServer, { stream }: Pick<StreamKeys, "stream">, signal: AbortSignal) {
     this.#server = server;
     this.#key = stream;
@@ -135,9 +135,8 @@ export class StreamReader {
   /**
    * Reads entries backwards.
    *
-   * @param before the entry after them; `undefined` for the end of the stream
-   * @param maxCount maximum number of entries
-   * @returns the newest one first
+   * @param before the id of the entry to read before; `undefined` for the end of the stream
+   * @returns the entries, newest first
    */
   async readBackwards(before: string | undefined, maxCount: number): Promise<readonly StreamEntry[]> {
     // Redis refuses a range that ends before the lowest id.

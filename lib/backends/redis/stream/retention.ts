@@ -12,13 +12,13 @@ import { parseDuration } from "../../../platform/time/duration.ts";
 import type { RedisConnection } from "../redis_server.ts";
 import type { StreamKeys } from "./keys.ts";
 
-/** Old events are removed after this number of published ones, or after this time in milliseconds if that is sooner. */
+/** Number of published events, and time in milliseconds, after which old events are removed, whichever comes first. */
 const TRIM_INTERVAL_EVENTS = 100;
 const TRIM_INTERVAL_MS = 1000;
 
 /**
- * Keys: the stream, and the last event of each topic. Arguments: the number of events to keep, or else their age in
- * milliseconds.
+ * The script that removes old events. Keys: the stream, and the last event of each topic. Arguments: the number of
+ * events to keep, or else their age in milliseconds.
  *
  * Each run samples a few topics, and removes those without events from the hash.
  */
@@ -69,9 +69,8 @@ export class Retention {
   }
 
   /**
-   * Records that events have been published, and removes old ones if it is time.
+   * Counts published events, and removes old ones if a removal is due.
    *
-   * @param published number of events
    * @param connection the connection on which they have been published
    */
   recordPublished(published: number, connection: RedisConnection): void {

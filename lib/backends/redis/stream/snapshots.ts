@@ -34,7 +34,9 @@ local function retain(hash, id, fields)
   end
 end`;
 
-/** Key: the hash. Arguments: topics. Returns their entries, as `XRANGE` does. */
+/**
+ * A script that returns the retained entries of some topics, as `XRANGE` does. Key: the hash. Arguments: the topics.
+ */
 const READ_RETAINED_SCRIPT = `
 local entries = {}
 for _, packed in ipairs(redis.call('HMGET', KEYS[1], unpack(ARGV))) do
@@ -42,7 +44,7 @@ for _, packed in ipairs(redis.call('HMGET', KEYS[1], unpack(ARGV))) do
 end
 return entries`;
 
-/** Returns whether the hash has counted each event of the stream. */
+/** A script that returns whether the hash has counted each event of the stream. */
 const IS_HASH_COMPLETE_SCRIPT = `
 if redis.call('EXISTS', KEYS[1]) == 0 then return 1 end
 local info = redis.call('XINFO', 'STREAM', KEYS[1])

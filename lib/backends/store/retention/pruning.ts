@@ -41,7 +41,7 @@ export interface PruneProgress {
   readonly phase: "looking" | "removing";
   /** Number of events or files that this phase has handled. */
   readonly done: number;
-  /** Their total in this phase, if known. */
+  /** Total number of events or files in this phase, if known. */
   readonly total: number | undefined;
 }
 
@@ -49,7 +49,7 @@ export interface PruneProgress {
 export interface Pruned {
   /** Number of events. */
   readonly events: number;
-  /** Their bytes, as `maxBytes` counts them. */
+  /** Bytes of the events, as `maxBytes` counts them. */
   readonly bytes: number;
   /** Number of files in a directory's `tmp/` that killed writers have left. */
   readonly orphans: number;
@@ -74,9 +74,9 @@ export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
 /** The counts of one rule in a run. With limits per topic, those of the topic that was furthest above them. */
 export interface RuleRun {
   readonly rule: Rule;
-  /** Number of its events before the run, without those dated in the future. */
+  /** Number of the rule's events before the run, without those dated in the future. */
   readonly total: number;
-  /** Number of these that are left. */
+  /** Number of the events in `total` that are left. */
   readonly remaining: number;
 }
 

@@ -40,10 +40,12 @@ const FULL_RUN_EVENTS = 256;
 const BEHIND_FACTOR = 3;
 const BEHIND_EVENTS = 1000;
 
-/** It is also behind while a run has taken this long, in milliseconds. */
+/** Duration of a run from which retention counts as behind, in milliseconds. */
 const BEHIND_RUN_MS = 30_000;
 
-/** Time for which it then counts as behind, so that a scrape sees it, and between two warnings, in milliseconds. */
+/**
+ * Time for which retention stays marked as behind, so that a scrape sees it, and between two warnings, in milliseconds.
+ */
 const BEHIND_REPORT_MS = 60_000;
 
 /** Time between two removals of expired events, in milliseconds. */
@@ -76,7 +78,7 @@ export interface Retention extends AsyncDisposable {
    * Keeps the events that a reader has yet to receive, whatever the limits. A hub that has this object as its option
    * `retention` adds itself. Add no reader that can stall.
    *
-   * @param getPosition returns the position of its subscription to all events
+   * @param getPosition returns the position of the reader's subscription to all events
    * @returns an object whose disposal removes the reader
    */
   addReader(getPosition: () => Position | undefined): Disposable;
@@ -107,11 +109,11 @@ export class RetentionLoop implements Retention {
   /** When each task may run next, on the clock of `performance.now()`. */
   readonly #nextRunAt = { orphans: 0, behindWarning: 0 };
   #lastRun: PruneRun & { readonly startedAt: number } | undefined;
-  /** Time from the end of that run to the next one, in milliseconds. */
+  /** Time from the end of the last run to the next one, in milliseconds. */
   #delayMs = 0;
-  /** The version of the bus before that run. */
+  /** The version of the bus before the last run. */
   #versionAtLastRun: number | undefined;
-  /** When it was last behind, on the clock of `performance.now()`. */
+  /** When retention was last behind, on the clock of `performance.now()`. */
   #behindAt = -Infinity;
   /** The last message in the log, which is not repeated. */
   #warning: string | undefined;

@@ -35,7 +35,7 @@ export interface PruneLimits {
 
 /** Limits for some topics. They count only the events to which the rule applies. Without a limit, these all stay. */
 export interface PruneRule extends PruneLimits {
-  /** One filter or several. `@default {">"}` */
+  /** The topics of the rule: one filter or several. `@default {">"}` */
   readonly filter?: string | readonly string[];
 }
 
@@ -94,9 +94,9 @@ export function listRules(policy: PrunePolicy): Rule[] {
 
 /** Events that share `keep` and `maxBytes`: those of a rule, or those of one topic. */
 export interface Quota {
-  /** Its stored events when the run began. */
+  /** The quota's stored events when the run began. */
   readonly stored: Counts;
-  /** Its stored events when the run began, without those dated in the future. */
+  /** The quota's stored events when the run began, without those dated in the future. */
   readonly present: Counts;
   /** The key of the last event in `present` that exceeds a limit. */
   lastKey: string;
@@ -104,7 +104,7 @@ export interface Quota {
   lastSeq: number;
   /** The bytes by which the events that go last exceed the limit by themselves. */
   excessBytes: number;
-  /** Number of its events that the run has removed. */
+  /** Number of the quota's events that the run has removed. */
   removed: number;
 }
 
@@ -113,19 +113,22 @@ export class RuleEvents {
   /** The quota of the rule, under the key 0. With limits per topic, that of each topic above them, by its id. */
   readonly quotas = new Map<number, Quota>();
   readonly rule: Rule;
-  /** Whether it applies to all topics. */
+  /** Whether the rule applies to all topics. */
   readonly appliesToAll: boolean;
   /** The key after which events are dated in the future. */
   readonly futureKey: string;
   readonly #earlierFilters: readonly string[];
   readonly #table: EventTable;
   readonly #end: ReturnType<EventTable["readEnd"]>;
-  /** The ids of its topics; `undefined` for all. */
+  /** The ids of the rule's topics; `undefined` for all. */
   #topics: Set<number> | undefined;
-  /** With `keepLatest`, the number of the last event of each of its topics. */
+  /** With `keepLatest`, the number of the last event of each of the rule's topics. */
   readonly #latest = new Set<number>();
 
-  /** @param earlierRules the rules before it. Make the object in a snapshot, and call {@linkcode count} there. */
+  /**
+   * @param earlierRules the rules that precede this one. Create the object in a snapshot, and call {@linkcode count}
+   *   there
+   */
   constructor(table: EventTable, rule: Rule, earlierRules: readonly Rule[]) {
     this.rule = rule;
     this.#table = table;
@@ -136,7 +139,7 @@ export class RuleEvents {
     this.appliesToAll = earlierRules.length === 0 && rule.filters.includes(">");
   }
 
-  /** Finds its topics and quotas, in short steps. */
+  /** Finds the rule's topics and quotas, in short steps. */
   *count(): Generator<undefined, void> {
     const { appliesToAll, rule: { filters, olderThanMs, isPerTopic, keepLatest } } = this;
     const latest = keepLatest ? yield* this.#table.findLatest(filters, this.#end.upTo) : [];
@@ -182,7 +185,7 @@ export class RuleEvents {
    * Yields events in pages.
    *
    * @param after a key to read by date, or a number to read in order of arrival
-   * @param isNeeded is asked before each page whether to read on in a quota. Without it, all events are read
+   * @param isNeeded called before each page, to decide whether to continue in a quota. Without it, all events are read
    */
   *read(after: string | number, isNeeded?: (quota: Quota) => boolean): Generator<Row[]> {
     if (typeof after === "string" && after > this.#end.maxKey) return;

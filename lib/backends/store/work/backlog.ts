@@ -15,7 +15,7 @@ import type { WorkOrder } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_host.ts";
 
-/** Begins the lane of an id. No encoded topic has a slash, so an id never shares the lane of a topic. */
+/** The prefix of the lane of an id. No encoded topic has a slash, so an id never shares the lane of a topic. */
 const ID_LANE_PREFIX = "/";
 
 /** A group, with its rule for lanes. */

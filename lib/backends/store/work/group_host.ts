@@ -10,7 +10,7 @@ import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 
 /** The database of the groups. */
 export interface GroupDatabase {
-  /** For queries, and for changes while their transaction runs. */
+  /** The connection for queries, and for changes while their transaction runs. */
   readonly sql: Sqlite;
   /** Whether the space reserved for the groups on a full disk is nearly used up. They then discard their history. */
   readonly isLowOnSpace: boolean;
@@ -28,11 +28,11 @@ export interface GroupCursor {
 
 /** An event that may become a job. */
 export interface BacklogEvent extends EventHead {
-  /** The size of its payload, if the host knows it. */
+  /** The size of the event's payload, if the host knows it. */
   readonly bytes?: number;
-  /** When it expires, in milliseconds since 1970. */
+  /** When the event expires, in milliseconds since 1970. */
   readonly expires?: number | null;
-  /** `undefined` stands for 0. */
+  /** The priority of the event's job; `undefined` stands for 0. */
   readonly priority?: number;
 }
 
@@ -41,17 +41,19 @@ export interface EventPage {
   readonly events: readonly BacklogEvent[];
   /** The events that were removed before they became jobs. */
   readonly removed: readonly EventHead[];
-  /** The position after both. */
+  /** The position after the page's events, including the removed ones. */
   readonly position: string;
-  /** Whether no event followed when it was read. */
+  /** Whether no event followed when the page was read. */
   readonly isLast: boolean;
 }
 
 /** A look ahead in the backlog of a group. Its page may also have other events than those that it asks for. */
 export interface Search {
-  /** The position of its last page. It begins there, or at the group's position if that is later. */
+  /**
+   * The position after the search's last page. The search continues there, or at the group's position if that is later.
+   */
   readonly after: string | undefined;
-  /** Asks for the events with a higher priority. */
+  /** Selects the events with a priority above this. */
   readonly floor?: number;
   /** Asks for the events of one topic. */
   readonly topic?: string;
@@ -61,9 +63,9 @@ export interface Search {
 
 /** Receives notifications for the workers of one group. */
 export interface GroupListener {
-  /** There may be new events. */
+  /** Called when there may be new events. */
   onEvents(): void;
-  /** The group has failed permanently. */
+  /** Called when the group has failed permanently. */
   onError(error: unknown): void;
 }
 
@@ -78,7 +80,7 @@ export interface ProcessLock extends Disposable {
 export interface GroupHost {
   /** Names the bus in messages. */
   readonly name: string;
-  /** Returns the reason of an error of its files, with a remedy if there is one. */
+  /** Returns the reason of an error of the host's files, with a remedy if there is one. */
   describeError?(error: unknown): string;
   /** Opens the database, or returns the one that is open. Returns `undefined` if there is none. */
   open(): Promise<GroupDatabase | undefined>;
@@ -95,7 +97,7 @@ export interface GroupHost {
   readNextPage(group: GroupCursor, search?: Search): EventPage | undefined;
   /** Returns the events that a later page of a group may have, among those whose jobs it forgets. */
   selectRepeatable(group: GroupCursor, ids: readonly string[]): string[];
-  /** Is called when a group no longer needs an event. Without an id, the group has been deleted. */
+  /** Called when a group no longer needs an event. Without an id, the group has been deleted. */
   release?(group: string, id?: string): void;
   /** Returns an event, if it is stored and comes after the position of a group. */
   findBacklogEvent(group: GroupCursor, id: string): BacklogEvent | undefined;

@@ -20,7 +20,7 @@ const clients = new WeakMap<GroupDatabase, JobClient>();
 
 /** The groups of one bus. */
 export class JobClient {
-  /** For queries. */
+  /** The connection for queries. */
   readonly sql: Sqlite;
   readonly #retrier: WriteRetrier;
   readonly #host: GroupHost;

@@ -143,11 +143,11 @@ export interface Group extends GroupCursor {
   readonly order: WorkOrder;
   readonly settings: GroupSettings;
   readonly paused: boolean;
-  /** Number of the done jobs that it has forgotten. */
+  /** Number of the done jobs that the group has forgotten. */
   readonly done: number;
   /** Number of the jobs that have ended as expired. */
   readonly expired: number;
-  /** About the latest time at which it has changed. */
+  /** The approximate time of the group's last change. */
   readonly clock: number;
 }
 
@@ -185,9 +185,9 @@ export interface JobRow extends EventHead {
   readonly attempts: number;
   readonly failures: number;
   readonly reason: string;
-  /** The size of its payload, if that is known. */
+  /** The size of the job's payload, if that is known. */
   readonly bytes: number | null;
-  /** When its event expires. */
+  /** When the job's event expires. */
   readonly expires: number | null;
   readonly priority: number;
   /** The start and the worker of the last attempt, once the job is done. */
@@ -211,15 +211,15 @@ interface ClaimState {
 
 /** A worker's request to join a group. */
 export interface JoinRequest {
-  /** `undefined` stands for those that the group has, and for all events if it is new. */
+  /** The group's filters; `undefined` keeps those of an existing group, and selects all events for a new one. */
   readonly filters: readonly string[] | undefined;
   readonly order: WorkOrder | undefined;
   /** The position of the group, if it is new. */
   readonly position: string;
-  /** Those that are defined replace the group's. */
+  /** The group's settings. Each defined one replaces the stored value. */
   readonly settings: GroupSettings;
   readonly options: StoredWorkerOptions;
-  /** The key of its process's lock. */
+  /** The key of the lock of the worker's process. */
   readonly process: string;
 }
 
@@ -227,7 +227,7 @@ export interface JoinRequest {
 export interface Demand {
   readonly worker: number;
   readonly jobs: number;
-  /** Number of further jobs that it takes while their payloads are small. */
+  /** Number of further jobs that the worker takes while their payloads are small. */
   readonly prefetch: number;
 }
 
@@ -241,10 +241,10 @@ export interface Claim extends Pick<ClaimState, "page" | "missedId"> {
 /** An action of an operator on a job. */
 export type OperatorAction = "retry" | "drop" | "cancel";
 
-/** The jobs of such an action. */
+/** The jobs to which an {@linkcode OperatorAction} applies. */
 export interface JobSelection {
   readonly ids: readonly string[];
-  /** Those of their events that have yet to become jobs. */
+  /** The selected events that have yet to become jobs. */
   readonly backlog: readonly BacklogEvent[];
   /** Whether to skip a job that is not dead. Another operator may have retried it meanwhile. */
   readonly isDeadOnly: boolean;
@@ -462,7 +462,7 @@ export class JobStore {
     return { ...state, jobs };
   }
 
-  /** Returns the job that it has begun, or {@linkcode Claim.until}. */
+  /** Claims the next job. Returns the job, or {@linkcode Claim.until} if all must wait. */
   #claimNextJob(name: string, worker: number, state: ClaimState): JobRow | number | undefined {
     const group = this.getGroup(name);
     const { limit, rate } = group.settings;
@@ -529,7 +529,10 @@ export class JobStore {
     }
   }
 
-  /** Visits one priority after the other, since a single query would read all retries that are not due. */
+  /**
+   * Lists the retries that are due. It visits one priority after the other, since a single query would read all retries
+   * that are not due.
+   */
   #listDueRetries(name: string, limit: number): JobRow[] {
     let priority: number | undefined = MAX_PRIORITY + 1;
     while ((priority = this.#sql.getNumber(FIND_RETRY_PRIORITY, name, priority)) !== undefined) {
@@ -761,7 +764,7 @@ export function countWorkers(sql: Sqlite, name: string): number {
   return sql.getNumber("SELECT count(*) AS number FROM workers WHERE name = ?", name) ?? 0;
 }
 
-/** Deletes what the groups remember of removed events. Call it in a transaction of their database. */
+/** Deletes the groups' records of removed events. Call it in a transaction of their database. */
 export function releaseForgotten(sql: Sqlite, ids: readonly string[]): void {
   if (sql.get("SELECT 1 FROM forgotten") === undefined) return;
   sql.run("DELETE FROM forgotten WHERE id IN (SELECT value FROM json_each(?))", JSON.stringify(ids));

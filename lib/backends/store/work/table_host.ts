@@ -145,7 +145,10 @@ export abstract class TableHost {
     };
   }
 
-  /** Uses the spare file if no inode is left. Otherwise no worker could start, and prune would keep all events. */
+  /**
+   * Creates the file of a lock, and uses the spare file if no inode is left. Otherwise no worker could start, and prune
+   * would keep all events.
+   */
   #createLockFile(path: string): void {
     try {
       createFile(path, "", inheritPermissions(system.statSync(getParentDirectory(path)), "writers' file")).close();
@@ -162,7 +165,7 @@ export abstract class TableHost {
     tryOrUndefined(() => createLockFile(`${this.checkLockDirectory()}/spare`));
   }
 
-  /** Also removes the file of a stale lock. */
+  /** Whether the process with a lock still exists. Removes the file of a stale lock. */
   isAlive(key: string): boolean {
     if (this.#ownLockKeys.has(key)) return true;
     // Validate the key against path traversal: another user may have written any text into the database.

@@ -28,7 +28,7 @@ const READ_RETRY_DELAY_MS = 1000;
 /** The workers of one group in this process. */
 interface LocalGroup {
   readonly name: string;
-  /** In the order in which they get jobs. */
+  /** The workers, in the order in which they get jobs. */
   readonly workers: Set<Worker>;
   readonly ended: AbortController;
   /** Notified when a worker may get a job. */
@@ -37,18 +37,18 @@ interface LocalGroup {
   mayHaveEvents?: boolean;
   /** Whether the group had a rate at its last claim, or a worker has joined since. */
   mayHaveRate?: boolean;
-  /** The loop that takes their jobs. The first worker that has joined starts it. */
+  /** The loop that claims jobs for the workers. The first worker that has joined starts it. */
   dispatching?: Promise<void>;
 }
 
 interface Worker {
   readonly group: LocalGroup;
   readonly jobs: WorkerJobs;
-  /** Whether its changes wait until they would survive a power cut. */
+  /** Whether the worker's changes wait until they would survive a power cut. */
   readonly syncs: boolean;
-  /** `undefined` until it has joined. */
+  /** The worker's membership in its group; `undefined` until it has joined. */
   member?: GroupMember;
-  /** Whether it has joined completely. It gets no job before. */
+  /** Whether the worker has joined completely. It gets no job before. */
   isReady: boolean;
 }
 
@@ -88,7 +88,8 @@ export class Workers {
   /**
    * Adds a worker to a group, which is created if it is missing.
    *
-   * @param filters the events of the group; `undefined` stands for those that it has, and for all events if it is new
+   * @param filters the group's events; `undefined` keeps the filters of an existing group, and selects all events for a
+   *   new one
    */
   work(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     const group = this.#groups.get(name) ??
