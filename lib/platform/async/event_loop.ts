@@ -27,7 +27,7 @@
  */
 import { Queue } from "./queue.ts";
 
-/** Browsers have no `setImmediate`. */
+/** The global scope, typed so that `setImmediate` is optional: browsers lack it. */
 const platform: { setImmediate?(callback: () => void): unknown } = globalThis as object;
 
 /**
@@ -60,7 +60,6 @@ class MacrotaskQueue {
   /** Number of unfinished callbacks. The burst ends when it reaches 0. */
   #pendingCount = 0;
 
-  /** @param maxBurstMs maximum duration of a burst, in milliseconds */
   constructor(maxBurstMs: number) {
     // A hidden tab of a browser would wait a second for each timer.
     // To read the property would load Node's timers, which costs `ollie pub` 15 ms.
@@ -90,7 +89,7 @@ class MacrotaskQueue {
   readonly #onCallbackDone = () => void this.#pendingCount--;
 }
 
-/** Deliveries get long bursts, since each timer delays all clients. */
+/** The macrotask queue of deliveries. It has long bursts, since each timer delays all clients. */
 const deliveryQueue = /* @__PURE__ */ new MacrotaskQueue(20);
 
 /** Calls a function in a macrotask, ahead of the waiting tasks. Use it for short steps that deliver live events. */
@@ -178,7 +177,7 @@ const NOTIFY_BATCH_SIZE = 500;
  * Clients of a 9P server can have a hundred thousand subscriptions. If all of them returned an event in one time slice,
  * no other client would be served for a second.
  *
- * @param subscriptions those that match the event
+ * @param subscriptions the subscriptions that match the event
  * @param notify records that there is an event. `timeSlice` resolves when the subscription may return it; `undefined`
  * means at once
  */

@@ -42,13 +42,16 @@ const MIN_TURN_MS = 0.25;
 /** Length of a turn after {@linkcode waitForLongTurn}, in milliseconds. */
 const LONG_TURN_MS = 10;
 
-/** The longer turns of all limited accounts divide one share. Otherwise a few accounts could fill the loop with them. */
+/**
+ * Maximum length of a short turn, in milliseconds. The longer turns of all limited accounts divide one share. Otherwise
+ * a few accounts could fill the loop with them.
+ */
 const MAX_SHORT_TURN_MS = 2 * TIME_SLICE_MS;
 
 /** The limited accounts that have yet to earn a longer turn. */
 const longTurnDebtors = /* @__PURE__ */ new Set<Account>();
 
-/** Pays for the time of the event loop. */
+/** An account that is charged for the event loop time of its clients. */
 export class Account {
   /** Resolves at the last turn that a task awaits, unless the account is limited. */
   lastTurn: Promise<void> = Promise.resolve();
@@ -61,7 +64,7 @@ export class Account {
 
   /**
    * @param share the fraction of the time that the account may use
-   * @param onThrottled is called each time the account has sat out for another second
+   * @param onThrottled called each time the account has been suspended for another second
    */
   constructor(share = 1, onThrottled?: () => void) {
     this.#share = share;
@@ -111,7 +114,10 @@ export class Client {
   }
 }
 
-/** Is made for the first client, so that other programs do not load it. A browser has none. */
+/**
+ * The storage of the running task's client. It is created for the first client, so that other programs do not load it.
+ * A browser has none.
+ */
 let storage: AsyncStorage<Client | undefined> | undefined;
 
 /** Returns the client that the running task works for, if any. */
@@ -175,8 +181,8 @@ export class FairQueue {
   /**
    * Takes the next accounts out of the queue while they are in debt.
    *
-   * @param minDebtMs the time that each limited account must sit out at least; 0 or less for none
-   * @param onReturn is called when an account is back
+   * @param minDebtMs the minimum time for which each limited account is suspended; 0 or less for none
+   * @param onReturn called when an account returns to the queue
    */
   suspendDebtors(minDebtMs: number, onReturn: () => void): void {
     while (this.#readyAccounts.first?.isLimited) {
@@ -195,7 +201,10 @@ const longTurns = /* @__PURE__ */ new FairQueue();
 /** The turn that is under way. It ends on the clock of `performance.now()`. */
 let turn: { readonly account: Account; readonly endsAt: number } | undefined;
 
-/** When the next long turn may begin while short ones wait, or for a limited account, on the same clock. */
+/**
+ * When the next long turn may begin while short ones wait, or for a limited account, on the clock of
+ * `performance.now()`.
+ */
 let nextLongTurnAt = 0;
 
 let isDispatching = false;
@@ -237,7 +246,7 @@ export const LARGE_MESSAGE_BYTES = 32 * 1024;
  * Waits for a turn long enough to encode a large event. Thousands of clients may get room for their next event
  * at the same moment. So after each wait, call this again until it returns `undefined`. Then encode the event at once.
  *
- * @param bytes length of its payload
+ * @param bytes length of the event's payload
  * @returns `undefined` if there is time now
  */
 export function yieldBeforeEncoding(bytes: number): Promise<void> | undefined {

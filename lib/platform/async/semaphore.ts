@@ -12,7 +12,6 @@ export class Semaphore {
   #running = 0;
   #size = 0;
 
-  /** @param maxConcurrency maximum number of tasks that run at once */
   constructor(maxConcurrency: number) {
     this.#maxConcurrency = maxConcurrency;
   }

@@ -18,7 +18,7 @@ export class SingleFlight {
    * Returns the result of a task that begins after this call.
    *
    * @param key names the task; each key belongs to one type of result
-   * @param task runs unless another one with this key waits
+   * @param task the task to run, unless one with this key is already waiting
    */
   runShared<Result>(key: string, task: () => Promise<Result>): Promise<Result> {
     const pending = this.#pendingByKey.get(key) ?? {};

@@ -21,7 +21,7 @@ export function* endExpiredTurn(): SlicedTask {
 /**
  * Runs a new or suspended task until its turn is over. A task of a few steps finishes in any case.
  *
- * @param shouldSuspend is called after every few steps
+ * @param shouldSuspend called after every few steps
  * @returns whether the task has finished
  */
 export function runInTurn(task: SlicedTask, shouldSuspend = isTurnOver): boolean {
@@ -34,7 +34,7 @@ export function runInTurn(task: SlicedTask, shouldSuspend = isTurnOver): boolean
 /**
  * Yields, then runs a new or suspended task to completion in turns.
  *
- * @param shouldContinue is called before each turn, and cancels the task by returning `false`
+ * @param shouldContinue called before each turn; returning `false` cancels the task
  */
 export async function finishSlicedTask(task: SlicedTask, shouldContinue: () => boolean): Promise<void> {
   do await waitForTurn(); while (shouldContinue() && !runInTurn(task));

@@ -8,7 +8,6 @@
  * Waits for a promise, up to a maximum time. Does not return its value, so the caller cannot tell which of the two came
  * first.
  *
- * @param milliseconds maximum time to wait
  * @throws what the promise rejects with, if it does so in time
  */
 export async function waitAtMost(milliseconds: number, promise: Promise<unknown>): Promise<void> {

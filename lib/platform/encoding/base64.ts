@@ -5,14 +5,14 @@
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
 
-/** These are ten times as fast as `btoa` and `atob`. Node 22 lacks them, and its types do, too. */
+/** The native base64 methods, which are ten times as fast as `btoa` and `atob`. Node 22 and its types lack them. */
 const native: { toBase64?(this: Uint8Array): string } = Uint8Array.prototype as object;
 const { fromBase64: nativeFromBase64 }: { fromBase64?(text: string): Uint8Array<ArrayBuffer> } = Uint8Array as object;
 
 /**
  * Encodes bytes in base64.
  *
- * @returns the text, with its padding
+ * @returns the text, with padding
  */
 export function encodeBase64(bytes: Uint8Array): string {
   if (native.toBase64 !== undefined) return native.toBase64.call(bytes);
@@ -27,7 +27,7 @@ export function encodeBase64(bytes: Uint8Array): string {
 /**
  * Decodes base64.
  *
- * @param text base64, with its padding or without
+ * @param text base64, with or without padding
  * @throws {Error} If the text is not base64.
  */
 export function decodeBase64(text: string): Uint8Array<ArrayBuffer> {

@@ -40,7 +40,6 @@ export function encodeHex(bytes: Uint8Array): string {
 /**
  * Joins byte strings.
  *
- * @param parts the byte strings, in order
  * @returns a new array; if there is only one part, that part itself
  */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
@@ -57,7 +56,6 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
 /**
  * Writes all bytes. One call of `writeSync` may write only some of them.
  *
- * @param writer a file, or standard output
  * @param content bytes, or text that is written as UTF-8
  */
 export function writeAllSync(writer: { writeSync(bytes: Uint8Array): number }, content: Uint8Array | string): void {

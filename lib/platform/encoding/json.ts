@@ -11,12 +11,12 @@
 export const MAX_VALUE_DEPTH = 500;
 
 /**
- * Maximum characters outside of strings in such a value. A server cannot do anything else while it parses JSON, and a
- * million brackets take it 75 ms.
+ * Maximum characters outside of strings in a JSON value that is stored or sent. A server cannot do anything else while
+ * it parses JSON, and a million brackets take it 75 ms.
  */
 const MAX_VALUE_SYNTAX_CHARACTERS = 1024 * 1024;
 
-/** The same limits for JSON that holds such a value, for example in an envelope. */
+/** The limits of depth and syntax characters for JSON that wraps a stored value, for example in an envelope. */
 const MAX_DEPTH = MAX_VALUE_DEPTH + 10;
 const MAX_SYNTAX_CHARACTERS = MAX_VALUE_SYNTAX_CHARACTERS + 16 * 1024;
 
@@ -30,7 +30,7 @@ const MAX_PORTABLE_DEPTH = 100;
 const SYNTAX_CHARACTERS = new Uint8Array(128);
 for (const character of "\t\n\r +-.0123456789,:[]{}Eaeflnrstu") SYNTAX_CHARACTERS[character.charCodeAt(0)] = 1;
 
-/** `JSON.rawJSON` is newer than TypeScript's types. */
+/** Declares `JSON.rawJSON`, which is newer than TypeScript's types. */
 declare global {
   interface JSON {
     /** Returns a value that `JSON.stringify` writes as this text. Some browsers lack it. */
@@ -45,7 +45,6 @@ declare global {
  * This makes an object for each number that JavaScript would change, which takes 0.3 s for 1 MB of them. To write a
  * value again, {@linkcode keepJsonText} is faster.
  *
- * @param text the JSON
  * @throws {SyntaxError} If the text is not JSON, or is too complex.
  */
 export function parseJson(text: string): unknown {
@@ -62,7 +61,6 @@ export function parseJson(text: string): unknown {
 /**
  * Parses JSON as `JSON.parse` does, but with a limit on its nesting and on its parts.
  *
- * @param text the JSON
  * @throws {SyntaxError} If the text is not JSON, or is too complex.
  */
 export function parsePlainJson(text: string): unknown {
@@ -109,28 +107,18 @@ const SURROGATE_ESCAPE = /\\(?:\\|ud[89ab]..\\ud[c-f]..|(ud[89a-f]..))/gi;
 /**
  * Replaces each escape of half of a surrogate pair by that of U+FFFD. JSON allows `"\ud83d"`, but jq and serde_json
  * refuse it, and Python cannot print it.
- *
- * @param json any JSON text
  */
 export function replaceLoneSurrogates(json: string): string {
   if (!/\\ud[89a-f]/i.test(json)) return json;
   return json.replace(SURROGATE_ESCAPE, (escape, loneSurrogate) => loneSurrogate === undefined ? escape : "\\ufffd");
 }
 
-/**
- * Whether strict parsers take the nesting and the numbers of a JSON text. Go and serde_json refuse `1e999`.
- *
- * @param json any JSON text
- */
+/** Whether strict parsers take the nesting and the numbers of a JSON text. Go and serde_json refuse `1e999`. */
 export function fitsParserLimits(json: string): boolean {
   return !isTooComplex(json, MAX_PORTABLE_DEPTH) && everyNumber(json, (literal) => Number.isFinite(Number(literal)));
 }
 
-/**
- * Whether strict parsers take a JSON text as it is.
- *
- * @param json any JSON text
- */
+/** Whether strict parsers take a JSON text as it is. */
 export function isPortableJson(json: string): boolean {
   return fitsParserLimits(json) && replaceLoneSurrogates(json) === json;
 }
@@ -149,7 +137,6 @@ export function keepJsonText(part: unknown, readText: () => string | undefined):
 /**
  * Parses JSON so that {@linkcode stringifyJson} writes it exactly.
  *
- * @param text the JSON
  * @returns the value, or a {@linkcode JsonText}
  * @throws {SyntaxError} If the text is not JSON, or is too complex.
  */
@@ -282,11 +269,7 @@ const NINE = 57;
 /** Number of digits that a double always preserves. */
 const SAFE_DIGITS = 15;
 
-/**
- * Whether JavaScript writes each number of a JSON text as the text has it.
- *
- * @param text the JSON text
- */
+/** Whether JavaScript writes each number of a JSON text as the text has it. */
 function canRoundTripNumbers(text: string): boolean {
   return everyNumber(text, (literal) => String(Number(literal)) === literal);
 }
@@ -309,7 +292,6 @@ function everyNumber(text: string, predicate: (literal: string) => boolean): boo
 /**
  * Finds the end of a string in JSON.
  *
- * @param text the JSON
  * @param quote the position of the quote that begins the string
  * @returns the position of the quote that ends it
  */

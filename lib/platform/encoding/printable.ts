@@ -36,7 +36,7 @@ export function toSingleLine(text: string): string {
 }
 
 /**
- * Does what {@linkcode toPrintable} does, for bytes. Bytes that are not UTF-8 become U+FFFD. Otherwise, a terminal
+ * Escapes bytes as {@linkcode toPrintable} escapes text. Bytes that are not UTF-8 become U+FFFD. Otherwise, a terminal
  * could join them into an unsafe character.
  */
 export function toPrintableBytes(bytes: Uint8Array): Uint8Array {

@@ -5,7 +5,10 @@
  */
 import { isOutOfDescriptors } from "../runtime/errors.ts";
 
-/** A bus failed, or does not support a request. A program reads `code`; the message is for a person. */
+/**
+ * The error of a bus that has failed, or does not support a request. A program reads `code`; the message is for a
+ * person.
+ */
 export class BusError extends Error {
   /** `"BusError"`. */
   override name = "BusError";
@@ -13,9 +16,8 @@ export class BusError extends Error {
   readonly code: ErrorCode;
 
   /**
-   * Makes an error.
+   * Creates an error.
    *
-   * @param code the kind of failure
    * @param message a sentence with the reason and the remedy
    */
   constructor(code: ErrorCode, message: string, options?: ErrorOptions) {
@@ -29,12 +31,12 @@ export class BusError extends Error {
   }
 }
 
-/** A bus refuses an event, for example because it is too long. It would refuse it again. */
+/** The error for an event that a bus refuses, for example because it is too long. A retry would be refused, too. */
 export class RefusedEventError extends BusError {
   /** `"RefusedEventError"`. */
   override name = "RefusedEventError";
 
-  /** Makes an error with the code `refused`, or with a more exact one, such as `forbidden`. */
+  /** Creates an error with the code `refused`, or with a more exact one, such as `forbidden`. */
   constructor(message: string, options?: ErrorOptions & { readonly code?: ErrorCode }) {
     super(options?.code ?? "refused", message, options);
   }
@@ -51,14 +53,14 @@ export function toUnacknowledgedError(cause: Error): BusError {
 }
 
 /**
- * A subscriber read too slowly on a bus that keeps no events. It has missed the events after the last one that it
- * received.
+ * The error for a subscriber that read too slowly on a bus that keeps no events. The subscriber has missed the events
+ * after the last one that it received.
  */
 export class SlowConsumerError extends BusError {
   /** `"SlowConsumerError"`. */
   override name = "SlowConsumerError";
 
-  /** Makes an error with the code `overloaded`. */
+  /** Creates an error with the code `overloaded`. */
   constructor(message: string, options?: ErrorOptions) {
     super("overloaded", message, options);
   }
@@ -132,7 +134,6 @@ function isErrorCode(value: unknown): value is ErrorCode {
 /**
  * Finds the code of an error, or of the nearest cause that has one. An error that wraps another one uses it.
  *
- * @param error anything that was thrown
  * @param fallback the code of a foreign error
  */
 export function toErrorCode(error: unknown, fallback: ErrorCode = "failed"): ErrorCode {

@@ -26,8 +26,6 @@ const LOCATION_PATTERN = new RegExp(
  * ends the text. Locations are found by their form, so a new error or another spelling of a path needs no care. Text in
  * quotes stays: it is a topic, an id, or the client's own input.
  *
- * @param error anything that a bus has thrown
- *
  * @example
  * ```ts
  * import { formatPublicError } from "./public_error.ts";

@@ -15,7 +15,6 @@ const RETRY_TIMEOUT_MS = 5000;
  * Runs an operation, and retries it while it fails with `EMFILE` or `ENFILE`.
  *
  * @param shouldRetry whether to try again `@default {for five seconds}`
- * @returns the result of the operation
  * @throws what the operation throws, if it fails for another reason or the retries have ended
  */
 export async function retryWhileOutOfDescriptors<Result>(

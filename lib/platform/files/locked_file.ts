@@ -20,7 +20,7 @@ const MAX_RETRY_DELAY_MS = 100;
  * Opens and locks a file.
  *
  * @param timeoutMs maximum time to wait for another process, in milliseconds
- * @returns the file, which closing unlocks; `undefined` if it is missing
+ * @returns the file, whose lock is released when it is closed; `undefined` if the file is missing
  * @throws {Deno.errors.Busy} If another process has locked it.
  * @throws {NotRegularFileError} If it is a link or another kind of file.
  */
@@ -68,7 +68,7 @@ export function readLocked(file: OpenFile): string {
  *
  * @param path the file, in a directory that has been checked
  * @param timeoutMs maximum time to wait for another process, in milliseconds
- * @returns the file, which closing unlocks
+ * @returns the file, whose lock is released when it is closed
  * @throws {Deno.errors.Busy} If another process has locked it.
  */
 export async function openLockFile(path: string, timeoutMs: number): Promise<OpenFile> {
@@ -82,7 +82,6 @@ export async function openLockFile(path: string, timeoutMs: number): Promise<Ope
 /**
  * Replaces a file that this process has locked, or creates the first one. The change survives a power cut.
  *
- * @param text the new content
  * @param mode `"create"` if there was no file to lock
  * @returns the new file, which is locked and open for writing at its end
  * @throws {Deno.errors.Busy} If another process has created the file meanwhile.
@@ -124,7 +123,7 @@ function createBusyError(): Error {
  * A wait in the system's queue cannot be cancelled. It also takes longer: the lock would go to a process that has yet
  * to be woken, while others that run could use it.
  *
- * @returns whether it is locked now
+ * @returns whether the lock was acquired
  */
 async function lockWithTimeout(tryLock: () => boolean, timeoutMs: number): Promise<boolean> {
   const deadline = performance.now() + timeoutMs;

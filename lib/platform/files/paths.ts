@@ -9,7 +9,7 @@ import { type FileInfo, system } from "../runtime/system.ts";
 /**
  * Returns the directory of a file.
  *
- * @returns such as `/run/` for `/run/ollie`, and `.` for `ollie`
+ * @returns a path such as `/run/` for `/run/ollie`, and `.` for `ollie`
  */
 export function getParentDirectory(path: string): string {
   return path.slice(0, findNameStart(path)) || ".";
@@ -22,9 +22,8 @@ export function findNameStart(path: string): number {
 }
 
 /**
- * Calls a function that throws `NotFound` if a file is missing.
+ * Calls a function that uses a file, and ignores its `NotFound` error.
  *
- * @param action uses the file
  * @returns the result of `action`; `undefined` if the file is missing
  */
 export function ignoreNotFound<Result>(action: () => Result): Result | undefined {

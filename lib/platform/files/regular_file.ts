@@ -21,7 +21,6 @@ const WRITABLE_BY_OTHERS = 0o022;
  * Opens a regular file, and refuses a symbolic link.
  *
  * @param options how to open it `@default {{ read: true }}`
- * @returns the file
  * @throws {Deno.errors.NotFound} If it is missing.
  * @throws {NotRegularFileError} If it is a link, a directory, a pipe, a socket or a device.
  */
@@ -90,11 +89,7 @@ export function readRegularTextFile(path: string, maxBytes = Infinity): string {
   return new TextDecoder().decode(readRegularFile(path, false, maxBytes));
 }
 
-/**
- * Whether users other than its owner may create and replace files in a directory.
- *
- * @param info the directory
- */
+/** Whether users other than its owner may create and replace files in a directory. */
 export function isSharedDirectory({ mode }: FileInfo): boolean {
   return mode !== null && (mode & WRITABLE_BY_OTHERS) !== 0;
 }
@@ -104,7 +99,7 @@ export function isSameInode(info: FileInfo, other: FileInfo): boolean {
   return info.ino === other.ino && info.dev === other.dev;
 }
 
-/** A file is larger than allowed. */
+/** The error for a file that is larger than allowed. */
 export class FileTooLargeError extends Error {
   /** `"FileTooLargeError"`. */
   override name = "FileTooLargeError";
@@ -118,14 +113,13 @@ export class FileTooLargeError extends Error {
   }
 }
 
-/** A path is not a regular file. */
+/** The error for a path that is not a regular file. */
 export class NotRegularFileError extends Error {
   /** `"NotRegularFileError"`. */
   override name = "NotRegularFileError";
-  /** Whether it is a directory. */
+  /** Whether the path is a directory. */
   readonly isDirectory: boolean;
 
-  /** @param info the file */
   constructor(info: FileInfo) {
     super(`it is ${describeFileType(info)}, not a file`);
     this.isDirectory = info.isDirectory;
@@ -172,7 +166,7 @@ function readNonBlocking(path: string, expected: FileInfo): Uint8Array<ArrayBuff
 /**
  * Opens a file or directory for the calls that Deno has only for paths, where they would follow a link.
  *
- * @param expected the file at an earlier check
+ * @param expected the file's metadata at an earlier check
  * @param use receives `node:fs` and the descriptor
  * @returns the result of `use`; `undefined` if another file has replaced this one
  */

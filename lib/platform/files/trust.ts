@@ -45,11 +45,11 @@ export interface Caller {
 /** The user of this thread, as far as it is known yet. */
 export const caller: Caller = {};
 
-/** Another user has prepared a path, or could redirect it. */
+/** The error for a path that another user has prepared, or could redirect. */
 export class UntrustedPathError extends Error {
   override name = "UntrustedPathError";
 
-  /** @param path the path that the user must trust to get through */
+  /** @param path the path that the user would have to trust to pass the check */
   constructor(reason: string, remedy: string, path: string) {
     super(`${reason}; ${remedy}, or trust it with OLLIE_TRUSTED_PATHS=${path} (in a program: trustPath)`);
   }
@@ -260,7 +260,7 @@ export async function readTrustedFile(path: string): Promise<string> {
  * Resolves the links before each `..` of a path. For the system, `link/..` is the parent of the link's target. Deno
  * drops both names instead, unless the program holds every permission.
  *
- * @param path a path that a user has written
+ * @param path a path as a user has written it
  * @see https://man7.org/linux/man-pages/man7/path_resolution.7.html
  */
 export function resolveParentSegments(path: string): string {

@@ -49,7 +49,7 @@ export type FileKind = "file" | "directory" | "writers' file" | "writers' direct
 /**
  * Returns the permissions of a new file.
  *
- * @param directory the directory that will hold it
+ * @param directory the directory that will hold the file
  */
 export function inheritPermissions({ uid, gid, mode }: FileInfo, kind: FileKind): Permissions {
   const parent = mode ?? 0o755;
@@ -256,8 +256,9 @@ function createDirectoryAtomically(path: string, mode: number, choosePermissions
 }
 
 /**
- * `mkdir` returns no descriptor, so another user can rename a private directory into the place of a new one. That sets
- * its change time, but leaves its other times. Deno rounds the change time down to a second.
+ * Whether a directory is one that was just created. `mkdir` returns no descriptor, so another user can rename a private
+ * directory into the place of a new one. That sets its change time, but leaves its other times. Deno rounds the change
+ * time down to a second.
  */
 function isNewDirectory({ isDirectory, birthtime, mtime, ctime }: FileInfo): boolean {
   return isDirectory && Number(ctime) - Math.min(Number(birthtime) || Infinity, Number(mtime)) <= MAX_MKDIR_MS;
@@ -372,7 +373,10 @@ function openToSync(path: string): OpenFile {
   return system.statSync(path).isDirectory ? system.openSync(path) : openRegularFile(path);
 }
 
-/** Some network file systems cannot sync a directory. Their servers store each name at once. */
+/**
+ * Ignores the error of a file system that cannot sync a directory. The servers of such network file systems store each
+ * name at once.
+ */
 function ignoreUnsupported(error: unknown): void {
   if (!hasCode(error, "EINVAL", "ENOTSUP")) throw error;
 }

@@ -56,8 +56,6 @@ const MINUTE_MS = 60_000;
  *
  * Deno does not report to a sandboxed program how many files it may open: `/proc/self/limits` requires all permissions.
  * So the limit is found when `accept` fails. For a minute after that, the server accepts fewer connections.
- *
- * @param acceptor the server
  */
 export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>): Promise<void> {
   const { maxConnections, connections, closing = () => 0, evict, refuse } = acceptor;
@@ -122,7 +120,7 @@ export async function acceptConnection<Connection extends Deno.Conn>(
 /**
  * Limits how often a message is logged. Otherwise a client could fill the disk with the log.
  *
- * @returns logs a message, unless it has logged one of the same kind within the last minute
+ * @returns a function that logs a message, unless it has logged one of the same kind within the last minute
  */
 export function throttleLog(log: (message: string) => void): (kind: string, message: string) => void {
   const lastLoggedAt = new Map<string, number>();

@@ -9,7 +9,7 @@ import { tryOrUndefined } from "../runtime/errors.ts";
  * Joins a host and a port.
  *
  * @param hostname a name or an address, an IPv6 one without brackets
- * @returns such as `127.0.0.1:8080` and `[::1]:8080`
+ * @returns an address such as `127.0.0.1:8080` or `[::1]:8080`
  */
 export function joinHostPort(hostname: string, port: number): string {
   return `${hostname.includes(":") ? `[${hostname}]` : hostname}:${port}`;
@@ -18,7 +18,7 @@ export function joinHostPort(hostname: string, port: number): string {
 /**
  * Returns the host and the port of a URL, also where the port is the default, which a URL leaves out.
  *
- * @param url Its scheme is that of HTTP or WebSocket, with TLS or without.
+ * @param url an `http:`, `https:`, `ws:` or `wss:` URL
  */
 export function formatUrlHostPort({ protocol, hostname, port }: URL): string {
   return `${hostname}:${port || (protocol === "ws:" || protocol === "http:" ? 80 : 443)}`;

@@ -70,7 +70,7 @@ export class ReadBuffer {
   /**
    * Consumes bytes.
    *
-   * @param count It must not exceed {@linkcode size}.
+   * @param count number of bytes, at most {@linkcode size}
    */
   consume(count: number): void {
     this.#start += count;

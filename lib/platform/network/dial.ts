@@ -26,8 +26,8 @@ export function canDial(url: URL): boolean {
 /**
  * Connects to the server of a URL that {@linkcode canDial} accepts.
  *
- * @param ca Further certificates to trust, PEM.
- * @param signal Cancels the attempt, or closes the connection.
+ * @param ca additional certificates to trust, in PEM format
+ * @param signal aborts the attempt, or closes the connection
  */
 export async function dial(
   deno: DenoRuntime,
@@ -57,7 +57,10 @@ export async function dial(
   }
 }
 
-/** `node:http` would leave a read pending, and `Deno.startTls` refuses a connection that is in use. */
+/**
+ * Asks a proxy for a tunnel, without `node:http`: that would leave a read pending, and `Deno.startTls` refuses a
+ * connection that is in use.
+ */
 async function requestTunnel(connection: DenoConnection, proxy: URL, target: string): Promise<void> {
   const encoder = new TextEncoder();
   const lines = [`CONNECT ${target} HTTP/1.1`, `Host: ${target}`];

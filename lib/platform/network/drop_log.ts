@@ -8,11 +8,11 @@ import { throttleLog } from "./accept.ts";
 
 /** A client, as far as the server knows it. */
 export interface DroppedClient {
-  /** Number of its connection. */
+  /** Number of the client's connection. */
   readonly id?: number;
-  /** Name of its token, or its identifier in MQTT. */
+  /** Name of the client's token, or its identifier in MQTT. */
   readonly name?: string;
-  /** Its IP address. */
+  /** The client's IP address. */
   readonly address?: string;
 }
 

@@ -5,7 +5,7 @@
  */
 import { classifyHttpStatus, type ErrorCode, toErrorCode } from "../errors/bus_error.ts";
 
-/** A request is refused with a status. */
+/** The error that refuses a request with an HTTP status. */
 export class HttpError extends Error {
   /** The status of the response. */
   readonly status: number;
@@ -15,8 +15,8 @@ export class HttpError extends Error {
   readonly headers: Readonly<Record<string, string>>;
 
   /**
-   * @param message its body
-   * @param headers further headers
+   * @param message the body of the response
+   * @param headers additional headers of the response
    */
   constructor(status: number, message: string, headers: Readonly<Record<string, string>> = {}, options?: ErrorOptions) {
     super(message, options);

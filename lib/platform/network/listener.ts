@@ -65,7 +65,7 @@ type TcpOptions = Required<Pick<ListenOptions, "hostname" | "port" | "reusePort"
  * has yet to accept, unless `net.ipv4.tcp_migrate_req` is 1.
  */
 export class ReplaceableListener<Bound extends { readonly addr: Deno.NetAddr; close(): void }> {
-  /** Where it listens. */
+  /** The address at which the server listens. */
   readonly addr: Deno.NetAddr;
   readonly #bind: (options: BindOptions) => Bound;
   #options: BindOptions;
@@ -73,9 +73,8 @@ export class ReplaceableListener<Bound extends { readonly addr: Deno.NetAddr; cl
   #isClosed = false;
 
   /**
-   * Begins to listen.
+   * Starts listening.
    *
-   * @param options the address, and the certificate if there is one
    * @param bind opens a listener
    * @throws {Deno.errors.AddrInUse} If another server listens there.
    */
@@ -100,9 +99,8 @@ export class ReplaceableListener<Bound extends { readonly addr: Deno.NetAddr; cl
   }
 
   /**
-   * Replaces the certificate. Open connections stay.
+   * Replaces the TLS certificate for new connections. Open connections stay.
    *
-   * @param certificate Only new connections use it.
    * @throws {Error} If the certificate cannot be used. The old one then stays.
    */
   useCertificate(certificate: Certificate): void {
@@ -137,9 +135,8 @@ export class ServerListener extends ReplaceableListener<Deno.TcpListener | Deno.
   readonly #tlsConnections = new TlsConnections();
 
   /**
-   * Begins to listen.
+   * Starts listening.
    *
-   * @param options the address, and the certificate if there is one
    * @throws {Deno.errors.AddrInUse} If another server listens there.
    */
   constructor(options: ListenOptions) {

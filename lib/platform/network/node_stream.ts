@@ -40,7 +40,7 @@ export class NodeStream extends Duplex {
   bytesRead = 0;
   /** Number of bytes that the kernel has accepted. */
   bytesSent = 0;
-  /** The same, when the last write had ended. */
+  /** The value of {@linkcode bytesSent} when the last write had ended. */
   #bytesSentBeforeWrite = 0;
   readonly #sendBudget: SendBufferBudget | undefined;
   #readBuffer = new Uint8Array(MIN_READ_BYTES);

@@ -22,7 +22,7 @@ export interface WebPort {
 
 /** A `Worker` of `node:worker_threads`. */
 export interface NodeWorker {
-  /** -1 once the worker has exited. */
+  /** The id of the thread; -1 once the worker has exited. */
   readonly threadId: number;
   /** Sends one message. */
   postMessage(text: string): unknown;
@@ -35,7 +35,7 @@ export interface NodeWorker {
 /**
  * Receives the messages of a port that are text or bytes. Others belong to the program, which may use the port, too.
  *
- * @param onClose is called if the platform reports that the other end has closed or failed. Few platforms do
+ * @param onClose called if the platform reports that the other end has closed or failed, which few platforms do
  * @returns a function that stops listening
  */
 export function listenToPort(

@@ -35,11 +35,11 @@ export type ProxyVariables = Readonly<Record<string, string | undefined>>;
 
 /** A proxy that the environment names. */
 export interface Proxy {
-  /** Its name in errors, without its login, such as `the proxy http://proxy:3128 of HTTP_PROXY`. */
+  /** The proxy's name in errors, without its login, such as `the proxy http://proxy:3128 of HTTP_PROXY`. */
   readonly name: string;
-  /** The variable that names it. */
+  /** The variable that names the proxy. */
   readonly variable: string;
-  /** Its URL, with its login; `undefined` if the variable has no URL of a known kind of proxy. */
+  /** The proxy's URL, with its login; `undefined` if the variable has no URL of a known kind of proxy. */
   readonly url: URL | undefined;
 }
 
@@ -77,8 +77,8 @@ export function freezeProxySettings(url: URL): void {
 /**
  * Returns the proxy for a URL; `undefined` if a client connects directly.
  *
- * @param url Its scheme is that of HTTP or WebSocket, with TLS or without.
- * @param variables those of this process, by default
+ * @param url an `http:`, `https:`, `ws:` or `wss:` URL
+ * @param variables the proxy variables `@default those of this process`
  */
 export function selectProxy(url: URL, variables: ProxyVariables = readProxyVariables()): Proxy | undefined {
   const noProxyEntries = (variables.NO_PROXY ?? variables.no_proxy ?? "").toLowerCase().split(/[\s,]+/);
@@ -145,15 +145,15 @@ function exemptHost(url: URL): () => void {
 
 /** A client of `Deno.createHttpClient`. */
 export interface HttpClient {
-  /** Frees it. Its open connections stay. */
+  /** Frees the client. Its open connections stay. */
   close(): void;
 }
 
 /**
  * Creates the `client` for a `fetch` or a `WebSocket` of Deno. The caller closes it.
  *
- * @param url Its scheme is that of HTTP or WebSocket, with TLS or without.
- * @param ca further certificates to trust, PEM
+ * @param url an `http:`, `https:`, `ws:` or `wss:` URL
+ * @param ca additional certificates to trust, in PEM format
  * @returns `undefined` if the default of the runtime is right
  * @throws {Error} If the proxy cannot be used. {@linkcode explainProxyError} explains the error.
  */
@@ -178,9 +178,8 @@ export function createProxyAwareClient(url: URL, ca: string | undefined): HttpCl
 /**
  * Sends a request as `fetch` does, through the proxy that {@linkcode selectProxy} selects.
  *
- * @param url Its scheme is `http:` or `https:`.
- * @param init See `fetch`.
- * @param ca further certificates to trust, PEM
+ * @param url an `http:` or `https:` URL
+ * @param ca additional certificates to trust, in PEM format
  * @throws {Error} If there is no response, or the proxy sends an error of its own.
  */
 export async function fetchWithProxy(url: URL, init: RequestInit, ca: string | undefined): Promise<Response> {
@@ -214,7 +213,7 @@ export function isProxyRefusal(error: unknown): boolean {
 /**
  * Explains why a client has not reached a URL through its proxy.
  *
- * @param url Its scheme is that of HTTP or WebSocket, with TLS or without.
+ * @param url an `http:`, `https:`, `ws:` or `wss:` URL
  * @param error a thrown value, or the text of an error
  * @returns `REASON; REMEDY`; `undefined` if the URL has no proxy
  */
@@ -250,7 +249,7 @@ export function explainProxyError(url: URL, error: unknown): string | undefined 
  * Explains why a client has not reached a URL, if Deno may have used a proxy that this program may not read from the
  * environment. A direct connection would show whether it has, but the user may have chosen the proxy to prevent one.
  *
- * @param url Its scheme is that of HTTP or WebSocket, with TLS or without.
+ * @param url an `http:`, `https:`, `ws:` or `wss:` URL
  * @param error the value that a request has thrown
  * @returns `REASON; REMEDY`; `undefined` if no such proxy can be the cause
  */

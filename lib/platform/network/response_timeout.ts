@@ -16,13 +16,12 @@ export const PUBLISH_TIMEOUT_MS = 30_000;
 /** The remedy for a silent server. */
 export const NO_RESPONSE_REMEDY = "check the address, and the log of the server";
 
-/** The reason and that remedy, in words that can follow a colon. */
+/** The reason for a silent server with {@linkcode NO_RESPONSE_REMEDY}, in words that can follow a colon. */
 export const NO_RESPONSE_REASON = `it does not answer; ${NO_RESPONSE_REMEDY}`;
 
 /**
  * Waits for a response of a server.
  *
- * @param response the promise of the response
  * @throws {DOMException} A `TimeoutError` with the message {@linkcode NO_RESPONSE_REASON}, if the time is up.
  */
 export async function awaitResponse<Result>(response: Promise<Result>): Promise<Result> {

@@ -27,7 +27,7 @@ export function preferBuiltInWebSocket(): void {
 /**
  * Opens a WebSocket through the proxy that the environment configures.
  *
- * @param ca Further certificates to trust, PEM.
+ * @param ca additional certificates to trust, in PEM format
  * @returns the socket, which still has to open
  */
 export async function openWebSocket(
@@ -78,7 +78,10 @@ function openWithWs(
   return socket;
 }
 
-/** `NodeStream` imports `node:stream`, and limits its reads for a server with thousands of connections. */
+/**
+ * Wraps a connection as a `Duplex`. `NodeStream` does not fit: it imports `node:stream`, and limits its reads for a
+ * server with thousands of connections.
+ */
 function toDuplex(connection: DenoConnection): Duplex {
   const { Duplex } = getNodeProcess().getBuiltinModule("node:stream");
   // Its short buffers come from a pool. An array of its own for each read would take longer than the read.

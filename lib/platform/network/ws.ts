@@ -10,7 +10,7 @@ import { loadWs } from "./ws_loader.ts";
 
 export type { Ws };
 
-/** The package exports its frame encoder, but its types do not. */
+/** The package's frame encoder, which it exports but its types omit. */
 interface Sender {
   /** Returns the pieces of a frame. */
   frame(payload: Buffer, options: { readonly opcode: number; readonly fin: boolean }): Buffer[];

@@ -17,7 +17,7 @@ function logToConsole(message: string): void {
 /**
  * Runs an action, and logs what it throws or its promise rejects with.
  *
- * @param subject begins the message
+ * @param subject the start of the logged message
  * @returns `undefined` if the action threw
  */
 export function runGuarded<Result>(log: Log, action: () => Result, subject = "internal error"): Result | undefined {

@@ -5,11 +5,7 @@
  */
 import { getDenoRuntime } from "./deno.ts";
 
-/**
- * Returns the message of a thrown value.
- *
- * @param thrown an error, or anything else
- */
+/** Returns the message of a thrown value. */
 export function errorMessage(thrown: unknown): string {
   return tryOrUndefined(() => String(thrown instanceof Error ? thrown.message : thrown)) ?? "an object without a text";
 }
@@ -58,8 +54,6 @@ export function createSystemError(kind: keyof typeof SYSTEM_ERROR_CODES, message
 /**
  * Returns the codes and messages of a thrown value and of its causes, a line for each. `fetch` and libraries report the
  * reason of a failure only in a cause.
- *
- * @param thrown an error, or anything else
  */
 export function formatCauseChain(thrown: unknown): string {
   if (!(thrown instanceof Error)) return String(thrown);
@@ -73,19 +67,14 @@ export function formatCauseChain(thrown: unknown): string {
  * Returns the last part of a chain of errors. The earlier parts of an error of `fetch` have the whole URL, which may
  * contain a secret.
  *
- * @param thrown an error, or anything else
- * @returns such as `connection refused`
+ * @returns a reason such as `connection refused`
  */
 export function formatRootCause(thrown: unknown): string {
   const last = formatCauseChain(thrown).split(/\n|: /).at(-1) ?? "";
   return last.replace(/\.? \(os error \d+\)$/, "").replace(/^[A-Z](?=[a-z])/, (letter) => letter.toLowerCase());
 }
 
-/**
- * Returns the stack of a thrown value, for errors that are faults of Ollie.
- *
- * @param thrown an error, or anything else
- */
+/** Returns the stack of a thrown value, for errors that are faults of Ollie. */
 export function errorStack(thrown: unknown): string {
   return thrown instanceof Error && typeof thrown.stack === "string" ? thrown.stack : errorMessage(thrown);
 }
@@ -100,7 +89,7 @@ const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working
  * Returns the reason in an error, without the number and the call that the runtime adds.
  *
  * @param directory the directory that the caller works on, if the error may be about a file in it
- * @returns such as `permission denied` or `no space left on device`
+ * @returns a reason such as `permission denied` or `no space left on device`
  */
 export function errorReason(error: unknown, directory?: string): string {
   // A query of Deno's permissions throws this as a string.
@@ -156,10 +145,9 @@ const PERMISSION_VERBS: Readonly<Record<string, string>> = {
 /**
  * Describes the missing permission that an error reports.
  *
- * @param message the message of the error
  * @param directory the directory to allow as a whole, if the error is about a file in it
- * @returns such as `Deno does not let this program read /tmp/a: start it with --allow-read=/tmp/a`; `undefined` for
- * another error
+ * @returns a text such as `Deno does not let this program read /tmp/a: start it with --allow-read=/tmp/a`; `undefined`
+ *   for another error
  */
 export function explainPermissionError(message: string, directory?: string): string | undefined {
   const [matched, kind, resource] = PERMISSION_ERROR_PATTERN.exec(message) ?? [];
@@ -190,11 +178,7 @@ export function formatMissingPermission(kind: string, resource: string | undefin
   return `Deno does not let this program ${verb} ${resource}: ${remedy}${isUsableScope ? `=${scope}` : ""}`;
 }
 
-/**
- * Reports a problem on the console, where the caller has no callback for it.
- *
- * @param problem an error, or only its message
- */
+/** Reports a problem on the console, where the caller has no callback for it. */
 export function warn({ message }: { readonly message: string }): void {
   try {
     console.warn(message);

@@ -15,7 +15,7 @@
 
 /** An owner of some of the memory. */
 export interface MemoryOwner {
-  /** Frees its bytes after the budget has evicted it. */
+  /** Frees the owner's bytes after the budget has evicted it. */
   drop(): void;
 }
 
@@ -99,7 +99,6 @@ export class ReassemblyBuffer {
   /**
    * Adds a copy of some bytes.
    *
-   * @param chunk the next bytes
    * @returns whether there was memory for them, and the bytes before them were not dropped
    */
   add(chunk: Uint8Array): boolean {
@@ -170,7 +169,6 @@ export class SendBufferBudget {
    * Records that a client waits for a chunk.
    *
    * @param key the same object for each client that waits for the chunk
-   * @param bytes length of the chunk
    * @param reader the client. If the chunk is dropped, `drop` is called, in a microtask
    */
   reserve(key: object, bytes: number, reader: MemoryOwner): void {
@@ -214,30 +212,30 @@ export interface QuotaOptions<Client> {
   readonly clients: () => Iterable<Client>;
   /** Returns how much a client holds. */
   readonly measureUsage: (client: Client) => number;
-  /** Returns the same object for all clients that count together. Any other client is a user of its own. */
+  /**
+   * Returns a client's user: the same object for all clients that count together. Any other client is a user of its
+   * own.
+   */
   readonly findUser?: (client: Client) => object | undefined;
   /** Returns the maximum that the user of a client holds, unless it has only one client. */
   readonly findUserMax?: (client: Client) => number | undefined;
-  /** Closes the connection of a client and drops what it holds. */
+  /** Closes the connection of a client and frees its resources. */
   readonly drop: (client: Client) => void;
 }
 
-/** A limit on what all clients hold together. */
+/** A limit on the resources that all clients hold together. */
 export class Quota<Client> {
   readonly #options: QuotaOptions<Client>;
   /** How much was added since the last count. */
   #addedSinceCheck = 0;
 
-  /** @param options the limit, and how to count */
   constructor(options: QuotaOptions<Client>) {
     this.#options = options;
   }
 
   /**
-   * Records that a client holds more. If all hold too much, drops the largest client of the user that holds the most.
-   * So users that hold little are unaffected.
-   *
-   * @param amount how much more
+   * Adds to the amount that a client holds. If all hold too much, drops the largest client of the user that holds the
+   * most. So users that hold little are unaffected.
    */
   add(amount: number): void {
     const { max, clients, measureUsage, findUser, findUserMax, drop } = this.#options;
@@ -270,15 +268,15 @@ function sortByUsage<Owner>(owners: Iterable<Owner>, measureUsage: (owner: Owner
 /** An item that several queues can hold. */
 export interface SharedItem {
   readonly bytes: number;
-  /** Number of queues that hold it. Only a {@linkcode QueueBudget} changes it. */
+  /** Number of queues that hold the item. Only a {@linkcode QueueBudget} changes it. */
   queues: number;
 }
 
 /** A queue whose items count against a {@linkcode QueueBudget}. */
 export interface BudgetedQueue {
-  /** Bytes of its items. */
+  /** Bytes of the queue's items. */
   readonly bufferedBytes: number;
-  /** Drops its items, and reports that to its reader. */
+  /** Drops the queue's items, and reports that to its reader. */
   evict(): void;
 }
 
@@ -349,11 +347,7 @@ export class WriteBudget {
     return this.#bytes;
   }
 
-  /**
-   * Sets the per-socket limit to an equal share of the total.
-   *
-   * @param socketCount number of open sockets
-   */
+  /** Sets the per-socket limit to an equal share of the total. */
   divideAmong(socketCount: number): void {
     this.#bytes = Math.max(MIN_SOCKET_BYTES, Math.min(MAX_SOCKET_BYTES, Math.floor(MAX_TOTAL_BYTES / socketCount)));
   }

@@ -101,7 +101,10 @@ export function isMainThread(): boolean {
   return globalThis.process.getBuiltinModule("node:worker_threads").isMainThread;
 }
 
-/** These functions share one listener of the runtime, since Node warns of a leak from the eleventh listener on. */
+/**
+ * The functions to call at exit. They share one listener of the runtime, since Node warns of a leak from the eleventh
+ * listener on.
+ */
 let exitListeners: Set<() => void> | undefined;
 
 /** Calls a function when the program exits, unless the result is disposed before. A fatal signal skips it. */
@@ -145,7 +148,7 @@ function createNodeSystem(): System {
   };
 }
 
-/** Node has no lseek(2), so the file keeps its own position. */
+/** Wraps a descriptor of Node as an open file. Node has no lseek(2), so the file keeps its own position. */
 function adaptDescriptor(fs: typeof NodeFs, descriptor: number): OpenFile {
   let position = 0;
   const advance = (count: number) => {

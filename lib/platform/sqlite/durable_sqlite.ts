@@ -47,10 +47,13 @@ export class DurableSqlite extends Sqlite {
   hasFailed = false;
   readonly #walPath: string;
   readonly #options: DurableSqliteOptions;
-  /** The current setting; `undefined` before the first write. */
+  /** The current sync setting; `undefined` before the first write. */
   #sync: boolean | undefined;
   #isClosed = false;
-  /** The marker and the WAL stay open, since each commit reads them and Deno takes long to resolve a path. */
+  /**
+   * The open failure marker. It stays open, as does the WAL, since each commit reads them and Deno takes long to
+   * resolve a path.
+   */
   #marker: { readonly file: OpenFile; readonly expiresAt: number } | undefined;
   #wal: OpenFile | undefined;
   /** The salt of the last WAL that was full, and the size at which it is full again. */
@@ -65,7 +68,7 @@ export class DurableSqlite extends Sqlite {
   /**
    * Runs a transaction that writes.
    *
-   * @param sync With `false`, a power cut can undo it.
+   * @param sync whether to sync; without it, a power cut can undo the transaction
    */
   commit<Result>(change: () => Result, sync = true): Result {
     this.#configure(sync);
@@ -94,7 +97,7 @@ export class DurableSqlite extends Sqlite {
    * Runs a checkpoint if the WAL is full, so that the next commit overwrites it from its start. Call it right after a
    * commit, when other writers are unlikely to have the lock. It does not throw, since that commit has succeeded.
    *
-   * @param prepare is called before a checkpoint, which it can prevent by throwing
+   * @param prepare called before a checkpoint, which it can prevent by throwing
    * @returns whether it has run a checkpoint
    */
   recycleWal(prepare?: () => void): boolean {
@@ -137,7 +140,10 @@ export class DurableSqlite extends Sqlite {
     return Boolean(info?.size);
   }
 
-  /** An empty file is faster to check than a missing one, and grows by a hole even on a full disk. */
+  /**
+   * Sets or clears the failure marker. An empty file is faster to check than a missing one, and grows by a hole even on
+   * a full disk.
+   */
   #setMarker(hasFailed: boolean): void {
     const path = this.#options.getFailureMarker();
     // It may be a hard link to that of a backup, or to another user's file.

@@ -26,7 +26,7 @@ export class FileLock implements Disposable {
 
   /**
    * @param path an empty file
-   * @param options with `readOnly`, it takes only shared locks
+   * @param options with `readOnly`, only shared locks are taken
    * @throws {Error} The error of the system if the file is missing, or one that names it if it is not a lock file.
    */
   constructor(path: string, options?: { readonly readOnly?: boolean }) {
@@ -46,7 +46,9 @@ export class FileLock implements Disposable {
     throw this.#createForeignFileError();
   }
 
-  /** Releases any lock that it holds, and takes another. Returns `false` if a lock of another holder prevents that. */
+  /**
+   * Releases the current lock, if any, and takes another. Returns `false` if a lock of another holder prevents that.
+   */
   tryLock(mode: "shared" | "exclusive"): boolean {
     this.#sql.tryExec("ROLLBACK");
     this.#checkFile();
@@ -64,7 +66,10 @@ export class FileLock implements Disposable {
     this.#sql.close();
   }
 
-  /** SQLite would roll back a journal that another user has forged, which can make it remove any file. */
+  /**
+   * Checks the lock file and its journal. SQLite would roll back a journal that another user has forged, which can make
+   * it remove any file.
+   */
   #checkFile(): void {
     const { isFile, size } = system.lstatSync(this.#path);
     if (!isFile || size > 0 || lstatIfExists(`${this.#path}-journal`)) throw this.#createForeignFileError();

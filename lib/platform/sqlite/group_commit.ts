@@ -16,11 +16,14 @@ export const CHANGE_OVERHEAD_BYTES = 1024;
 
 /** Options of a change. */
 export interface ChangeOptions<Kind> {
-  /** Changes of one kind keep their order, and fail together. The failure of one kind does not fail another. */
+  /**
+   * The kind of the change. Changes of one kind keep their order, and fail together. The failure of one kind does not
+   * fail another.
+   */
   readonly kind: Kind;
-  /** Whether its transaction waits for the disk. `@default {true}` */
+  /** Whether the change's transaction waits for the disk. `@default {true}` */
   readonly sync?: boolean;
-  /** The approximate bytes that it writes. `@default {CHANGE_OVERHEAD_BYTES}` */
+  /** The approximate bytes that the change writes. `@default {CHANGE_OVERHEAD_BYTES}` */
   readonly bytes?: number;
   /** Whether to commit without waiting for other changes. The first wait loads Node's timers. `@default {false}` */
   readonly isAlone?: boolean;

@@ -82,7 +82,7 @@ export function isOutOfSpaceError(error: unknown): boolean {
   return matchesSqliteError(error, /disk is full|disk I\/O error|unable to open/) || isDiskFull(error);
 }
 
-/** The files or the rows of a database were removed or changed by another program. */
+/** The error for a database whose files or rows were removed or changed by another program. */
 export class CorruptDatabaseError extends Error {
   override name = "CorruptDatabaseError";
 }

@@ -80,7 +80,7 @@ export function createIncreasingClock(clock: Clock): Clock {
  * Formats a timestamp as in RFC 3339, which `new Date()`, `jq`, Go and Python all parse.
  *
  * @param epochNs nanoseconds since 1970-01-01T00:00:00Z, not before it
- * @returns such as `2026-05-08T12:34:56.123456789Z`
+ * @returns a time such as `2026-05-08T12:34:56.123456789Z`
  *
  * @example
  * ```ts
@@ -102,7 +102,7 @@ export function formatTime(epochNs: bigint): string {
 /**
  * Parses a timestamp as milliseconds since 1970-01-01T00:00:00Z.
  *
- * @param time It has the form of {@linkcode formatTime}. A leap second, written as 60, counts as the 59th.
+ * @param time a time in the form of {@linkcode formatTime}; a leap second, written as 60, counts as the 59th
  * @returns whole milliseconds, or `NaN` if it is not a time
  */
 export function parseEpochMs(time: string): number {
@@ -112,7 +112,7 @@ export function parseEpochMs(time: string): number {
 /**
  * Formats a timestamp in milliseconds as {@linkcode formatTime} does.
  *
- * @param milliseconds They count from 1970-01-01T00:00:00Z, and must not be negative. A fraction is dropped.
+ * @param milliseconds milliseconds since 1970-01-01T00:00:00Z, not negative; a fraction is dropped
  */
 export function formatEpochMs(milliseconds: number): string {
   return formatTime(BigInt(Math.floor(milliseconds)) * 1_000_000n);
@@ -131,7 +131,7 @@ export function isInFuture(time: string): boolean {
 /**
  * Returns text that sorts before every time in a given millisecond: the millisecond's own time, without the `Z`.
  *
- * @param milliseconds They count from 1970-01-01T00:00:00Z.
+ * @param milliseconds milliseconds since 1970-01-01T00:00:00Z
  */
 export function formatMillisecondPrefix(milliseconds: number): string {
   return new Date(milliseconds).toISOString().slice(0, -1);

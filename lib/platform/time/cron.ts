@@ -10,7 +10,7 @@
 import { errorMessage } from "../runtime/errors.ts";
 import type { Croner } from "./croner.ts";
 
-/** Excludes the year field, which would let a recurring event end by itself. */
+/** The mode of `croner`. It excludes the year field, which would let a recurring event end by itself. */
 const CRON_MODE = "5-or-6-parts";
 
 const MAX_EXPRESSION_LENGTH = 500;

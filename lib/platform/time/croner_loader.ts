@@ -6,7 +6,7 @@
  */
 import type { Croner } from "./croner.ts";
 
-/** The entry point replaces `load`. */
+/** The loader of `croner`. The entry point replaces its `load`. */
 export const cronerLoader = {
   load: (): Promise<typeof Croner> => Promise.reject(new Error('cannot load croner: import "@ollie/ollie" first')),
 };

@@ -30,7 +30,7 @@ export function parseDuration(text: string): Duration | undefined {
  * Formats a duration for people, in its largest unit.
  *
  * @param milliseconds a duration; a negative one counts as none
- * @returns such as `5s` or `3h`, rounded down
+ * @returns a text such as `5s` or `3h`, rounded down
  */
 export function formatDuration(milliseconds: number): string {
   const unit = (["d", "h", "m"] as const).find((unit) => milliseconds >= UNIT_MS[unit]) ?? "s";

@@ -10,7 +10,7 @@ import { parseDuration } from "./duration.ts";
 /**
  * Reads a time as people type it: a duration before now, or a date.
  *
- * @param text For example, `10m`, or a time as {@linkcode normalizeTime} takes it.
+ * @param text a duration such as `10m`, or a time as for {@linkcode normalizeTime}
  * @returns the time in the form of `formatTime`; `undefined` if it is not one
  */
 export function parseTime(text: string): string | undefined {
@@ -20,7 +20,7 @@ export function parseTime(text: string): string | undefined {
 /**
  * Reads a duration before now.
  *
- * @param text For example, `10m`. A number without a unit is not one: it may be meant as a year, or as seconds.
+ * @param text a duration such as `10m`. A number without a unit is refused, since it may mean a year or seconds
  * @returns the time in the form of `formatTime`; `undefined` if the text is not a duration
  */
 export function parseTimeAgo(text: string): string | undefined {
@@ -31,7 +31,10 @@ export function parseTimeAgo(text: string): string | undefined {
 /** A date, with or without a time of day. `Date.parse` alone would also take `1`. */
 const ISO_DATE_PATTERN = /^(\d{4}-\d\d-(\d\d))(?:(T\d\d:\d\d)(?::\d\d(?:\.(\d{1,9}))?)?(Z|[+-]\d\d:?\d\d)?)?$/;
 
-/** A zone can move a time into this year, whose five digits fit neither the ids nor the order of times. */
+/**
+ * The start of the year 10000. A zone can move a time into that year, whose five digits fit neither the ids nor the
+ * order of times.
+ */
 const YEAR_10000_MS = 253_402_300_800_000;
 
 /**
@@ -66,7 +69,7 @@ export function getLocalTimeZone(): string | undefined {
 /**
  * Parses a timestamp as nanoseconds since 1970-01-01T00:00:00Z.
  *
- * @param time It has the form that {@linkcode normalizeTime} returns.
+ * @param time a time in the form that {@linkcode normalizeTime} returns
  */
 export function parseEpochNs(time: string): bigint {
   const belowMilliseconds = time.slice("2026-05-08T12:34:56.123".length, -1);
@@ -80,7 +83,7 @@ const MAX_DELAY_MS = 36_500 * 86_400_000;
  * Reads when an event is due, as the clients of all interfaces write it.
  *
  * @param text a time, or a duration after now, such as `10m`
- * @returns in the form of `formatTime`; `undefined` if it is neither
+ * @returns the time in the form of `formatTime`; `undefined` if the text is neither a time nor a duration
  */
 export function parseDue(text: string): string | undefined {
   const delay = parseDuration(text);
