@@ -58,7 +58,7 @@ export function readSubprotocols(request: Request): string[] {
 // Pages on other ports and subdomains belong to the same site, so the browser sends the cookie with their requests. The
 // `OriginPolicy` refuses these.
 
-/** A browser silently drops a cookie whose name and value are longer. */
+/** Maximum bytes of a cookie's name and value. A browser silently drops a longer cookie. */
 const MAX_COOKIE_BYTES = 4096;
 
 /**

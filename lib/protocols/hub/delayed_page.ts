@@ -39,6 +39,6 @@ export interface DelayedPage {
   readonly recurring: number;
   /** Number of events that match the query, on all pages. */
   readonly matching: number;
-  /** In the order in which they are due. */
+  /** The events, in the order in which they are due. */
   readonly events: readonly DelayedSummary[];
 }

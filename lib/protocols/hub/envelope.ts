@@ -53,15 +53,15 @@ export interface Envelope {
   readonly headers?: EventHeaders;
   /** When the event was published first, if this is a copy. */
   readonly time?: string;
-  /** The key of the event or the schedule, within its topic. */
+  /** The idempotency key of the event or the schedule, within its topic. */
   readonly deduplication_id?: string;
-  /** Lets the bus recognize a retry. */
+  /** The producer and sequence by which the bus recognizes a retry. */
   readonly producer?: ProducerSequence;
   /** When the bus is to publish the event. */
   readonly due?: string;
   /** The cron expression of a recurring event. */
   readonly cron?: string;
-  /** The time zone of that expression. */
+  /** The time zone of `cron`. */
   readonly tz?: string;
   /** Time to live, in milliseconds. */
   readonly ttl_ms?: number;
@@ -78,7 +78,7 @@ export interface Envelope {
 /** Maximum characters of a `ref`, as JSON. The hub keeps it until it answers. */
 const MAX_REF_CHARACTERS = 1000;
 
-/** A text is not an envelope. The message names the reason. */
+/** The error for a text that is not an envelope. The message names the reason. */
 export class EnvelopeError extends Error {
   /** `"EnvelopeError"`. */
   override name = "EnvelopeError";
@@ -87,10 +87,7 @@ export class EnvelopeError extends Error {
   /** The topic or filter that is wrong, if the envelope has several. */
   readonly topic: string | undefined;
 
-  /**
-   * @param message a sentence
-   * @param options the topic or filter that is wrong, and the cause
-   */
+  /** @param options the topic or filter that is wrong, and the cause */
   constructor(message: string, options: ErrorOptions & { readonly topic?: string; readonly code?: ErrorCode } = {}) {
     super(message, options);
     this.topic = options.topic;
@@ -99,9 +96,8 @@ export class EnvelopeError extends Error {
 }
 
 /**
- * Reads an envelope. If the text has no `id`, that of the envelope is empty.
+ * Parses a frame as an envelope. If the frame has no `id`, the envelope's id is empty.
  *
- * @param text a frame
  * @throws {EnvelopeError} If it is not an envelope.
  *
  * @example
@@ -253,7 +249,7 @@ export function formatEnvelope(
 /**
  * Formats an envelope whose payload is JSON already.
  *
- * @param json its payload, on one line
+ * @param json the payload as JSON, on one line
  */
 export function formatJsonEnvelope(topic: string, json: string, headers?: EventHeaders): string {
   return `${formatEnvelopeStart(topic)},"payload":${json}${formatHeadersMember(headers)}}`;
@@ -280,7 +276,7 @@ export function appendMembers(envelope: string, members: string): string {
 
 /** Maximum number of texts that a hub searches for at once. */
 export const MAX_SEARCH_TERMS = 10;
-/** Maximum characters of each. */
+/** Maximum characters of each search term. */
 export const MAX_SEARCH_TERM_LENGTH = 100;
 
 /**

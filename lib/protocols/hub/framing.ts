@@ -15,11 +15,11 @@ const MAX_BATCH_LENGTH = 32 * 1024;
 
 /** Collects the messages of one frame. */
 export class MessageBatch {
-  /** Number of its messages. */
+  /** Number of messages in the batch. */
   size = 0;
   #text = "";
 
-  /** Whether a further message and the separators keep it within the limits. */
+  /** Whether a further message and the separators keep the batch within the limits. */
   hasRoomFor(message: string): boolean {
     return this.size < MAX_BATCH_MESSAGES && this.#text.length + message.length + 2 <= MAX_BATCH_LENGTH;
   }
@@ -29,7 +29,7 @@ export class MessageBatch {
     this.#text = this.size++ === 0 ? message : this.#text + RECORD_SEPARATOR + message;
   }
 
-  /** Empties it, and returns the frame. A single message is sent as it is. */
+  /** Empties the batch, and returns its frame. A single message is sent as it is. */
   take(): string {
     const frame = this.size > 1 ? RECORD_SEPARATOR + this.#text : this.#text;
     this.size = 0;
@@ -89,12 +89,12 @@ export class MessageAssembler {
   #text = "";
   #size = 0;
 
-  /** @param maxSize Of a larger message, it keeps only the size and the end. */
+  /** @param maxSize maximum size of a message; of a larger one, only the size and the end are kept */
   constructor(maxSize: number) {
     this.#maxSize = maxSize;
   }
 
-  /** Characters that it holds of the incomplete message. */
+  /** Characters of the incomplete message so far. */
   get length(): number {
     return this.#text.length;
   }

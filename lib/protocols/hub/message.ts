@@ -57,7 +57,7 @@ const CLIENT_MESSAGES = {
   __log: JOB_ACTION,
 } as const;
 
-/** The messages of a hub, likewise. */
+/** The messages of a hub, in the form of {@linkcode CLIENT_MESSAGES}. */
 const HUB_MESSAGES = {
   // The connection.
   __agreed: {},

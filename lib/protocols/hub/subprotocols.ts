@@ -5,12 +5,12 @@
  * @module
  */
 
-/** For a client that accepts several envelopes in a frame, one a line. */
+/** The subprotocol of a client that accepts several envelopes in a frame, one a line. */
 export const BATCH_PROTOCOL = "ollie.batch.v1";
 
 /**
- * For a client that accepts one envelope in a frame. A client that offers its token as a subprotocol must also offer a
- * real one, which the hub can select.
+ * The subprotocol of a client that accepts one envelope in a frame. A client that offers its token as a subprotocol
+ * must also offer a real one, which the hub can select.
  */
 export const PLAIN_PROTOCOL = "ollie.v1";
 

@@ -41,9 +41,8 @@ export interface SubscribeRequest {
 /**
  * Reads the payload of a `__subscribe`, as docs/reference/subscription-protocol.md describes it.
  *
- * @param payload a JSON value
  * @param ref the `ref` of the envelope
- * @param isBasic See {@linkcode parseTopic}.
+ * @param isBasic whether the request belongs to the basic protocol, in which no id is a wildcard
  * @throws {EnvelopeError} If a member is missing or wrong.
  */
 export function* parseSubscribe(payload: unknown, ref: unknown, isBasic = false): SlicedTask<SubscribeRequest> {
@@ -117,8 +116,7 @@ export function hasBasicForm({ isBasic, payload }: Envelope): boolean {
  * Reads the filters of a `__subscribe` or an `__unsubscribe`. A list holds filters. A string is `type:id`, unless it
  * has a wildcard.
  *
- * @param payload a JSON value
- * @param isBasic whether the request is one of the basic protocol, in which no id is a wildcard
+ * @param isBasic whether the request belongs to the basic protocol, in which no id is a wildcard
  * @throws {EnvelopeError} As {@linkcode parseFilters} does.
  * @throws {TopicError} If an id is too long.
  */
@@ -131,7 +129,6 @@ export function parseTopic(payload: unknown, isBasic: boolean): SlicedTask<reado
 /**
  * Reads a filter or a list of filters.
  *
- * @param topic a JSON value
  * @returns each filter once, at least one
  * @throws {EnvelopeError} If there are none, or one of them is not a filter.
  */

@@ -43,7 +43,7 @@ export interface Dialect {
 /** The type of a CONNECT, in the upper half of its first byte. */
 export const CONNECT = 1;
 
-/** The type of a PUBLISH, likewise. */
+/** The type of a PUBLISH, in the upper half of its first byte. */
 export const PUBLISH = 3;
 
 /** The types that only a server sends. The library would take 0.1 s for the codes in a megabyte of SUBACK. */
@@ -188,7 +188,7 @@ export function parsePacketSize(
  * Parses a packet of a client.
  *
  * @param bytes exactly one packet. The result refers to a copy
- * @param dialect It does not apply to a CONNECT, which contains its own.
+ * @param dialect the protocol version; ignored for a CONNECT, which names its own
  * @param maxFilters maximum number of topic filters
  * @throws {MqttError} If the packet breaks a rule or a limit.
  */

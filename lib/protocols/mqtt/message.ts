@@ -31,7 +31,7 @@ const Header = {
   userProperties: "mqtt-user-properties",
   contentType: "content-type",
   responseTopic: REPLY_TO,
-  /** Base64. The answer to a request must repeat it. */
+  /** The correlation data, in base64. The answer to a request must repeat it. */
   correlationData: "correlation-data",
 } as const;
 
@@ -87,7 +87,7 @@ function toUserProperties(headers: EventHeaders): Mqtt.UserProperties | undefine
   return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }
 
-/** Parses user properties. Leaves out what MQTT cannot carry, since any publisher can write the header. */
+/** Parses user properties. Leaves out those that MQTT cannot carry, since any publisher can write the header. */
 function parseUserProperties(json = "{}"): [name: string, values: string[]][] {
   const isText = (value: unknown): value is string => typeof value === "string" && !value.includes("\0");
   try {

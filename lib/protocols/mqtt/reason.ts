@@ -1,5 +1,5 @@
 /**
- * Why an MQTT server refuses something: the codes of version 5, and what version 3.1.1 has in their place.
+ * The reasons with which an MQTT server refuses a packet: the codes of version 5, and their counterparts in 3.1.1.
  *
  * @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html#_Toc3901031
  * @module
@@ -38,7 +38,7 @@ export const Reason = {
 /** Maximum length of a message, which may quote a topic. A text of MQTT has 65,535 bytes at most. */
 const MAX_MESSAGE_CHARACTERS = 1000;
 
-/** A server refuses what a client has sent. The message is a sentence for a person. */
+/** The error with which a server refuses a client's packet. The message is a sentence for a person. */
 export class MqttError extends Error {
   /** One of {@linkcode Reason}. */
   readonly reason: number;
@@ -72,7 +72,6 @@ export function toConnectReturnCode(reason: number): number {
 /**
  * Converts an error to the one that the client receives.
  *
- * @param error anything that was thrown
  * @returns `undefined` if the error does not concern the client, such as that its connection has closed
  */
 export function toMqttError(error: unknown): MqttError | undefined {

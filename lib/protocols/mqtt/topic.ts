@@ -38,7 +38,7 @@ const MAX_CHARACTERS = 1000;
 /**
  * Converts a topic name of MQTT to a topic.
  *
- * @param name For example, `home/kitchen`.
+ * @param name a name such as `home/kitchen`
  * @returns the topic, which may be too long for a bus
  * @throws {MqttError} If the name is empty, much too long, has a wildcard, or is `direct:NAME` with a dot.
  */
@@ -59,7 +59,7 @@ export function toBusTopic(name: string): string {
 /**
  * Converts a topic to a topic name of MQTT.
  *
- * @param topic For example, `home.kitchen`.
+ * @param topic a topic such as `home.kitchen`
  * @returns the name; `undefined` if {@linkcode toBusTopic} converts no name to this topic
  */
 export function toMqttTopicName(topic: string): string | undefined {
@@ -87,7 +87,7 @@ export interface BusFilters {
 /**
  * Converts a topic filter of MQTT.
  *
- * @param text For example, `home/+/temperature`, `home/#` or `$share/workers/jobs/#`.
+ * @param text a filter such as `home/+/temperature`, `home/#` or `$share/workers/jobs/#`
  * @throws {MqttError} If it is not a filter.
  * @throws {FilterError} If it is too long for a bus.
  */
@@ -109,7 +109,10 @@ export function toBusFilters(text: string): BusFilters {
   return { filters, matches: createMatcher(filter), shareName };
 }
 
-/** No wildcard matches a `$` at the start of a topic. And `+` matches one level, but the filter `*` of a bus all. */
+/**
+ * Returns the test for MQTT's narrower wildcards. None matches a `$` at the start of a topic. And `+` matches one
+ * level, whereas the filter `*` of a bus matches all topics.
+ */
 function createMatcher(filter: string): BusFilters["matches"] {
   if (filter === "+") return (topic) => !topic.startsWith("$") && !topic.includes(".");
   return (topic) => !topic.startsWith("$") || filter.startsWith("$");

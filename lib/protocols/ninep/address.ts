@@ -75,11 +75,11 @@ export async function connectToServer(address: NinepAddress): Promise<Deno.Conn>
 }
 
 /**
- * A connection to a server was lost, or no server answered, as happens while a server restarts. Where the peer does not
- * speak 9P, or this process may not connect, the error is a plain {@linkcode BusError}.
+ * The error for a lost connection, or a server that did not answer, as happens while a server restarts. Where the peer
+ * does not speak 9P, or this process may not connect, the error is a plain {@linkcode BusError}.
  */
 export class ConnectionLostError extends BusError {
-  /** Makes an error with the code `unavailable`. */
+  /** Creates an error with the code `unavailable`. */
   constructor(message: string, options?: ErrorOptions) {
     super("unavailable", message, options);
   }

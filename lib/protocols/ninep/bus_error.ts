@@ -29,8 +29,7 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 /**
  * Decodes text that a client wrote.
  *
- * @param bytes the text
- * @param label its name in the error
+ * @param label the name of the text in the error
  * @throws {NinepError} If it is not UTF-8.
  */
 export function decodeClientText(bytes: Uint8Array, label: string): string {
@@ -79,7 +78,7 @@ function toErrno(error: BusError): number {
 /**
  * Maps a gap to an error of 9P.
  *
- * @param position the position after it, if the client has asked for positions
+ * @param position the position after the gap, if the client has asked for positions
  */
 export function gapToNinepError(gap: GapError, position?: Position): NinepError {
   const { after, until: { id, time } } = gap;

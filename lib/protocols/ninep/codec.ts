@@ -55,7 +55,6 @@ const utf8Decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 /**
  * Decodes one message.
  *
- * @param frame the whole frame, with its size
  * @returns the message, whose data are a view of the frame
  * @throws {FrameError} If a field exceeds the frame, if bytes follow the last field, or if the type is unknown.
  *

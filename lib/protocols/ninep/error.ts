@@ -9,7 +9,7 @@
  */
 import { type ErrorCode, parseErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 
-/** A server refused a request. */
+/** The error with which a 9P server refuses a request. */
 export class NinepError extends Error {
   /** `"NinepError"`. */
   override name = "NinepError";
@@ -33,7 +33,7 @@ export class NinepError extends Error {
 /** The answer to all unanswered and later requests when a server closes. */
 const SERVER_SHUTDOWN_MESSAGE = "the server is ending";
 
-/** The server closes. A client reconnects, and repeats its request. */
+/** The error of a server that is shutting down. A client reconnects, and repeats its request. */
 export class ServerEndingError extends NinepError {
   constructor() {
     super(SERVER_SHUTDOWN_MESSAGE, Errno.EIO, { code: "unavailable" });
@@ -123,11 +123,7 @@ const STANDARD_ERRORS = {
   wstat: ["wstat prohibited", Errno.EPERM],
 } as const satisfies Record<string, readonly [string, number]>;
 
-/**
- * Makes one of the common errors.
- *
- * @param kind its name in {@linkcode STANDARD_ERRORS}
- */
+/** Creates one of the errors in {@linkcode STANDARD_ERRORS}. */
 export function createStandardError(kind: keyof typeof STANDARD_ERRORS): NinepError {
   const [message, errno] = STANDARD_ERRORS[kind];
   return new NinepError(message, errno);

@@ -13,7 +13,6 @@ export class FrameReader extends ReadBuffer {
   /** Maximum bytes of a frame. */
   maxFrameBytes: number;
 
-  /** @param maxFrameBytes maximum bytes of a frame */
   constructor(stream: ByteStream, maxFrameBytes: number) {
     super(stream);
     this.maxFrameBytes = maxFrameBytes;

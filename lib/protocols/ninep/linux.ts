@@ -91,7 +91,7 @@ export function toDirent({ qid, mode, name }: Stat, offset: bigint): Dirent {
 export interface AttributeChange {
   /** The new length; `undefined` to keep it. */
   readonly length: bigint | undefined;
-  /** Whether it changes any other attribute, such as the mode or the name. */
+  /** Whether the request changes any other attribute, such as the mode or the name. */
   readonly hasOtherChanges: boolean;
 }
 

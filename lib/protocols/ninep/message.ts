@@ -256,26 +256,26 @@ export const IOHDRSZ = 24;
 /** The length of `size[4] type[1] tag[2]`. */
 export const HEADER_BYTES = 7;
 
-/** The bits of {@linkcode Qid.type}: a directory. */
+/** The bit of {@linkcode Qid.type} for a directory. */
 export const QTDIR = 0x80;
-/** A plain file. */
+/** The {@linkcode Qid.type} of a plain file. */
 export const QTFILE = 0x00;
 /** The bit of {@linkcode Stat.mode} for a directory. */
 export const DMDIR = 0x8000_0000;
-/** The first of the modes of Topen: to read. */
+/** The mode of Topen for reading. */
 export const OREAD = 0;
-/** To write. */
+/** The mode of Topen for writing. */
 export const OWRITE = 1;
-/** To read and to write. */
+/** The mode of Topen for reading and writing. */
 export const ORDWR = 2;
-/** To execute. */
+/** The mode of Topen for executing. */
 export const OEXEC = 3;
 /** A bit of Topen's mode: empty the file first. */
 export const OTRUNC = 0x10;
 /** A bit of Topen's mode: remove the file when its fid is clunked. */
 export const ORCLOSE = 0x40;
 
-/** The bytes received are not a message. The connection cannot continue. */
+/** The error for received bytes that are not a 9P message. The connection cannot continue. */
 export class FrameError extends Error {
   /** `"FrameError"`. */
   override name = "FrameError";
