@@ -54,15 +54,18 @@ export const ACCESSES: Readonly<Record<string, Access>> = isDeno ? { direct, hub
 
 /** A backend under test. */
 export interface Backend {
-  /** The prefix of the names of its tests. */
+  /** The prefix of the names of the backend's tests. */
   readonly name: string;
-  /** Starts its server, if it has one, until the end of the test. Returns a bus without events. */
+  /** Starts the backend's server, if it has one, until the end of the test. Returns a bus without events. */
   open(stack: AsyncDisposableStack): Promise<Bus>;
 }
 
 /** A backend that keeps events. */
 export interface StoringBackend extends Backend {
-  /** Starts its server, if it has one, until the end of the test. Returns a function that creates an empty store. */
+  /**
+   * Starts the backend's server, if it has one, until the end of the test. Returns a function that creates an empty
+   * store.
+   */
   start(stack: AsyncDisposableStack): Promise<() => Store>;
 }
 

@@ -35,7 +35,7 @@ const RESUME_MODES = {
 const RECEIVED = ["n1", "n2", "other", "n3"];
 const MISSED = ["n4", "other", "n5"];
 
-/** What the subscriber finds when it is back, by the number of removed events. */
+/** The events and gaps that the subscriber receives when it is back, by the number of removed events. */
 const EXPECTED = {
   0: "n4 n5 n6",
   // Only events that it has received, or does not want.
@@ -46,7 +46,7 @@ const EXPECTED = {
   7: "GAP n6",
 };
 
-/** Returns what a subscriber finds when it resumes after some events were removed. */
+/** Returns the events and gaps that a subscriber receives when it resumes after some events were removed. */
 async function resume(
   store: Store,
   { route, from, resumes }: typeof RESUME_MODES[keyof typeof RESUME_MODES],
@@ -95,7 +95,8 @@ async function resume(
 }
 
 /**
- * What a subscriber finds that acknowledges some of the events `n1 n2 other n3 n4`, by the number of removed events.
+ * The events and gaps for a subscriber that acknowledges some of the events `n1 n2 other n3 n4`, by the number of
+ * removed events.
  */
 const EXPECTED_BY_ACKS: Record<string, readonly string[]> = {
   "n1 n2 n4": ["n3 n5", "n3 n5", "n3 n5", "n3 n5", "GAP n5", "GAP n5"],
@@ -104,7 +105,10 @@ const EXPECTED_BY_ACKS: Record<string, readonly string[]> = {
   "n4 n2 n1 n3": ["n5", "n5", "n5", "n5", "n5", "n5"],
 };
 
-/** Returns what a subscriber finds when some events were removed after it had acknowledged some of them. */
+/**
+ * Returns the events and gaps that a subscriber receives when events were removed after it had acknowledged some of
+ * them.
+ */
 async function resumeUnhandled(store: Store, access: Access, handled: string, removed: number): Promise<string> {
   let saved: string | undefined;
   const cursor = { load: () => saved, save: (text: string) => void (saved = text) };

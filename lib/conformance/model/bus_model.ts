@@ -33,7 +33,7 @@ export interface Query extends Pick<SubscribeOptions, "from" | "until" | "resuma
 export class BusModel {
   /** All events in the order of their arrival, also the removed ones. */
   readonly log: ModelEvent[] = [];
-  /** The ids and due times of the delayed and the recurring events, by what identifies each. */
+  /** The ids and due times of the delayed and the recurring events, by their keys. */
   readonly scheduled = new Map<string, Published>();
   readonly groups = new Map<string, GroupModel>();
   readonly capabilities: Capabilities;
@@ -212,7 +212,7 @@ export class BusModel {
     for (const event of this.stored.filter((event) => isExpired(event) && !isHiding(event))) event.isRemoved = true;
   }
 
-  /** Without `backdating`, the bus dates events as they arrive. */
+  /** Sorts events by date. Without `backdating`, the bus dates events as they arrive. */
   sortByDate(events: ModelEvent[]): ModelEvent[] {
     return this.capabilities.backdating ? events.toSorted((a, b) => a.time + a.id < b.time + b.id ? -1 : 1) : events;
   }
@@ -228,7 +228,10 @@ export class BusModel {
     return ofTopic.pop() === event && !ofTopic.every(isExpired);
   }
 
-  /** An empty or expired event is needed only while it hides another. */
+  /**
+   * Whether an event is the retained state of its topic. An empty or expired event is needed only while it hides
+   * another.
+   */
   #holdsRetainedState(event: ModelEvent): boolean {
     if (event.draft.payload !== "" && !isExpired(event)) return this.#listRetained().includes(event);
     return this.#hidesOther(event, this.stored.filter(isRetained));
@@ -243,13 +246,16 @@ export class CursorModel {
   readonly #bus: BusModel;
   readonly #filters: readonly string[];
   readonly #replayed: ModelEvent[];
-  /** The stored events that are dated before its `since`. A gap does not go by date, so it may concern them. */
+  /**
+   * The stored events that are dated before the subscriber's `since`. A gap does not go by date, so it may concern
+   * them.
+   */
   readonly #tooOld: ModelEvent[];
   readonly #firstLive: number;
   readonly #handled = new Set<ModelEvent>();
-  /** The number of its events before its position. */
+  /** The number of the subscriber's events before its position. */
   #passed = 0;
-  /** The index in the log that its position has reached at least. No gap may end before it. */
+  /** The index in the log that the subscriber's position has reached at least. No gap may end before it. */
   #minPosition: number;
 
   constructor(bus: BusModel, query: Query) {
@@ -269,7 +275,7 @@ export class CursorModel {
     return [...this.#replayed, ...live].slice(this.#passed);
   }
 
-  /** Returns the events of its next run. */
+  /** Returns the events of the subscriber's next run. */
   listOwed(until: Query["until"]): ModelEvent[] {
     return this.#ahead.filter((event) => !event.isRemoved && !this.#handled.has(event) && isBefore(event, until));
   }
@@ -389,7 +395,7 @@ export function matches(filters: readonly string[], event: ModelEvent): boolean 
   return compileFilters(filters)(event.draft.topic) && !isExpired(event);
 }
 
-/** A copy expires with its original, and a late event as if it had been on time. */
+/** Whether an event has expired. A copy expires with its original, and a late event as if it had been on time. */
 function isExpired({ time, draft: { ttlMs = Infinity, due = time, time: originalTime = due } }: ModelEvent): boolean {
   return ttlMs === 0 || Date.parse(originalTime) + ttlMs <= Date.now();
 }
@@ -402,13 +408,13 @@ function isDelayed({ due }: Draft): boolean {
   return due !== undefined && Date.parse(due) > Date.now();
 }
 
-/** With a key, a time that has passed concerns the waiting schedule, too. */
+/** Whether a draft concerns a schedule. With a key, a time that has passed concerns the waiting schedule, too. */
 function isSchedule(draft: Draft): boolean {
   return draft.cron !== undefined || isDelayed(draft) ||
     (draft.due !== undefined && draft.deduplicationId !== undefined);
 }
 
-/** A key belongs to its topic. */
+/** Formats a deduplication key, which is scoped to its topic. */
 function formatKey({ topic, deduplicationId }: Draft): string {
   return JSON.stringify([topic, deduplicationId]);
 }

@@ -11,7 +11,7 @@ import { runSteps } from "./driver.ts";
 import * as fc from "./fast_check.ts";
 import { steps } from "./steps.ts";
 
-/** The default runs of each route take a second or two. Only Deno has the last route. */
+/** The routes to a bus. The default runs of each take a second or two. Only Deno has the last route. */
 const ROUTES = [
   { name: "directly", access: ACCESSES.direct, defaultRuns: 15 },
   { name: "through a hub", access: ACCESSES.hub, defaultRuns: 3 },

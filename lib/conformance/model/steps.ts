@@ -51,7 +51,7 @@ const producer = pickRarely(
   ...producerIds.flatMap((id) => [0, 1, 2].map((sequence) => ({ id, sequence, oldest: 0 }))),
 );
 
-/** @param rarity the period of the options that often keep an event from subscribers */
+/** @param rarity one in this many events gets each option that often keeps an event from subscribers */
 function generateDraft(rarity: number): fc.Arbitrary<Draft> {
   return fc.record({
     topic: fc.constantFrom(...TOPICS),

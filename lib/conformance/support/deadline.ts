@@ -9,9 +9,8 @@ const realNow = performance.now.bind(performance);
 /**
  * Waits for a promise with a limit, since a test that hangs reports nothing.
  *
- * @param promise the promise that must settle
- * @param description its name in the error
- * @param milliseconds far more than it takes on a slow machine
+ * @param description what is awaited, for the error
+ * @param milliseconds the time limit, far above what a slow machine needs
  */
 export async function within<T>(promise: Promise<T>, description: string, milliseconds = DEADLINE_MS): Promise<T> {
   let timer: ReturnType<typeof setTimeout> | undefined;

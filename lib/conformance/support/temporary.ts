@@ -3,7 +3,7 @@ import { isDeno, loadNodeFs, system } from "../../platform/runtime/system.ts";
 
 /** A new directory. It is removed with its content at the end of the block. */
 export interface TemporaryDirectory extends Disposable {
-  /** Its path. */
+  /** The path of the directory. */
   readonly path: string;
 }
 
