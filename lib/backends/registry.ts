@@ -53,7 +53,7 @@ export interface BusFiles {
 /**
  * Returns the files of a bus.
  *
- * @throws {BusError} If it is not an address of a bus.
+ * @throws {BusError} If the text is not an address of a bus.
  */
 export function locateBus(address: string): BusFiles {
   const backend = findBackend(address);

@@ -25,7 +25,7 @@ export function printStdinHint(commandName: string): void {
 /**
  * Reads standard input to its end.
  *
- * @throws {CommandError} If it cannot be read.
+ * @throws {CommandError} If standard input cannot be read.
  */
 export async function readInput(): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
@@ -50,7 +50,7 @@ export async function readInput(): Promise<Uint8Array> {
 /**
  * Reads standard input in chunks of any length. A chunk is valid until the next one is read.
  *
- * @throws {CommandError} If it cannot be read.
+ * @throws {CommandError} If standard input cannot be read.
  */
 export async function* readInputChunks(): AsyncGenerator<Uint8Array> {
   const buffer = new Uint8Array(READ_BUFFER_BYTES);
@@ -66,7 +66,7 @@ export async function* readInputChunks(): AsyncGenerator<Uint8Array> {
 /**
  * Reads the lines of standard input, without their newlines. A line is valid until the next one is read.
  *
- * @throws {CommandError} If it cannot be read.
+ * @throws {CommandError} If standard input cannot be read.
  */
 export async function* readInputLines(): AsyncGenerator<Uint8Array> {
   for await (const lines of readInputLineBatches()) yield* lines;

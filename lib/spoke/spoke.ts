@@ -2,7 +2,7 @@
  * The client of a hub as an `EventTarget`, for browsers and for code that takes one, such as GraphQL Yoga's
  * `createPubSub`.
  *
- * It uses only what browsers have, so Deno, Node and Bun run it unchanged.
+ * This module uses only what browsers have, so Deno, Node and Bun run it unchanged.
  *
  * @module
  */
@@ -221,7 +221,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    * Adds a listener for a name or a filter, and subscribes to it if it is the first.
    *
    * @param type a name or a filter, such as `message.sent:conv-123`, `message.>` or `>`
-   * @throws {FilterError} If it is neither.
+   * @throws {FilterError} If `type` is neither a valid name nor a valid filter.
    */
   override addEventListener<Detail = unknown>(
     type: UndeclaredFilter<Events> & string,

@@ -15,11 +15,11 @@ import { type ListenerOptions, SpokeEvent, type SpokeListener, type SpokeStatus,
 /**
  * The last event of each topic that matches a filter, kept up to date. `Spoke.state` creates one.
  *
- * It dispatches a `change` for each event that becomes the last one of its topic: first for those that the bus has
- * stored, then for those that follow. After a reconnect of the `Spoke`, it dispatches a `change` for
- * each topic that has changed meanwhile. A `CustomEvent` of the type `error` reports that the hub refuses the filter,
- * for example because its bus stores no events. It also reports that the hub does not accept the token. Then the state
- * receives no more events.
+ * The state dispatches a `change` for each event that becomes the last one of its topic: first for those that the bus
+ * has stored, then for those that follow. After a reconnect of the `Spoke`, it dispatches a `change` for each topic
+ * that has changed meanwhile. A `CustomEvent` of the type `error` reports that the hub refuses the filter, for example
+ * because its bus stores no events. It also reports that the hub does not accept the token. Then the state receives no
+ * more events.
  *
  * When the last event of a topic expires, the state drops the topic, and dispatches a `delete` with the event that it
  * had.

@@ -32,7 +32,7 @@ export class UntrustedFileError extends Error {
 /**
  * Stats the database and its side files. A missing file yields `undefined`.
  *
- * @throws {UntrustedFileError} If one of them is not a plain file, or is a hard link to a protected file.
+ * @throws {UntrustedFileError} If one of the files is not a plain file, or is a hard link to a protected file.
  */
 export function checkDatabaseFiles(path: string): (FileInfo | undefined)[] {
   // SQLite would roll it back, and a forged one makes a thread that is not confined remove any file.

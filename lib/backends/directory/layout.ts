@@ -32,7 +32,7 @@ const checkedDirectories = new Set<string>();
  * Checks that a subdirectory of a bus is a real directory, and returns its metadata.
  *
  * @throws {Deno.errors.NotFound} If the subdirectory is missing.
- * @throws {Error} If it is a link or another kind of file, or `checkPath` refuses the bus.
+ * @throws {Error} If the subdirectory is a link or another kind of file, or `checkPath` refuses the bus.
  */
 export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): FileInfo {
   const path = `${busPath}/${subdirectory}`;

@@ -31,7 +31,7 @@ export const SUBPROTOCOL_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
  * and `https:` for `wss:`. In a browser, a path that begins with `/`, `./` or `../` is relative to the page
  * @param token the token, if the address has none
  * @param ca additional certificates to trust, in PEM format
- * @throws {BusError} If it is not such an address, the token cannot be sent, or the certificates cannot be used.
+ * @throws {BusError} If the text is not such an address, the token cannot be sent, or the certificates cannot be used.
  *
  * @example
  * ```ts

@@ -2,7 +2,8 @@
  * One connection to a hub, from the attempt to connect until it closes. It reports the end once, for any cause: the
  * hub, the network, or silence. A broken network reports nothing, so an idle connection is checked with a `__ping`.
  *
- * It matches the answers to the requests. Events, subscriptions, presence and jobs all use its one `request`.
+ * The connection matches the answers to the requests. Events, subscriptions, presence and jobs all use its one
+ * `request`.
  *
  * A connection opens once it is clear which protocol the server speaks:
  *
@@ -367,7 +368,7 @@ function closeSocket(socket: ClientSocket): void {
     if (socket.readyState === CONNECTING) socket.close();
     else socket.close(NORMAL_CLOSURE);
   } catch {
-    // It has closed by itself.
+    // The socket has closed by itself.
   }
 }
 

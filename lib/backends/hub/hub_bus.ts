@@ -130,7 +130,7 @@ export class HubBus extends AbstractBus {
    *
    * @param hub `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or a transport that can
    * reconnect, such as that of `irohTransport`
-   * @throws {BusError} If it is not such an address, or the token cannot be sent.
+   * @throws {BusError} If `hub` is not such an address, or the token cannot be sent.
    */
   constructor(hub: string | URL | Transport, options: HubBusOptions = {}) {
     super();

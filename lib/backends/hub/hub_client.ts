@@ -2,7 +2,7 @@
  * The core of every client of a hub. It keeps one connection open, and holds all that outlives a connection: the
  * subscriptions, the unacknowledged events, and the token. `HubBus`, `Spoke` and the dashboard are views of it.
  *
- * It uses only what Deno, browsers, Node and Bun share.
+ * This module uses only what Deno, browsers, Node and Bun share.
  *
  * @module
  */

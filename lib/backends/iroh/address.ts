@@ -31,7 +31,7 @@ const ENDPOINT_PREVIEW_LENGTH = 20;
 /**
  * Parses an `iroh://` address, as `ollie hub --iroh` prints it.
  *
- * @throws {BusError} If it is not such an address.
+ * @throws {BusError} If the text is not such an address.
  */
 export function parseIrohAddress(address: string): IrohAddress {
   const [matched, secret, token, endpoint] = ADDRESS_PATTERN.exec(address) ?? [];

@@ -19,7 +19,7 @@ export function registerIroh(importPackage: () => Promise<IrohLibrary>): void {
  * Opens the bus of a hub. It connects when it is first used, but loads the library at once, while the program may do
  * so.
  *
- * @throws {BusError} If it is not an address, or the library cannot be loaded.
+ * @throws {BusError} If the text is not an address, or the library cannot be loaded.
  */
 async function openIrohBus(address: string): Promise<Bus> {
   const transport = irohTransport(address);

@@ -41,7 +41,7 @@ let closing = Promise.resolve();
  *
  * @param address `iroh://SECRET@ENDPOINT`, as `ollie hub --iroh` prints it; with a token,
  *   `iroh://SECRET:TOKEN@ENDPOINT`
- * @throws {BusError} If it is not such an address.
+ * @throws {BusError} If the text is not such an address.
  *
  * @example
  * ```ts

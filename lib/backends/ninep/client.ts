@@ -67,7 +67,8 @@ const MODES: Readonly<Record<FileAccessMode, number>> = {
 /**
  * A connection to a server.
  *
- * It speaks plain 9P2000, as every server does. This also shows Ollie's own server that the client is not a mount.
+ * The client speaks plain 9P2000, as every server does. This also shows Ollie's own server that the client is not a
+ * mount.
  */
 export class NinepClient implements AsyncDisposable {
   readonly #stream: ByteStream;

@@ -95,7 +95,7 @@ export class NinepBus extends AbstractBus {
    * Creates the bus, without connecting yet.
    *
    * @param address `unix:PATH` or `tcp:HOST:PORT`
-   * @throws {BusError} If it is another address.
+   * @throws {BusError} If the text is another address.
    */
   constructor(address: string) {
     super();

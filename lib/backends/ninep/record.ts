@@ -21,7 +21,7 @@ const utf8 = new TextDecoder();
  *
  * @param keys the required members, each a string
  * @param address the server, for the error
- * @throws {BusError} If one of them is missing.
+ * @throws {BusError} If a required member is missing.
  */
 export function parseRecord<Key extends string>(
   line: Uint8Array,
@@ -43,7 +43,7 @@ export function parseRecord<Key extends string>(
  *
  * @param address the server, for errors
  * @returns the event, and the position after it, if the bus keeps events
- * @throws {BusError} If it is not an event.
+ * @throws {BusError} If the line is not an event.
  */
 export function parseEventRecord(line: Uint8Array, address: string): { event: BusEvent; position?: Position } {
   const record = parseRecord(line, EVENT_KEYS, address);
@@ -71,7 +71,7 @@ export function parseEventRecord(line: Uint8Array, address: string): { event: Bu
  *
  * @param address the server, for errors
  * @returns the position where the events begin, and the end of the stored events, as far as the server reports them
- * @throws {BusError} If it is not a JSON object.
+ * @throws {BusError} If the line is not a JSON object.
  */
 export function parseBounds(line: Uint8Array, address: string): { position?: Position; end?: Position } {
   const record = parseRecord(line, [], address);

@@ -200,7 +200,7 @@ export class RedisBus extends AbstractBus {
    */
   override async identity(): Promise<string> {
     await this.#connect();
-    // It is not kept here, since the server may lose it together with the events.
+    // The identity is not cached, since the server may lose it together with the events.
     return await this.#server.request(async (connection) => {
       if (this.#stream === undefined) {
         const [, runId] = /run_id:(\S+)/.exec(replyToText(await connection.send(["INFO", "server"]))) ?? [];

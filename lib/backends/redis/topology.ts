@@ -79,7 +79,7 @@ export class Topology {
    *
    * @param clients takes ownership of the clients, also if this fails
    * @param onLost called when the clients no longer reach the server of the bus
-   * @throws {Error} If it fails. `classifyError` explains the error.
+   * @throws {Error} If connecting fails. `classifyError` explains the error.
    */
   async connect(clients: DisposableStack, onLost: LossHandler): Promise<Route> {
     const candidates = indexByName(this.#seeds);

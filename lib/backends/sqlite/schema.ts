@@ -29,7 +29,7 @@ export const PAGE_BYTES = 4096;
 
 /** The tables. Times that are numbers are milliseconds since 1970. */
 export const DATABASE_SCHEMA: readonly string[] = [
-  // It must be the first table: `stamp.ts` finds it by its page.
+  // `stamp` must be the first table: `stamp.ts` finds it by its page.
   "CREATE TABLE stamp (id INTEGER PRIMARY KEY, json TEXT NOT NULL) STRICT",
   ...LOG_SCHEMA,
   "CREATE INDEX by_key ON log (key)",

@@ -135,8 +135,8 @@ export class Ledger {
    * Takes an event. The caller saves the producers afterwards.
    *
    * @param append called in the same transaction if the event is to be stored now
-   * @throws {BusError} If it refuses the event, which changes nothing: a retry that is stale or cannot be recognized, or
-   * an occurrence whose schedule another process has changed.
+   * @throws {BusError} If the ledger refuses the event, which changes nothing: a retry that is stale or cannot be
+   *   recognized, or an occurrence whose schedule another process has changed.
    */
   publish(event: NewEvent, append: () => Published): Published {
     const { producer } = event;

@@ -33,7 +33,7 @@ export interface TableReader {
    * Reads from the table, and retries while it is locked.
    *
    * @returns `undefined` if the bus does not exist yet
-   * @throws {BusError} If it cannot be read.
+   * @throws {BusError} If the table cannot be read.
    */
   read<Result>(query: LogQuery, read: (table: EventTable) => Result | Promise<Result>): Promise<Result | undefined>;
 }

@@ -199,7 +199,7 @@ export async function printHelp(command: Command): Promise<number> {
  * Parses an argument that must be one of a fixed set of words.
  *
  * @param label the option, or the placeholder of the operand, for the error
- * @throws {UsageError} If it is none of them. The error suggests the nearest word.
+ * @throws {UsageError} If the argument is none of the words. The error suggests the nearest word.
  */
 export function parseChoice<Choice extends Choices>(words: Choice, text: string, label: string): keyof Choice & string {
   // The condition has checked that it is one of the words.

@@ -112,7 +112,7 @@ export function checkShared(address: string): void {
 /**
  * Reads the options of a bus, and the variables for its proxy. Call it before the process drops its permissions.
  *
- * @throws {UsageError} If they do not go together, or not with the address.
+ * @throws {UsageError} If the options do not go together, or not with the address.
  * @throws {CommandError} If a file that one of them names cannot be read.
  */
 export async function readBusOptions(address: string, backendFlags: BackendFlags): Promise<BusOptions> {

@@ -173,7 +173,7 @@ export async function parseBusArgs<const Table extends OptionTable>(
  * Finds the BUS of a command line.
  *
  * @throws {UsageError} If the options do not go with the address, or no other process could open the bus.
- * @throws {BusError} If it is not an address of a bus.
+ * @throws {BusError} If the text is not an address of a bus.
  */
 export async function resolveBus(
   address: string,

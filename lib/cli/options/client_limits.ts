@@ -35,7 +35,7 @@ const WORDS = new Map<string, readonly [keyof ClientLimits, typeof parseBytes]>(
  * Parses the values of `--limit`.
  *
  * @param texts values such as `events=20,bytes=64K` and `name=importer,events=none`
- * @throws {UsageError} If one has another form.
+ * @throws {UsageError} If a value has another form.
  */
 export function parseClientLimits(texts: readonly string[]): ClientLimiterOptions {
   let defaults: ClientLimits = {};

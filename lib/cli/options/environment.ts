@@ -11,7 +11,7 @@ import { UsageError } from "../errors.ts";
  * counts as unset.
  *
  * @returns `undefined` if it is unset or empty
- * @throws {UsageError} If it is not UTF-8.
+ * @throws {UsageError} If the value is not UTF-8.
  */
 export function readOptionalEnv(name: string): string | undefined {
   try {

@@ -42,7 +42,7 @@ export interface EventRange {
  *
  * Without an option that selects several events, `ollie sub` prints one.
  *
- * @throws {UsageError} If one of them cannot be read, or two do not go together.
+ * @throws {UsageError} If an option cannot be read, or two do not go together.
  */
 export function parseRange(options: RangeOptions): EventRange {
   const { monitor, latest, retained, last, since, until, cursor } = options;

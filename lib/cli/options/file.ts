@@ -11,7 +11,7 @@ import { CommandError } from "../errors.ts";
  * Reads a file that an option names.
  *
  * @param option the option, such as `--tokens`, for the error
- * @throws {CommandError} If it cannot be read, or another user may have planted it.
+ * @throws {CommandError} If the file cannot be read, or another user may have planted it.
  */
 export async function readOptionFile(option: string, path: string): Promise<string> {
   try {

@@ -27,8 +27,8 @@ export const FILTER_OPTION = {
  * Reads the values of an option that takes filters.
  *
  * @returns the filters; without any, the filter that matches every topic
- * @throws {UsageError} If one of them has a wildcard of another program.
- * @throws {FilterError} If one of them is invalid.
+ * @throws {UsageError} If a filter has a wildcard of another program.
+ * @throws {FilterError} If a filter is invalid.
  */
 export function parseFilters(texts: readonly string[]): readonly string[] {
   return toFilterList(texts.length === 0 ? ">" : texts.map(parseFilter));
@@ -37,7 +37,7 @@ export function parseFilters(texts: readonly string[]): readonly string[] {
 /**
  * Reads one filter. The caller checks that it is valid.
  *
- * @throws {UsageError} If it has a wildcard of another program.
+ * @throws {UsageError} If the filter has a wildcard of another program.
  */
 export function parseFilter(text: string): string {
   const hint = explainForeignWildcard(text.replace(/^\\+/, ""));

@@ -25,7 +25,7 @@ const LIMIT_NAMES = ["older-than", "keep", "max-bytes", "keep-per-topic", "max-b
  * Reads limits.
  *
  * @param errorPrefix the text before the name of a limit in errors, such as the dashes of an option
- * @throws {UsageError} If one of them is not a limit.
+ * @throws {UsageError} If a value is not a limit.
  */
 export function parseLimits(texts: LimitFlags, errorPrefix = "--"): PruneLimits {
   const parseLimit = (name: keyof LimitFlags, parse: (text: string, option: string) => number) =>
@@ -54,7 +54,7 @@ With several rules, the first one that matches an event applies`,
  * Reads the values of `--retention`.
  *
  * @param texts values such as `topic=sensor.>,keep=50` and `older-than=7d,max-bytes=1G`
- * @throws {UsageError} If one is not a rule or can never apply, or the bus cannot be pruned.
+ * @throws {UsageError} If a value is not a rule or can never apply, or the bus cannot be pruned.
  */
 export function parseRetention(texts: readonly string[], address: string): PruneRule[] {
   if (texts.length === 0) return [];

@@ -17,7 +17,7 @@ export type TcpAddress = Extract<NinepAddress, { transport: "tcp" }>;
  * @param option the option, such as `--listen`, for the error
  * @param text `PORT`, `:PORT` or `HOST:PORT`, each also after `tcp:`; or `unix:PATH`
  * @param hostname the host if the text has none; by default, 127.0.0.1
- * @throws {UsageError} If it has another form.
+ * @throws {UsageError} If the text has another form.
  */
 export function parseListen(option: string, text: string, hostname?: string): NinepAddress {
   try {
@@ -34,7 +34,7 @@ export function parseListen(option: string, text: string, hostname?: string): Ni
 /**
  * Parses an address as {@linkcode parseListen} does, for another protocol than 9P.
  *
- * @throws {UsageError} If it is not an address, or is `unix:PATH`. Clients of Ollie speak 9P to such an address.
+ * @throws {UsageError} If the text is not an address, or is `unix:PATH`. Clients of Ollie speak 9P to such an address.
  */
 export function parseListenPort(option: string, text: string, hostname?: string): TcpAddress {
   const address = parseListen(option, text, hostname);
@@ -53,7 +53,7 @@ export const MODE_OPTION = { value: "MODE", suggestions: ["600", "660", "666"] }
  *
  * @param text an octal mode such as `660`; `undefined` if the option is absent
  * @param listening the option with the addresses, for the error, and those addresses
- * @throws {UsageError} If it is not three octal digits, or no address is that of a Unix socket.
+ * @throws {UsageError} If the text is not three octal digits, or no address is that of a Unix socket.
  */
 export function parseMode(
   option: string,
@@ -72,7 +72,7 @@ export function parseMode(
  * Parses the value of `--allow-origin`.
  *
  * @param text an origin such as `https://example.com`
- * @throws {UsageError} If it is not an origin.
+ * @throws {UsageError} If the text is not an origin.
  */
 export function parseOrigin(text: string): string {
   const origin = URL.canParse(text) ? new URL(text).origin : undefined;
@@ -85,7 +85,7 @@ export function parseOrigin(text: string): string {
 /**
  * Parses the address of a 9P server, for a client.
  *
- * @throws {UsageError} If it is not such an address.
+ * @throws {UsageError} If the text is not such an address.
  */
 export function parseServerAddress(text: string): NinepAddress {
   try {

@@ -15,7 +15,7 @@ export const NO_SYNC_OPTION = {
 /**
  * Reads `--no-sync`, and returns whether to sync.
  *
- * @throws {UsageError} If it is given for another bus.
+ * @throws {UsageError} If the option is given for another bus.
  */
 export function parseSync(values: { readonly "no-sync"?: boolean }, { path, database }: BusFiles): boolean {
   if (!values["no-sync"]) return true;

@@ -47,7 +47,7 @@ export interface EventTemplate {
  * event lacks is empty. The escapes are `\n`, `\t`, `\0`, `\\` and `\{`.
  *
  * @param endsInNul whether the caller writes a NUL character after each event
- * @throws {UsageError} If it names another member, or is not complete.
+ * @throws {UsageError} If the template names another member, or is not complete.
  */
 export function parseTemplate(text: string, option: string, endsInNul = false): EventTemplate {
   const parts: (Uint8Array | ((event: BusEvent) => Uint8Array))[] = [];

@@ -52,7 +52,7 @@ export class BufferedStdout {
    * Writes all collected bytes, and waits until that is done.
    *
    * @throws {Deno.errors.BrokenPipe} If the reader has closed the pipe.
-   * @throws {CommandError} If it cannot be written.
+   * @throws {CommandError} If standard output cannot be written.
    */
   async flush(): Promise<void> {
     this.startFlush();
@@ -87,7 +87,7 @@ export class BufferedStdout {
  *
  * @param content bytes, or text that is written as UTF-8
  * @throws {Deno.errors.BrokenPipe} If the reader has closed the pipe.
- * @throws {CommandError} If it cannot be written.
+ * @throws {CommandError} If standard output cannot be written.
  */
 export async function print(content: Uint8Array | string): Promise<void> {
   const output = new BufferedStdout(() => {});
@@ -99,7 +99,7 @@ export async function print(content: Uint8Array | string): Promise<void> {
  * Writes a result to standard output, unbuffered. Ignores a broken pipe.
  *
  * @param content bytes, or text that is written as UTF-8
- * @throws {CommandError} If it cannot be written.
+ * @throws {CommandError} If standard output cannot be written.
  */
 export async function printResult(content: Uint8Array | string): Promise<void> {
   try {
@@ -113,7 +113,7 @@ export async function printResult(content: Uint8Array | string): Promise<void> {
  * Writes all bytes to a standard stream. It waits while the stream is full: another process may have made the pipe
  * non-blocking.
  *
- * @throws {Error} If they cannot be written.
+ * @throws {Error} If the bytes cannot be written.
  */
 export async function writeAll(stream: Pick<typeof Deno.stdout, "write">, bytes: Uint8Array): Promise<void> {
   for (let written = 0; written < bytes.length;) {

@@ -63,7 +63,7 @@ export interface Supervisor<Ready> {
    * Opens the bus. A directory or a database is made if it is missing, and kept within its limits for as long as the
    * bus is open.
    *
-   * @throws {BusError} If it cannot be opened, or the directory cannot be made.
+   * @throws {BusError} If the bus cannot be opened, or the directory cannot be made.
    */
   openBus(): Promise<OpenedBus>;
 

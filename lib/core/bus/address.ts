@@ -54,7 +54,7 @@ function redactAfterScheme(rest: string): string {
  * Returns the path of a database.
  *
  * @param address `sqlite:FILE`
- * @throws {BusError} If it names no file.
+ * @throws {BusError} If the address names no file.
  */
 export function parseDatabasePath(address: string): string {
   const path = address.slice("sqlite:".length);

@@ -35,7 +35,7 @@ export interface Backend<Options = object> {
    * Returns the resources that a process must be allowed to use for a bus.
    *
    * @param address an address that matches {@linkcode pattern}
-   * @throws {BusError} If it is not an address of a bus.
+   * @throws {BusError} If the text is not an address of a bus.
    */
   access(address: string): BusAccess | Promise<BusAccess>;
 
@@ -43,7 +43,7 @@ export interface Backend<Options = object> {
    * Opens a bus. It does not connect or create anything yet.
    *
    * @param address an address that matches {@linkcode pattern}
-   * @throws {BusError} If it is not an address of a bus.
+   * @throws {BusError} If the text is not an address of a bus.
    */
   open(address: string, options: Options): Promise<Bus>;
 }

@@ -92,7 +92,7 @@ export interface Bus extends Publisher {
    * Subscribes to the events that match any of the filters. Each event is delivered once, however many filters match.
    *
    * @param filter one filter or several, such as `session.*.state`
-   * @throws {FilterError} If one of them is not a filter.
+   * @throws {FilterError} If a filter is invalid.
    */
   subscribe(filter: string | readonly string[], options?: SubscribeOptions): Subscription;
 
@@ -305,7 +305,7 @@ export interface RequestOptions extends Pick<PublishOptions, "headers"> {
    * `@default {30_000}`
    */
   readonly timeoutMs?: number;
-  /** Ends the wait when it is aborted. */
+  /** Aborts the wait for the answer. */
   readonly signal?: AbortSignal;
 }
 

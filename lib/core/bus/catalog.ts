@@ -69,7 +69,7 @@ export interface EventCatalog {
    *
    * @param head the event, as this catalog or a subscription has returned it
    * @returns `undefined` if it has been removed
-   * @throws {UnreadableEventError} If it cannot be read.
+   * @throws {UnreadableEventError} If the event cannot be read.
    */
   read(head: EventHead): Promise<BusEvent | undefined>;
 }

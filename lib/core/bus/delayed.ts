@@ -59,7 +59,7 @@ export interface DelayedEvents {
   /**
    * Lists the delayed and recurring events in the order in which they are due.
    *
-   * @throws {BusError} If they cannot be read.
+   * @throws {BusError} If the events cannot be read.
    */
   list(): Promise<readonly DelayedEvent[]>;
 
@@ -68,7 +68,7 @@ export interface DelayedEvents {
    *
    * @param id the id that `publish` has returned
    * @returns `undefined` if there is none with this id
-   * @throws {BusError} If it cannot be read.
+   * @throws {BusError} If the event cannot be read.
    */
   read(id: string): Promise<EventParts | undefined>;
 
@@ -78,7 +78,7 @@ export interface DelayedEvents {
    *
    * @param id the id that `publish` has returned
    * @returns `false` if there is none with this id: it may have been published, or cancelled before
-   * @throws {BusError} If it cannot be removed.
+   * @throws {BusError} If the event cannot be removed.
    */
   cancel(id: string): Promise<boolean>;
 
@@ -86,7 +86,7 @@ export interface DelayedEvents {
    * Publishes the events that are due at the call. Only a directory, a database and `mem:` have this method.
    *
    * @returns the ids of the published events
-   * @throws {BusError} If one of them cannot be published.
+   * @throws {BusError} If an event cannot be published.
    */
   publishDue?(): Promise<readonly string[]>;
 }

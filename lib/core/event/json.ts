@@ -89,7 +89,7 @@ function toUnicodeEscape(character: string): string {
  * each byte from the first. Strict parsers take the result: half of a surrogate pair becomes U+FFFD, and JSON beyond
  * their limits becomes `null`.
  *
- * @param event its payload, and the headers that may declare its type
+ * @param event the event's payload, and the headers that may declare its type
  * @param encoding selects other members
  * @param isLossless whether the reader restores each byte of JSON other than a string, given its text
  * `@default for the reader of encodeEventJson`

@@ -15,8 +15,8 @@ const utf8 = new TextEncoder();
  *
  * @param topic the event's topic, for the error
  * @param payload a string becomes UTF-8, bytes stay as they are
- * @throws {TypeError} If it is neither a string nor a `Uint8Array`, as can happen in JavaScript.
- * @throws {RefusedEventError} If it is a string that is not well-formed Unicode.
+ * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`, as can happen in JavaScript.
+ * @throws {RefusedEventError} If the payload is a string that is not well-formed Unicode.
  */
 export function toPayloadBytes(topic: string, payload: Uint8Array | string): Uint8Array {
   if (typeof payload === "string") {
@@ -39,8 +39,8 @@ export function toPayloadBytes(topic: string, payload: Uint8Array | string): Uin
  * Converts a payload to bytes, for a bus with the length limit.
  *
  * @param topic the event's topic, for the error
- * @throws {TypeError} If it is neither a string nor a `Uint8Array`.
- * @throws {RefusedEventError} If it is longer than {@linkcode MAX_PAYLOAD_BYTES}, or not well-formed Unicode.
+ * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
+ * @throws {RefusedEventError} If the payload is longer than {@linkcode MAX_PAYLOAD_BYTES}, or not well-formed Unicode.
  */
 export function validatePayload(topic: string, payload: Uint8Array | string): Uint8Array {
   const bytes = toPayloadBytes(topic, payload);

@@ -47,8 +47,8 @@ const utf8 = new TextEncoder();
  * topics. The whole is at most {@linkcode MAX_TOPIC_BYTES} bytes long, and does not start with
  * {@linkcode RESERVED_PREFIX}.
  *
- * @throws {TopicError} If it breaks a rule, which the message names.
- * @throws {TypeError} If it is not a string, as can happen in JavaScript.
+ * @throws {TopicError} If the topic breaks a rule, which the message names.
+ * @throws {TypeError} If the topic is not a string, as can happen in JavaScript.
  *
  * @example
  * ```ts

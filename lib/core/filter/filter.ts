@@ -77,7 +77,7 @@ function checkSyntax(filter: string): void {
 /**
  * Returns one filter or several as a list, and checks them.
  *
- * @throws {FilterError} If one of them is invalid.
+ * @throws {FilterError} If a filter is invalid.
  */
 export function toFilterList(filter: string | readonly string[]): readonly string[] {
   const filters = typeof filter === "string" ? [filter] : [...filter];
@@ -186,7 +186,7 @@ const MAX_LINEAR_FILTERS = 8;
  * Compiles several filters into one test for topics.
  *
  * @returns a function that returns whether a topic matches any of the filters
- * @throws {FilterError} If one of them is invalid.
+ * @throws {FilterError} If a filter is invalid.
  */
 export function compileFilters(filters: readonly string[]): (topic: string) => boolean {
   if (filters.length <= MAX_LINEAR_FILTERS) {
@@ -215,7 +215,7 @@ function buildTree(filters: readonly string[]): FilterTree<true> {
  *
  * @param wide a filter such as `session.>`
  * @param narrow a filter such as `session.*.state`
- * @throws {FilterError} If one of them is invalid.
+ * @throws {FilterError} If either filter is invalid.
  *
  * @example
  * ```ts

@@ -25,7 +25,7 @@ export class SubscriptionIndex<Subscriber> {
   /**
    * Adds a filter of a subscriber.
    *
-   * @throws {FilterError} If it is not a filter.
+   * @throws {FilterError} If the text is not a filter.
    */
   add(filter: string, subscriber: Subscriber): void {
     if (isLiteral(filter)) {

@@ -49,7 +49,7 @@ export function toLeaseStatus(since: number, expires: number, leaseMs: number): 
  * Checks that a worker names the same filters as its group.
  *
  * @param requested filters that the worker names; `undefined` stands for those of the group
- * @throws {BusError} If they differ. The order does not matter.
+ * @throws {BusError} If the filters differ. The order does not matter.
  */
 export function checkGroupFilters(
   group: string,

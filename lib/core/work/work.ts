@@ -406,7 +406,7 @@ export function isGroupName(text: string): boolean {
 /**
  * Checks the name of a group.
  *
- * @throws {BusError} If it is too long, or has other characters than letters, digits, `-` and `_`.
+ * @throws {BusError} If the name is too long, or has other characters than letters, digits, `-` and `_`.
  */
 export function checkGroupName(name: string): void {
   if (isGroupName(name)) return;

@@ -22,7 +22,7 @@ const MAX_RETRY_DELAY_MS = 100;
  * @param timeoutMs maximum time to wait for another process, in milliseconds
  * @returns the file, whose lock is released when it is closed; `undefined` if the file is missing
  * @throws {Deno.errors.Busy} If another process has locked it.
- * @throws {NotRegularFileError} If it is a link or another kind of file.
+ * @throws {NotRegularFileError} If the path is a link or another kind of file.
  */
 export async function openLocked(path: string, timeoutMs = LOCK_TIMEOUT_MS): Promise<OpenFile | undefined> {
   for (;;) {

@@ -21,8 +21,8 @@ const WRITABLE_BY_OTHERS = 0o022;
  * Opens a regular file, and refuses a symbolic link.
  *
  * @param options how to open it `@default {{ read: true }}`
- * @throws {Deno.errors.NotFound} If it is missing.
- * @throws {NotRegularFileError} If it is a link, a directory, a pipe, a socket or a device.
+ * @throws {Deno.errors.NotFound} If the file is missing.
+ * @throws {NotRegularFileError} If the path is a link, a directory, a pipe, a socket or a device.
  */
 export function openRegularFile(path: string, options: OpenOptions = { read: true }): OpenFile {
   return retryWhileReplaced(() => openIfUnchanged(path, statRegularFile(path), options));
@@ -63,9 +63,9 @@ function retryWhileReplaced<Result>(attempt: () => Result | undefined): Result {
  * @param isShared whether other users may replace it at any moment, see {@linkcode isSharedDirectory}. Then a pipe that
  * replaces the file after the check does not block. This needs Linux, and takes 13 µs in place of 9
  * @param maxBytes maximum size in bytes
- * @throws {Deno.errors.NotFound} If it is missing.
- * @throws {NotRegularFileError} If it is a link, a directory, a pipe, a socket or a device.
- * @throws {FileTooLargeError} If it is larger.
+ * @throws {Deno.errors.NotFound} If the file is missing.
+ * @throws {NotRegularFileError} If the path is a link, a directory, a pipe, a socket or a device.
+ * @throws {FileTooLargeError} If the file is larger than `maxBytes`.
  */
 export function readRegularFile(path: string, isShared = false, maxBytes = Infinity): Uint8Array<ArrayBuffer> {
   return retryWhileReplaced(() => {

@@ -216,7 +216,7 @@ export function generateTemporaryPath(path: string): string {
 
 /** Removes a file or a directory that is not needed. It ignores a failure, since the caller may have an earlier one. */
 export function removeQuietly(path: string): void {
-  // It may be missing. If it stays, it does no harm.
+  // The file may be missing. If it stays, it does no harm.
   tryOrUndefined(() => system.removeSync(path, { recursive: true }));
 }
 
@@ -330,7 +330,7 @@ const lastSyncByPath = new Map<string, { readonly done: Promise<void>; isWaiting
  * Resolves when the content of a file, or the names in a directory, would survive a power cut. This is a group commit:
  * all calls that come during one sync of a path share the next one. It does not block the event loop.
  *
- * @throws {NotRegularFileError} If it is a link to a file, a pipe, a socket or a device.
+ * @throws {NotRegularFileError} If the path is a link to a file, a pipe, a socket or a device.
  */
 export function syncPath(path: string): Promise<void> {
   const last = lastSyncByPath.get(path);

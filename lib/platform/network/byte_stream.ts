@@ -36,7 +36,7 @@ export interface DuplexStream extends ByteStream {
  * @param stream the connection; `undefined` does nothing
  */
 export function closeStream(stream: ByteStream | undefined): void {
-  // It may be closed already.
+  // The stream may be closed already.
   tryOrUndefined(() => stream?.close());
 }
 

@@ -84,7 +84,7 @@ function openWithWs(
  */
 function toDuplex(connection: DenoConnection): Duplex {
   const { Duplex } = getNodeProcess().getBuiltinModule("node:stream");
-  // Its short buffers come from a pool. An array of its own for each read would take longer than the read.
+  // Short `Buffer`s come from a pool. A new array for each read would take longer than the read.
   const { Buffer } = getNodeProcess().getBuiltinModule("node:buffer");
   const buffer = new Uint8Array(READ_BYTES);
   return new Duplex({

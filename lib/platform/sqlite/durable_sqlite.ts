@@ -146,7 +146,7 @@ export class DurableSqlite extends Sqlite {
    */
   #setMarker(hasFailed: boolean): void {
     const path = this.#options.getFailureMarker();
-    // It may be a hard link to that of a backup, or to another user's file.
+    // The marker may be a hard link to that of a backup, or to another user's file.
     if (ignoreNotFound(() => system.lstatSync(path))?.nlink !== 1) removeQuietly(path);
     createLockFile(path);
     using file = openRegularFile(path, { write: true });

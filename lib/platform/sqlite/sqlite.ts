@@ -207,7 +207,7 @@ export class Sqlite {
 
   /** Returns all rows of a query. */
   all<Row>(sql: string, ...values: SQLInputValue[]): Row[] {
-    // As above.
+    // The caller's type describes the columns of its query.
     return this.#prepareCached(sql).all(...toBindable(values)) as Row[];
   }
 

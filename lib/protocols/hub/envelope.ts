@@ -98,7 +98,7 @@ export class EnvelopeError extends Error {
 /**
  * Parses a frame as an envelope. If the frame has no `id`, the envelope's id is empty.
  *
- * @throws {EnvelopeError} If it is not an envelope.
+ * @throws {EnvelopeError} If the text is not an envelope.
  *
  * @example
  * ```ts
@@ -205,7 +205,7 @@ export function isControl({ type }: Envelope): boolean {
 /**
  * Returns the payload and the headers that a hub stores for an envelope.
  *
- * @throws {EnvelopeError} If its `payload_base64` is not base64.
+ * @throws {EnvelopeError} If the envelope's `payload_base64` is not base64.
  */
 export function decodeEnvelopeContent(envelope: Envelope): EventContent {
   const headers = envelope.payload_base64 === undefined
@@ -220,7 +220,7 @@ export function decodeEnvelopeContent(envelope: Envelope): EventContent {
 /**
  * Returns the payload that goes with the headers of an envelope, as {@linkcode jsonToPayload} converts it.
  *
- * @throws {EnvelopeError} If its `payload_base64` is not base64.
+ * @throws {EnvelopeError} If the envelope's `payload_base64` is not base64.
  */
 export function decodeEnvelopePayload({ payload, payload_base64, headers }: Partial<Envelope>): Uint8Array | string {
   if (payload_base64 === undefined) return jsonToPayload(payload, headers);

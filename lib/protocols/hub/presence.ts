@@ -19,8 +19,8 @@ export interface PresenceMember {
 /**
  * Reads the topic of an `__enter` or an `__exit`.
  *
- * @throws {EnvelopeError} If it is missing, or has a wildcard.
- * @throws {TopicError} If it breaks a rule of topics.
+ * @throws {EnvelopeError} If the topic is missing, or has a wildcard.
+ * @throws {TopicError} If the topic breaks a rule of topics.
  */
 export function parsePresenceTopic(payload: unknown): string {
   const { topic } = readMembers<"__enter" | "__exit">(payload);

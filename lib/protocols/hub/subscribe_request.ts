@@ -87,7 +87,7 @@ function toOptionText(value: unknown): string | undefined {
 /**
  * Reads the `before` of a request, if it has one.
  *
- * @throws {EnvelopeError} If it cannot be the id of an event.
+ * @throws {EnvelopeError} If the value cannot be the id of an event.
  */
 export function parseBefore(value: unknown): string | undefined {
   if (value === undefined) return undefined;

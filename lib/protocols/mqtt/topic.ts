@@ -88,8 +88,8 @@ export interface BusFilters {
  * Converts a topic filter of MQTT.
  *
  * @param text a filter such as `home/+/temperature`, `home/#` or `$share/workers/jobs/#`
- * @throws {MqttError} If it is not a filter.
- * @throws {FilterError} If it is too long for a bus.
+ * @throws {MqttError} If the text is not a filter.
+ * @throws {FilterError} If the filter is too long for a bus.
  */
 export function toBusFilters(text: string): BusFilters {
   checkLength(text, Reason.topicFilterInvalid);

@@ -21,7 +21,7 @@ const LOOPBACK = "127.0.0.1";
  *
  * @param address `unix:PATH`, `tcp:HOST:PORT` or `tcp:PORT`; with `!` in place of each `:`, as Plan 9 writes it, too
  * @param hostname the host of an address that has none
- * @throws {BusError} If it has another form, or is a Unix socket on Windows.
+ * @throws {BusError} If the address has another form, or is a Unix socket on Windows.
  *
  * @example
  * ```ts

@@ -30,7 +30,7 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
  * Decodes text that a client wrote.
  *
  * @param label the name of the text in the error
- * @throws {NinepError} If it is not UTF-8.
+ * @throws {NinepError} If the text is not UTF-8.
  */
 export function decodeClientText(bytes: Uint8Array, label: string): string {
   try {

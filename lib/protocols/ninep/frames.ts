@@ -22,7 +22,7 @@ export class FrameReader extends ReadBuffer {
    * Takes the next frame, if it is complete.
    *
    * @returns the frame, valid until the next {@linkcode fill}
-   * @throws {FrameError} If its size is invalid.
+   * @throws {FrameError} If the frame's size is invalid.
    */
   take(): Uint8Array | undefined {
     const { bytes } = this;

@@ -95,7 +95,7 @@ export function parseRequest(text: string): EventRequest {
 /**
  * Checks the length of a request.
  *
- * @throws {NinepError} If it is too long.
+ * @throws {NinepError} If the request is too long.
  */
 export function checkLength(text: string): void {
   if (text.length <= MAX_CHARACTERS) return;

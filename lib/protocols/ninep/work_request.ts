@@ -50,7 +50,7 @@ export function parseWorkRequest(line: string): WorkFileRequest {
  * `log TEXT`. As the delay, `-` stands for none.
  *
  * @returns `undefined` if the line does not begin as an action
- * @throws {NinepError} If its rest is invalid.
+ * @throws {NinepError} If the arguments of the action are invalid.
  */
 export function parseAction(line: string): JobAction | undefined {
   if (line.startsWith("log ")) return parseJobAction("log", toFields({ text: line.slice("log ".length) }));

@@ -250,7 +250,7 @@ async function verifyToken(verifier: TokenVerifier | undefined, token: string): 
  * Checks that a client may publish on a topic.
  *
  * @param isVerified whether the event has a valid signature
- * @throws {HttpError} If it may not.
+ * @throws {HttpError} If the client lacks the permission.
  */
 export function checkMayPublish(access: Access | undefined, topic: string, isVerified = false): void {
   if (access?.mayPublish(topic, isVerified) === false) throw createRefusal(access, `publish ${JSON.stringify(topic)}`);
@@ -259,7 +259,7 @@ export function checkMayPublish(access: Access | undefined, topic: string, isVer
 /**
  * Checks that a client may delay or repeat an event, if its options ask for that.
  *
- * @throws {BusError} If it may not.
+ * @throws {BusError} If the client lacks the permission.
  */
 export function checkMaySchedule(access: Access | undefined, topic: string, options: PublishOptions): void {
   if (!isScheduled(options) || access?.maySchedule(topic) !== false) return;
@@ -289,7 +289,7 @@ export function mayReadSchedule(access: Access | undefined, bus: Bus, { topic, h
 /**
  * Checks that a client may subscribe to a filter.
  *
- * @throws {HttpError} If it may not.
+ * @throws {HttpError} If the client lacks the permission.
  */
 export function checkMaySubscribe(access: Access | undefined, filter: string): void {
   const refusal = findSubscribeRefusal(access, filter);
@@ -299,7 +299,7 @@ export function checkMaySubscribe(access: Access | undefined, filter: string): v
 /**
  * Checks that a client may read the metrics. They count events of all topics.
  *
- * @throws {HttpError} If it may not.
+ * @throws {HttpError} If the client lacks the permission.
  */
 export function checkMayReadMetrics(access: Access | undefined): void {
   if (access?.maySubscribe(">") === false) {
@@ -315,7 +315,7 @@ export function mayReadAddresses(access: Access | undefined, address: string | u
 /**
  * Checks that a client may see which others are connected. The list shows their topics and their work groups.
  *
- * @throws {HttpError} If it may not.
+ * @throws {HttpError} If the client lacks the permission.
  */
 export function checkMayListConnections(access: Access | undefined): void {
   if (access?.mayDoEverything === false) throw createRefusal(access, "list connections: this needs all permissions");
@@ -324,7 +324,7 @@ export function checkMayListConnections(access: Access | undefined): void {
 /**
  * Checks that a client may use a work group.
  *
- * @throws {HttpError} If it may not.
+ * @throws {HttpError} If the client lacks the permission.
  */
 export function checkMayWork(access: Access | undefined, group: string): void {
   if (access?.mayWork(group) === false) throw createRefusal(access, `work in the group ${JSON.stringify(group)}`);

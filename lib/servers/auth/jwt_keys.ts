@@ -32,7 +32,7 @@ const DEFAULT_ALGORITHMS = ["RS256", "ES256", "ES384", "ES512", "EdDSA"];
 /**
  * Parses a file with a secret. Its UTF-8 is the key, as in JWT libraries, without the line break at its end.
  *
- * @throws {TokensError} If it is too short, or is not a secret.
+ * @throws {TokensError} If the text is too short, or is not a secret.
  */
 export function parseSecret(text: string): SharedSecret {
   // With a public key as the secret, every holder of that key could sign tokens.

@@ -133,7 +133,7 @@ function explainRefusal(error: unknown): string {
 /**
  * Checks the claims of a token whose signature is right.
  *
- * @throws {TokensError} If one is wrong.
+ * @throws {TokensError} If a claim is wrong.
  */
 function parseClaims(payload: JWTPayload, { audience, issuer, claim, reservedNames }: JwtOptions): Access {
   const { sub, iss, nbf = 0, exp = 0 } = payload;

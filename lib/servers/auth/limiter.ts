@@ -217,7 +217,7 @@ export class ClientLimiter {
   /**
    * Creates a limiter, and checks the limits.
    *
-   * @throws {RangeError} If one is not a positive number.
+   * @throws {RangeError} If a limit is not a positive number.
    */
   constructor(options: ClientLimiterOptions = {}) {
     const { names = {}, maxConnections = Infinity, log = () => {} } = options;

@@ -105,7 +105,7 @@ export interface BodyLimits {
  *
  * @param request a request that has a body
  * @param verify receives the body before it is decoded, and rejects to refuse it
- * @throws {HttpError} If it is too large before or after that, has another encoding, or does not arrive.
+ * @throws {HttpError} If the body is too large before or after decoding, has another encoding, or does not arrive.
  */
 export function readBody(
   request: Request,

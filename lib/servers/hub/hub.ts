@@ -2,8 +2,8 @@
  * The hub: delivers the events of a bus to the clients that subscribed to their topics, and publishes the clients'
  * events.
  *
- * It is independent of any server. {@linkcode Hub.addConnection} takes any socket, so the hub runs wherever there are
- * sockets: in Deno, Node, Bun and browsers.
+ * The hub is independent of any server. {@linkcode Hub.addConnection} takes any socket, so the hub runs wherever there
+ * are sockets: in Deno, Node, Bun and browsers.
  *
  * An event takes this path:
  *

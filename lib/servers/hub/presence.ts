@@ -53,7 +53,7 @@ export class Presence {
   /**
    * Adds a client to a topic. It receives the members with the next report.
    *
-   * @throws {EnvelopeError} If it may not subscribe to the topic.
+   * @throws {EnvelopeError} If the client may not subscribe to the topic.
    */
   enter(session: PresenceSession, topic: string, ref: unknown): void {
     const refusal = findRefusal(session, topic);

@@ -80,7 +80,7 @@ export interface ServedHub extends HubControls {
    * Replaces the TLS certificate for new connections. Open connections stay, but the transport `deno` closes its
    * WebSockets with code 1001, so that their clients reconnect. The hub must have been started with a certificate.
    *
-   * @throws {BusError} If it cannot be used, or the hub was started without one. The old one stays.
+   * @throws {BusError} If the certificate cannot be used, or the hub was started without one. The old one stays.
    */
   changeCertificate(certificate: Certificate): void;
   /**

@@ -3,8 +3,8 @@
  * does, and {@linkcode irohTransport} connects a `Spoke` or a `HubBus` to such a hub. Importing this module also lets
  * `openBus` open `iroh://…`.
  *
- * It brings the native library of Iroh, which needs `--allow-ffi`. The library can use the network even if the program
- * may not.
+ * This module brings the native library of Iroh, which needs `--allow-ffi`. The library can use the network even if the
+ * program may not.
  *
  * ```ts
  * import { openBus } from "@ollie/ollie";

@@ -68,7 +68,8 @@ const WRONG_SECRET_CODE = 401n;
  * Makes a hub available over Iroh: QUIC between peers that need no public address. The clients speak the hub's own
  * protocol. They need a token if the hub has tokens.
  *
- * It needs `--allow-ffi`, but no permission for the network: the native library of Iroh opens its own sockets.
+ * This function needs `--allow-ffi`, but no permission for the network: the native library of Iroh opens its own
+ * sockets.
  *
  * @param hub the hub, as `serveHub` returns it
  * @throws {BusError} If there is no library for this machine, the port is in use, the key cannot be read, or the relay

@@ -38,7 +38,7 @@ type PublishHost = Pick<ClientHost, "bus" | "capabilities">;
  * @param access permissions of the client; `undefined` allows everything
  * @param origin the client identifier, if the event must name it
  * @throws {MqttError} If the client may not publish on the topic.
- * @throws {BusError} If it may not send one of the properties.
+ * @throws {BusError} If the client may not send one of the properties.
  * @throws {TopicError} If a bus cannot have the topic.
  */
 export function toEvent(message: Message, host: PublishHost, access: Access | undefined, origin?: string): BatchEvent {

@@ -35,7 +35,7 @@ type Field = readonly [key: string | undefined, value: string];
  * Parses the actions of a message, in JSON or in ntfy's short form. The text is at most as long as a header of an
  * event.
  *
- * @throws {NtfyError} If it is malformed, or an action is incomplete.
+ * @throws {NtfyError} If the text is malformed, or an action is incomplete.
  */
 export function parseActions(text: string): Action[] {
   const actions = text.startsWith("[") ? parseJsonForm(text) : parseShortForm(text);

@@ -48,7 +48,7 @@ export function getNtfyCode(error: HttpError): number {
 /**
  * Checks the topic of a message.
  *
- * @throws {NtfyError} If it breaks a rule.
+ * @throws {NtfyError} If the topic breaks a rule.
  */
 export function checkNtfyTopic(topic: string): void {
   try {

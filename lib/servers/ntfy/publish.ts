@@ -66,7 +66,7 @@ export function isUnifiedPush(parameters: Parameters): boolean {
  * Reads a message to publish from a request.
  *
  * @param overrides parameters from the path or the JSON
- * @throws {HttpError} If it is malformed, or asks for something that this server does not have.
+ * @throws {HttpError} If the request is malformed, or asks for something that this server does not have.
  */
 export function readMessage(request: Request, topic: string, body: Uint8Array, overrides?: ParameterValues): NtfyEvent {
   const parameters = new Parameters(request, overrides);
@@ -102,7 +102,7 @@ export function readMessage(request: Request, topic: string, body: Uint8Array, o
 /**
  * Reads a message that is JSON. The parameters of the request count where the JSON has none.
  *
- * @throws {HttpError} If it is not such JSON, or asks for something that this server does not have.
+ * @throws {HttpError} If the body is not such JSON, or asks for something that this server does not have.
  */
 export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
   const members = parseMembers(new TextDecoder().decode(body));
@@ -132,7 +132,7 @@ export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
  *
  * @param removal how the clients remove it
  * @param sequenceId the notification's sequence id, or the id of its message
- * @throws {HttpError} If that is malformed.
+ * @throws {HttpError} If the request is malformed.
  */
 export function createRemovalEvent(removal: Removal, topic: string, sequenceId: string): NtfyEvent {
   const headers = buildHeaders({ [REMOVAL_HEADER]: removal, [SEQUENCE_HEADER]: parseSequenceId(sequenceId) });

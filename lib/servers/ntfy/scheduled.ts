@@ -18,7 +18,7 @@ import { SEQUENCE_HEADER } from "./message.ts";
  * Checks that a bus can list its delayed events.
  *
  * @param action the action that needs the list, for the error
- * @throws {HttpError} If it cannot.
+ * @throws {HttpError} If the bus cannot list them.
  */
 export async function checkCanReadScheduled(bus: Bus, action: string): Promise<void> {
   if (await canReadScheduled(bus)) return;

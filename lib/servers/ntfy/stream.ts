@@ -46,7 +46,7 @@ const NTFY_ID_PATTERN = /^[\w-]{12}$/;
  * @param request a `GET` request
  * @param bus the bus, which determines the valid ids
  * @param filters the topics in the path
- * @throws {HttpError} If it is malformed, or asks for something that this server does not have.
+ * @throws {HttpError} If the request is malformed, or asks for something that this server does not have.
  */
 export async function readSubscription(
   request: Request,

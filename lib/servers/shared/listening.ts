@@ -81,7 +81,7 @@ export interface Served extends AsyncDisposable {
    * Replaces the TLS certificate for new connections. The server must have been started with a certificate. Deno needs
    * `--unstable-net` for this.
    *
-   * @throws {BusError} If it cannot be used, or the server was started without one. The old one stays.
+   * @throws {BusError} If the certificate cannot be used, or the server was started without one. The old one stays.
    */
   changeCertificate(certificate: Certificate): void;
   /** Closes the connections. The bus stays open. */

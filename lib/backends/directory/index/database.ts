@@ -133,7 +133,7 @@ export class IndexDatabase extends Sqlite {
    * Checks that the files are still those that were opened. Call it before each use: to touch the shared memory of a
    * truncated side file kills the process.
    *
-   * @throws {CorruptDatabaseError} If one of them was removed, replaced or truncated.
+   * @throws {CorruptDatabaseError} If one of the files was removed, replaced or truncated.
    */
   verify(): void {
     if (this.#isClosed) throw new CorruptDatabaseError("it has been closed");

@@ -40,7 +40,7 @@ export async function openPrivateIndex(busPath: string, directory: string): Prom
  * @param busPath the directory of the bus, which has `events/`
  * @returns `undefined` if this process may not write it, or is on a network file system
  * @throws {UntrustedFileError} If a link is in the place of the index or of its files.
- * @throws {Error} If it is locked, or the disk is full. Another call may succeed.
+ * @throws {Error} If the index is locked, or the disk is full. Another call may succeed.
  */
 export async function openSharedIndex(busPath: string): Promise<EventIndex | undefined> {
   try {

@@ -162,14 +162,14 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
    * Opens the database.
    *
    * @param create whether to create the database if it is missing; `work/` must then exist
-   * @throws {Deno.errors.NotFound} If it is missing.
+   * @throws {Deno.errors.NotFound} If the database is missing.
    */
   static async open(busPath: string, create: boolean): Promise<DirectoryDatabase> {
     const workDirectory = checkSubdirectory(busPath, "work");
     const path = resolveDatabasePath(`${busPath}/work`, DATABASE_FILE);
     if (create && checkDatabaseFiles(path)[0] === undefined) {
       using _lock = await openLockFile(`${busPath}/work/lock`, LOCK_WARNING_DELAY_MS);
-      // Its readers can lock it, and can read the output of jobs.
+      // A user who can read the database can lock it, and can read the output of jobs.
       const permissions = inheritPermissions(workDirectory, "writers' file");
       if (checkDatabaseFiles(path)[0] === undefined) writeFileAtomically(path, "", permissions, "replace").close();
     }

@@ -318,7 +318,7 @@ export class Stream {
    * Sends requests, without a retry.
    *
    * @param action a verb and its object, for the error
-   * @throws {BusError} If one fails.
+   * @throws {BusError} If a request fails.
    */
   async requestOnce<Result>(action: string, request: () => Promise<Result>): Promise<Result> {
     try {

@@ -358,7 +358,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     }
     const markDead = (dead: JobRecord) =>
       new DeliveredJob(context, delivery, this).requeue(toRecord({ ...dead, deliveries }, undefined));
-    // Its last worker or the server has stopped before the job could be parked as dead.
+    // The job's last worker or the server has stopped before the job could be parked as dead.
     if (record?.state === "dead") return await markDead(record);
     const abandonedAttempts = deliveries - 1 - (record?.deliveries ?? 0);
     if (abandonedAttempts > 0) {

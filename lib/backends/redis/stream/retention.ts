@@ -52,7 +52,7 @@ export class Retention {
 
   /**
    * @param limit a number of events, or an age with its unit
-   * @throws {BusError} If it is neither.
+   * @throws {BusError} If the limit is neither a number of events nor an age.
    */
   constructor(keys: StreamKeys, limit: string) {
     this.#keys = keys;

@@ -106,7 +106,7 @@ export interface GroupHost {
   /**
    * Reads the event of a job. Returns `undefined` if it has been removed.
    *
-   * @throws {BusError} If it cannot be read.
+   * @throws {BusError} If the event cannot be read.
    */
   read(group: string, id: string): BusEvent | undefined;
   /** Publishes an event, once for each `deduplicationId`. */

@@ -25,7 +25,7 @@ type Settings = Readonly<Partial<Record<string, string>>>;
 /**
  * Checks the server that has the stream of a bus.
  *
- * @throws {BusError} If it cannot be reached.
+ * @throws {BusError} If the server cannot be reached.
  */
 export async function checkStorage(address: string, { ca }: RedisOptions): Promise<readonly Finding[]> {
   const parsed = parseRedisAddress(address);

@@ -36,7 +36,7 @@ type IrohValues =
  * Reads the options for Iroh.
  *
  * @returns `undefined` if the options do not enable Iroh
- * @throws {UsageError} If one of them cannot be read, or stands without `--iroh`.
+ * @throws {UsageError} If an option cannot be read, or stands without `--iroh`.
  */
 export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOptions | undefined {
   const { "iroh-key": keyFile, "iroh-listen": listen, "iroh-relay": relay } = values;

@@ -221,7 +221,7 @@ function parseClientOptions(values: OptionValues<typeof options>): ServerOptions
 /**
  * Parses `--9p`, `--mqtt` and `--ntfy`.
  *
- * @throws {UsageError} If one is not an address, or does not go with another option.
+ * @throws {UsageError} If a value is not an address, or does not go with another option.
  */
 function parseOtherListeners(values: OptionValues<typeof options>): Listener[] {
   const listeners = values["9p"].map((text): Listener => ({ protocol: "9P", ...parseListen("--9p", text) }));

@@ -95,7 +95,7 @@ export interface Attempt extends Disposable {
    * @param command the program and its arguments
    * @param input the command's standard input, complete before it starts
    * @param outputs the descriptors for standard output and standard error
-   * @throws {CommandError} If it cannot be started.
+   * @throws {CommandError} If the command cannot be started.
    */
   start(
     command: readonly string[],
@@ -265,7 +265,7 @@ function sendSignal(pid: number, signal: Deno.Signal): boolean {
     return true;
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return false;
-    // It belongs to another user.
+    // The process belongs to another user.
     if (error instanceof Deno.errors.PermissionDenied) return true;
     throw error;
   }

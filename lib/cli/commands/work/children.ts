@@ -73,7 +73,7 @@ export class ChildProcesses implements Disposable {
   /**
    * Starts a program, as {@linkcode spawn} does.
    *
-   * @throws {CommandError} If it cannot be started.
+   * @throws {CommandError} If the program cannot be started.
    */
   start(command: readonly string[], environment: readonly EnvironmentEntry[], descriptors: Descriptors): ChildProcess {
     try {

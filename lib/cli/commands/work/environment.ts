@@ -55,7 +55,7 @@ export function buildJobEnvironment(shared: readonly EnvironmentEntry[], job: Jo
     OLLIE_ATTEMPT: job.attempt,
     OLLIE_GROUP: job.group,
     ...headersToVariables(job.headers ?? {}),
-    // What the command publishes then belongs to the same trace.
+    // The events that the command publishes then belong to the same trace.
     ...trace === undefined ? {} : { TRACEPARENT: trace },
   };
   const isTrace = (variable: EnvironmentEntry) => new TextDecoder().decode(variable).startsWith("TRACEPARENT=");

@@ -51,8 +51,8 @@ export type RunHandler = (
  * Resolves the links in the path of `--handlers` once, so that a later change of one has no effect.
  *
  * @param bus the directory of the worker's bus, if it is one
- * @throws {CommandError} If it is missing or within a bus. A server may write to its bus, so a vulnerability in the
- * server could start programs.
+ * @throws {CommandError} If the directory is missing or within a bus. A server may write to its bus, so a vulnerability
+ *   in the server could start programs.
  */
 export function resolveHandlerDirectory(directory: string, bus: string | undefined): string {
   const createError = (reason: string) => new CommandError(`cannot run the handlers in ${directory}: ${reason}`);
@@ -190,7 +190,7 @@ function readOptionLines(path: string): string[] {
 /**
  * Checks that no other user can change or replace a handler or its directory.
  *
- * @throws {Error} If it is a link, or another user can change it.
+ * @throws {Error} If the path is a link, or another user can change it.
  */
 function checkHandlerPath(path: string): void {
   if (Deno.lstatSync(path).isSymlink) throw new CommandError("it is a symbolic link");

@@ -158,7 +158,7 @@ export function openPipe(): [reader: Descriptor, writer: Descriptor] {
  *
  * @param label the name that `/proc` shows for it
  * @param content the file's bytes; a reader starts at offset 0
- * @throws {SystemError} If it cannot be written.
+ * @throws {SystemError} If the file cannot be written.
  */
 export function openAnonymousFile(label: string, content: Uint8Array): Descriptor {
   const { memfd_create, mkstemp, unlink } = libc();
@@ -223,7 +223,7 @@ export type Descriptors = Readonly<Record<number, Descriptor | undefined>>;
  * @param command the program's name or path, and its arguments
  * @param environment the program's complete environment
  * @returns the process id
- * @throws {SystemError} If it cannot be started.
+ * @throws {SystemError} If the program cannot be started.
  */
 export function spawn(
   command: readonly string[],

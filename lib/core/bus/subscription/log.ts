@@ -60,7 +60,7 @@ export interface Log<Offset> extends OffsetOrder<Offset> {
    * Reads the event of a reference from this log or its tails, when the subscriber asks for it.
    *
    * @returns `"gone"` if it was removed; `"none"` if it is not an event; `"later"` if another call may succeed
-   * @throws {UnreadableEventError} If it cannot be read.
+   * @throws {UnreadableEventError} If the event cannot be read.
    */
   load?(reference: EventReference): BusEvent | "gone" | "none" | "later";
 }

@@ -1,6 +1,6 @@
 /**
- * What the two transports of HTTP and WebSocket have in common. A server is one {@linkcode Handler} of requests, and
- * runs on either: on `deno.ts`, which is Deno's own server, or on `ws.ts`, which withstands hostile clients.
+ * The common interface of the two transports of HTTP and WebSocket. A server is one {@linkcode Handler} of requests,
+ * and runs on either: on `deno.ts`, which is Deno's own server, or on `ws.ts`, which withstands hostile clients.
  *
  * @module
  */
@@ -63,7 +63,7 @@ export function isWebSocketUpgrade(upgrade: string | null | undefined): boolean 
 /**
  * Checks a request for a WebSocket. Each transport does so, too, but gives the client no reason.
  *
- * @throws {HttpError} If it is not a valid handshake.
+ * @throws {HttpError} If the request is not a valid handshake.
  * @see https://www.rfc-editor.org/rfc/rfc6455#section-4.2
  */
 export function checkHandshake({ method, headers }: Request): void {

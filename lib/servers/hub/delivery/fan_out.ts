@@ -147,7 +147,7 @@ export class FanOut {
    * a filter.
    *
    * @returns the hub's subscription to the bus
-   * @throws {BusError} If it could not begin.
+   * @throws {BusError} If the subscription could not begin.
    */
   async start(callbacks: Pick<SubscribeOptions, "onGap" | "onUnreadable">): Promise<Subscription> {
     const { bus } = this.#context;
@@ -164,7 +164,7 @@ export class FanOut {
   /**
    * Delivers the events of a subscription until it ends.
    *
-   * @throws {Error} When it ends.
+   * @throws {Error} When the subscription ends.
    */
   async run(subscription: Subscription): Promise<never> {
     for (;;) {

@@ -40,7 +40,7 @@ const NON_UTF8_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b|us-ascii\b)/i;
  * Parses a CloudEvent.
  *
  * @param body JSON in UTF-8
- * @throws {HttpError} If it is not a CloudEvent 1.0.
+ * @throws {HttpError} If the body is not a CloudEvent 1.0.
  */
 export function parseCloudEvent(body: Uint8Array): CloudEventParts {
   const json = parseJsonBody(body);

@@ -397,7 +397,7 @@ export class HubServer {
     });
   }
 
-  // These two are methods of their own, so that their listeners do not keep the request in memory.
+  // The next two methods are separate, so that their listeners do not keep the request in memory.
 
   #trackSocket(socket: TextSocket, access: Access | undefined): void {
     const removeConnection = this.#access.limiter.addConnection(access);

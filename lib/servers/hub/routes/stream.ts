@@ -49,7 +49,7 @@ export interface RequestContext {
   /**
    * Returns the current permissions of the client, for a request whose body or whose response has taken long.
    *
-   * @throws {HttpError} If its token is not valid any more.
+   * @throws {HttpError} If the client's token is not valid any more.
    */
   readonly getCurrentAccess: () => Promise<Access | undefined>;
   /** Watches the permissions of the client, until the returned function is called. */

@@ -74,7 +74,7 @@ export class WorkRoutes {
     for (const operation of JOB_CHANGES) {
       router.add(operation, (context, input) => this.#changeJobs(authorizeGroup(context, input), operation.action));
     }
-    // These come last, since the token of a lease matches each name above.
+    // These routes come last, since the token of a lease matches each name above.
     for (const operation of [DELETE_JOB, ...JOB_ACTIONS]) {
       router.add(operation, async (context, input) => {
         const request = authorizeGroup(context, input);

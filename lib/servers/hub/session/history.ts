@@ -38,8 +38,8 @@ export class SessionHistory {
   /**
    * Queues a request.
    *
-   * @throws {EnvelopeError} If it is invalid or forbidden, or too many are queued.
-   * @throws {FilterError} If its filter is invalid.
+   * @throws {EnvelopeError} If the request is invalid or forbidden, or too many are queued.
+   * @throws {FilterError} If the request's filter is invalid.
    */
   add(payload: unknown, ref: unknown): void {
     const request = parseHistoryRequest(payload);

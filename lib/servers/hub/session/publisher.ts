@@ -2,8 +2,8 @@
  * Publishes the events of one client in the order in which it sent them. The events of a frame are one batch, unless
  * the client's rate divides them.
  *
- * It publishes a batch before the bus has answered the last one. So a bus in another process takes many events in one
- * round trip, and returns them together. The hub then sends them together, which costs less for each socket.
+ * The hub publishes a batch before the bus has answered the last one. So a bus in another process takes many events in
+ * one round trip, and returns them together. The hub then sends them together, which costs less for each socket.
  *
  * @module
  */

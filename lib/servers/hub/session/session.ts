@@ -220,7 +220,7 @@ export class ClientSession implements HubConnection {
   /**
    * Checks that the client may subscribe to a filter.
    *
-   * @throws {EnvelopeError} If it may not.
+   * @throws {EnvelopeError} If the client lacks the permission.
    */
   checkMaySubscribe(filter: string): void {
     const refusal = findSubscribeRefusal(this.access, filter);

@@ -270,7 +270,7 @@ export class PublishResults implements MemoryOwner {
  * Parses a line into an event for a bus with these capabilities.
  *
  * @param line JSON in UTF-8
- * @throws {NinepError} If it is not an event, or too complex.
+ * @throws {NinepError} If the line is not an event, or too complex.
  */
 export function parseJsonLine(line: Uint8Array, capabilities: Capabilities): SeriesEvent {
   try {
