@@ -13,7 +13,7 @@ export const ROUNDS = 7;
 export const EVENTS = 40_000;
 /** Number of events that are published before the benchmark waits for any of them. */
 export const BATCH_SIZE = 1000;
-/** Their payload. */
+/** The payload of each event. */
 export const PAYLOAD = new Uint8Array(100).fill(120);
 
 /** Events of 100 bytes to 1,000 subscribers, 50 at a time. */

@@ -25,16 +25,16 @@ interface TraceEvent {
   readonly name: string;
   /** The thread. */
   readonly tid: number;
-  /** When it began. */
+  /** When the trace event began. */
   readonly ts: number;
   readonly dur?: number;
-  /** Its processor time. */
+  /** The processor time of the trace event. */
   readonly tdur?: number;
 }
 
 /** The main-thread tasks between one frame and the next. */
 interface FrameWork {
-  /** When it began and ended, in milliseconds. */
+  /** When the frame's work began and ended, in milliseconds. */
   readonly startedAt: number;
   readonly endedAt: number;
   /** Processor time in milliseconds. */
@@ -84,9 +84,9 @@ export async function benchDashboard(): Promise<Row[]> {
 /**
  * Opens a page of a hub. The page has a browser of its own, so that the timeline has nothing else.
  *
- * @param stack closes all
+ * @param stack receives the resources to close
  * @param waitUntilReceiving resolves when the page receives events
- * @returns measures the frames of the page while it receives events
+ * @returns a function that measures the frames of the page while it receives events
  */
 async function openPage(
   stack: AsyncDisposableStack,

@@ -21,7 +21,7 @@ import { readLine, startSubscriber } from "./subscriber.ts";
 /** The source of `ollie_pub`. */
 const SHELL_FUNCTION = new URL("../../lib/cli/commands/completions/ollie_pub.sh", import.meta.url);
 
-/** Publishes its input to the bus `$1` without Ollie. */
+/** A shell pipeline that publishes its input to the bus `$1` without Ollie. */
 const PIPELINE = `{ DATE=$(TZ=UTC date --iso-8601=ns) && mkdir -p "$1/tmp" "$1/events" &&
   cat > "$1/tmp/\${DATE}_n" && mv --no-clobber "$1/tmp/\${DATE}_n" "$1/events"; }`;
 

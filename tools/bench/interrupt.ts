@@ -31,7 +31,7 @@ export async function runInterruptibly(program: () => Promise<number>): Promise<
 }
 
 /**
- * Waits.
+ * Waits for some milliseconds.
  *
  * @throws {Interrupted} If a signal comes first.
  */

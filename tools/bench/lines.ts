@@ -3,7 +3,6 @@
 /**
  * Reads a stream to its end.
  *
- * @param stream a stream of UTF-8
  * @param onLines receives the lines that a chunk has completed, perhaps none. Text after the last newline is not a line
  */
 export async function readLines(

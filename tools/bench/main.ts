@@ -50,7 +50,7 @@ async function writeSections(sections: readonly string[], text: string): Promise
 /**
  * Runs a part in its own process group and directory, so that even a crash leaves nothing that disturbs the next part.
  *
- * @returns its table; `undefined` if it failed
+ * @returns the part's table; `undefined` if it failed
  */
 async function runPart(name: string): Promise<string | undefined> {
   interruptSignal.throwIfAborted();

@@ -11,9 +11,9 @@ const STARTUP_POLL_INTERVAL_MS = 100;
 
 /** A running server with JetStream. */
 export class NatsServer implements AsyncDisposable {
-  /** Its address, as `HOST:PORT`. */
+  /** The server's address, as `HOST:PORT`. */
   readonly address: string;
-  /** Where it reports its connections. */
+  /** The URL at which the server reports its connections. */
   readonly #monitorUrl: string;
   readonly #child: Deno.ChildProcess;
 
@@ -26,7 +26,7 @@ export class NatsServer implements AsyncDisposable {
   /**
    * Starts a server.
    *
-   * @param directory the directory for its streams
+   * @param directory the directory for the server's streams
    * @param extraArgs further arguments
    */
   static async start(directory: string, extraArgs: readonly string[] = [], cores?: Cores): Promise<NatsServer> {
@@ -51,7 +51,7 @@ export class NatsServer implements AsyncDisposable {
   /**
    * Starts a cluster of three servers. It may need some seconds to elect a leader before a stream can be created.
    *
-   * @param directory the directory for their streams
+   * @param directory the directory for the servers' streams
    */
   static async startCluster(directory: string): Promise<NatsServer[]> {
     // Each server needs the ports of the others before they run.
@@ -65,17 +65,17 @@ export class NatsServer implements AsyncDisposable {
     ));
   }
 
-  /** Its process id. */
+  /** The server's process id. */
   get pid(): number {
     return this.#child.pid;
   }
 
-  /** Its processor time so far, in milliseconds. */
+  /** The server's processor time so far, in milliseconds. */
   get cpu(): number {
     return readCpuMs(this.#child.pid);
   }
 
-  /** Its current memory in MB. */
+  /** The server's current memory in MB. */
   get memory(): number {
     return readMemoryMb(this.#child.pid);
   }
@@ -87,7 +87,7 @@ export class NatsServer implements AsyncDisposable {
     return connections.filter(({ name }) => name === "ollie").reduce((sum, { out_bytes }) => sum + out_bytes, 0);
   }
 
-  /** Kills it. */
+  /** Kills the server. */
   async kill(): Promise<void> {
     this.#child.kill("SIGKILL");
     await this.#child.status;

@@ -4,11 +4,7 @@ import { measureMs } from "./measure.ts";
 /** Length of a tick of the kernel's counters in milliseconds. It is the same on every platform that Deno supports. */
 const CLOCK_TICK_MS = 10;
 
-/**
- * Returns the processor time of all threads of a process in milliseconds, its own and the kernel's on its behalf.
- *
- * @param pid the id of a running process
- */
+/** Returns the processor time of all threads of a process in milliseconds, its own and the kernel's on its behalf. */
 export function readCpuMs(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/stat`);
   // The second field is the program's name in parentheses, which may contain any character. So count the fields after
@@ -17,32 +13,20 @@ export function readCpuMs(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS;
 }
 
-/**
- * Runs a function, and returns the percent of a core that a process has used meanwhile.
- *
- * @param pid the id of a running process
- */
+/** Runs a function, and returns the percent of a core that a process has used meanwhile. */
 export async function measureCpuPercent(pid: number, work: () => unknown): Promise<number> {
   const before = readCpuMs(pid);
   const milliseconds = await measureMs(work);
   return (readCpuMs(pid) - before) / milliseconds * 100;
 }
 
-/**
- * Returns the current memory of a process in MB.
- *
- * @param pid the id of a running process
- */
+/** Returns the current memory of a process in MB. */
 export function readMemoryMb(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]) / 1024;
 }
 
-/**
- * Returns the peak memory of a process in MB.
- *
- * @param pid the id of a running process
- */
+/** Returns the peak memory of a process in MB. */
 export function readPeakMemoryMb(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/VmHWM:\s+(\d+)/.exec(status)?.[1]) / 1024;

@@ -33,7 +33,7 @@ export function startOllie(...args: readonly string[]): Promise<Server> {
 
 /** A running server that has reported its address. */
 export class Server implements AsyncDisposable {
-  /** Its port, if it has printed one. */
+  /** The server's port, if it has printed one. */
   readonly port: number;
   readonly #child: Deno.ChildProcess;
   readonly #output: ReadableStream<Uint8Array>;
@@ -70,18 +70,18 @@ export class Server implements AsyncDisposable {
     return new Server(child, output, Number(/listening.*? on \S*:(\d+)/i.exec(log)?.[1]));
   }
 
-  /** Its process id. `taskset` keeps the same process. */
+  /** The server's process id. `taskset` keeps the same process. */
   get pid(): number {
     return this.#child.pid;
   }
 
-  /** Its current memory in MB. */
+  /** The server's current memory in MB. */
   get memory(): number {
     // `taskset` keeps the same process.
     return readMemoryMb(this.#child.pid);
   }
 
-  /** Its processor time so far, in milliseconds. */
+  /** The server's processor time so far, in milliseconds. */
   get cpu(): number {
     return readCpuMs(this.#child.pid);
   }

@@ -5,7 +5,7 @@ import { fillBus } from "./publisher.ts";
 /**
  * Starts a subscriber that prints each new event as a line of JSON. Resolves when it has caught up.
  *
- * @param bus the directory
+ * @param bus the directory of the bus
  * @param address the bus as the subscriber reaches it
  */
 export async function startSubscriber(bus: string, address = bus): Promise<Running> {

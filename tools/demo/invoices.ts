@@ -18,7 +18,8 @@ const MAX_DEAD_JOBS = 20;
  * Starts the group's workers.
  *
  * @param stepMs time between two lines of a job's output, in milliseconds
- * @returns once the group exists; `working` resolves when the bus closes, and rejects if a worker fails
+ * @returns a promise that resolves once the group exists; `working` resolves when the bus closes, and rejects if a
+ *   worker fails
  */
 export async function startInvoices(bus: Bus, stepMs: number): Promise<{ readonly working: Promise<unknown> }> {
   const backoffMs = [5 * stepMs, 20 * stepMs] as const;

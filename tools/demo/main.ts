@@ -2,7 +2,7 @@
  * `deno task demo`: a bus with events of made-up services, to try each interface. It runs until Ctrl-C, and then
  * removes its files.
  *
- * It runs the executable that the environment variable OLLIE names, or else the source.
+ * The demo runs the executable that the environment variable OLLIE names, or else the source.
  *
  * @module
  */

@@ -15,7 +15,6 @@ type Publish = (topic: string, payload: unknown, options?: PublishOptions) => Pr
 /**
  * Runs all services.
  *
- * @param bus receives their events
  * @returns a promise that never resolves, and rejects if an event cannot be published
  */
 export async function runServices(bus: Bus): Promise<never> {

@@ -10,11 +10,11 @@ import { packTar } from "modern-tar";
 
 /** A file in an archive. */
 export interface ArchivedFile {
-  /** Its path in the archive, with `/` between names. */
+  /** The file's path in the archive, with `/` between names. */
   readonly path: string;
-  /** Its content. */
+  /** The file's content. */
   readonly content: Uint8Array;
-  /** Whether it can be executed. */
+  /** Whether the file can be executed. */
   readonly executable: boolean;
 }
 
@@ -31,7 +31,7 @@ const REGULAR_FILE = 0o100000;
 /**
  * Creates an archive.
  *
- * @param files its files, in any order
+ * @param files the files, in any order
  */
 export async function pack(format: "tar.gz" | "zip", files: readonly ArchivedFile[]): Promise<Uint8Array> {
   const sorted = [...files].sort((a, b) => a.path < b.path ? -1 : 1);
@@ -74,8 +74,8 @@ function getFileMode({ executable }: ArchivedFile): number {
 /**
  * Creates a package for `npm publish`.
  *
- * @param manifest the content of its `package.json`
- * @param files its other files
+ * @param manifest the content of the package's `package.json`
+ * @param files the package's other files
  */
 export async function packNpmPackage(
   manifest: Record<string, unknown>,

@@ -41,7 +41,6 @@ export const PACKAGES = ["preact", "@preact/signals", "@preact/signals-core", "u
  *
  * @param entry path of the module within the project
  * @param flags further flags of esbuild, such as `--minify`
- * @returns the JavaScript
  * @throws {Error} If esbuild fails. It prints the reason.
  */
 export function bundle(entry: string, ...flags: readonly string[]): Promise<string> {

@@ -39,7 +39,7 @@ const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@
 /**
  * Writes the bundle.
  *
- * @param directory where to write it; its old content is removed
+ * @param directory the output directory, whose old content is removed
  * @throws {Error} If esbuild fails. It prints the reason.
  */
 export async function writeBundle(directory: string): Promise<void> {
@@ -152,7 +152,7 @@ const packagesPlugin: Plugin = {
 /**
  * Returns the license of a module's package as a comment, which esbuild keeps once in each chunk.
  *
- * @param path It is relative to the cache: `NAME/VERSION/FILE`.
+ * @param path a path relative to the cache: `NAME/VERSION/FILE`
  */
 function readLicenseNotice(cache: string, path: string): string {
   const directory = join(cache, ...path.split(/[\\/]/, path.startsWith("@") ? 3 : 2));

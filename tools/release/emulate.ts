@@ -1,8 +1,8 @@
 /**
  * `deno task emulate [arm] [windows]`: runs the smoke test on the bundle, with Deno for other systems.
  *
- * It needs npm, and these packages of Debian 13: `qemu-user`, `libc6-arm64-cross` and `libgcc-s1-arm64-cross` for ARM,
- * and `wine` and `wine64` for Windows.
+ * This script needs npm, and these packages of Debian 13: `qemu-user`, `libc6-arm64-cross` and `libgcc-s1-arm64-cross`
+ * for ARM, and `wine` and `wine64` for Windows.
  *
  * @module
  */

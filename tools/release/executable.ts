@@ -16,7 +16,7 @@ const EXCLUDED_MODULE = "lib-backends-iroh-package.js";
 /**
  * Compiles the executable.
  *
- * @param output its absolute path
+ * @param output the absolute path of the executable
  * @param flags further flags of `deno compile`, such as a target
  * @returns whether Deno made the executable. Its messages are printed.
  */

@@ -38,10 +38,9 @@ function getPackageName({ os, cpu }: Target): string {
 /**
  * Builds the package with the executable for a target.
  *
- * @param unpacked the directory of its unpacked archive
+ * @param unpacked the directory of the target's unpacked archive
  * @param repository the URL of the project's repository, which npm compares with the workflow that publishes the
  * package
- * @returns the package for `npm publish`
  */
 export async function buildPlatformPackage(target: Target, unpacked: string, repository?: string): Promise<Uint8Array> {
   const { executable, os, cpu } = target;
@@ -67,7 +66,6 @@ export async function buildPlatformPackage(target: Target, unpacked: string, rep
  *
  * @param unpacked the directory of any unpacked archive
  * @param repository the URL of the project's repository
- * @returns the package for `npm publish`
  */
 export async function buildMainPackage(unpacked: string, repository?: string): Promise<Uint8Array> {
   const launcher = await Deno.readFile(new URL("tools/release/npm/ollie.cjs", ROOT));

@@ -22,11 +22,11 @@ import { ROOT } from "./program.ts";
 export interface ModulePackage {
   readonly name: string;
   readonly description: string;
-  /** The versions of Node that it runs on. */
+  /** The versions of Node that the package runs on. */
   readonly node: string;
-  /** The path of its README. */
+  /** The path of the package's README. */
   readonly readme: string;
-  /** The paths of its modules, by the names under which it exports them. */
+  /** The paths of the package's modules, by the names under which it exports them. */
   readonly exports: Readonly<Record<string, string>>;
   /** The names that only JSR exports. Their import throws an error that says so. */
   readonly denoExports: readonly string[];

@@ -17,7 +17,7 @@ export const IMPORT_MAP = "import_map.json";
 /** The main module of the executable. */
 export const ENTRY = "cli.ts";
 
-/** Its permissions. Each subcommand drops those that it does not need. */
+/** The permissions of the executable. Each subcommand drops those that it does not need. */
 export const PERMISSIONS = [
   "--no-prompt",
   "--allow-read",

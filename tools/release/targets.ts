@@ -6,13 +6,13 @@
 
 /** A kind of machine, and the archive for it. */
 export interface Target {
-  /** Its name for compilers and for `deno compile --target`. */
+  /** The target's name for compilers and for `deno compile --target`. */
   readonly triple: string;
   /** The format that its users can unpack without further programs. */
   readonly format: "tar.gz" | "zip";
   /** The name of the executable. */
   readonly executable: "ollie" | "ollie.exe";
-  /** Its system and processor, by their names in Node and npm. */
+  /** The target's system and processor, by their names in Node and npm. */
   readonly os: "linux" | "darwin" | "win32";
   readonly cpu: "x64" | "arm64";
 }

@@ -23,7 +23,7 @@ export class History {
   readonly events: RecordedEvent[] = [];
   readonly positions: string[] = [];
   readonly gaps: string[] = [];
-  /** Number of its publishes that have failed permanently. */
+  /** Number of the client's publishes that have failed permanently. */
   rejected = 0;
   /** The times at which it has made progress. */
   readonly times: number[] = [];
@@ -38,7 +38,7 @@ export class History {
     this.times.push(performance.now());
   }
 
-  /** Whether it has recorded an event. */
+  /** Whether an event has been recorded. */
   has(event: RecordedEvent): boolean {
     return this.events.findLast(({ id }) => id === event.id) !== undefined;
   }
@@ -98,7 +98,7 @@ export async function followSpoke(history: History, spoke: Spoke): Promise<void>
 /**
  * Receives all events as Server-Sent Events, for ever.
  *
- * @param hosts it resumes at each of them in turn
+ * @param hosts the hosts, at each of which it resumes in turn
  * @param options `maxConnectionMs` is the maximum duration of one connection
  */
 export async function followEventStream(

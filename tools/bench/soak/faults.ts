@@ -46,9 +46,8 @@ export class FaultInjector {
   #pruning: Promise<void> = Promise.resolve();
 
   /**
-   * @param testbed the processes and their bus
    * @param random selects the faults
-   * @param log receives a line for each
+   * @param log receives a line for each fault
    */
   constructor(testbed: Testbed, random: Random, log: (text: string) => void) {
     this.#testbed = testbed;
@@ -80,7 +79,7 @@ export class FaultInjector {
    * Removes old events again and again.
    *
    * @param end the time to stop, on the clock of `performance.now()`
-   * @param random selects how many; it is separate, since this runs beside the other faults
+   * @param random selects how many events to remove; a separate generator, since this runs beside the other faults
    */
   async pruneUntil(end: number, random: Random): Promise<void> {
     while (performance.now() < end) {

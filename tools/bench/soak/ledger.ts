@@ -9,10 +9,10 @@ import { isLocked } from "../../../lib/platform/sqlite/sqlite.ts";
 
 /** One event. */
 export interface LedgerEvent {
-  /** The name of its file. */
+  /** The name of the event's file. */
   readonly name: string;
   readonly topic: string;
-  /** Its sequence number; `undefined` until the ledger has read it from the index. */
+  /** The event's sequence number; `undefined` until the ledger has read it from the index. */
   seq: number | undefined;
   /** A time at which it was in the directory, in milliseconds on the clock of `performance.now()`. */
   readonly appearedAt: number;
@@ -31,7 +31,7 @@ export class Ledger implements Disposable {
   #index: DatabaseSync | undefined;
   #lastSeq = 0;
 
-  /** @param bus the directory */
+  /** @param bus the directory of the bus */
   constructor(bus: string) {
     this.#bus = bus;
   }
@@ -44,7 +44,7 @@ export class Ledger implements Disposable {
   /**
    * Records an event that is in the directory, or was a moment ago.
    *
-   * @param name the name of its file
+   * @param name the name of the event's file
    */
   record(name: string): LedgerEvent {
     const existing = this.#events.get(name);

@@ -9,12 +9,12 @@ const BURST_TIMEOUT_MS = 30_000;
 /** A publisher. */
 export class Publisher {
   readonly process: SupervisedProcess;
-  /** Number of its acknowledged events. */
+  /** Number of the publisher's acknowledged events. */
   acknowledged = 0;
   #lines = 0;
 
   /**
-   * @param name its name in the report
+   * @param name the publisher's name in the report
    * @param command a command that publishes each line of its input and prints the id of each event
    * @param ledger records the events
    */

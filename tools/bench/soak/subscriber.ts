@@ -25,13 +25,13 @@ export interface SubscriberOptions {
   /** Returns whether it must receive an event with this topic. */
   readonly matches: (topic: string) => boolean;
   /**
-   * Whether it begins with all stored events. Otherwise, it begins with those that appear after it has reported that it
-   * is ready.
+   * Whether the subscriber begins with all stored events. Otherwise, it begins with those that appear after it has
+   * reported that it is ready.
    */
   readonly fromStart: boolean;
-  /** The server that it needs. */
+  /** The server that the subscriber needs. */
   readonly server?: SupervisedProcess;
-  /** Whether it may be killed, since it can resume from a file or a position. */
+  /** Whether the subscriber may be killed, since it can resume from a file or a position. */
   readonly mayBeKilled: boolean;
 }
 
@@ -48,9 +48,9 @@ const EXPECTED_LOG_PATTERN = /fetch failed|closed|refused|restart|connect|reset|
 export class Subscriber {
   readonly process: SupervisedProcess;
   readonly options: SubscriberOptions;
-  /** When it first received each event. */
+  /** When the subscriber first received each event. */
   readonly received = new Map<LedgerEvent, number>();
-  /** The events that it printed last before its kills. Its cursor may lack them. */
+  /** The events that the subscriber printed last before its kills. Its cursor may lack them. */
   readonly lastBeforeKills = new Set<LedgerEvent>();
   /** Number of repeated events: the last ones before kills, and others. */
   repeatedAtKills = 0;
@@ -71,7 +71,6 @@ export class Subscriber {
   /** Number of kills before the present run. */
   #run = 0;
 
-  /** @param ledger records all events */
   constructor(options: SubscriberOptions, ledger: Ledger) {
     this.options = options;
     this.#ledger = ledger;
@@ -93,7 +92,7 @@ export class Subscriber {
     return this.#ready.promise;
   }
 
-  /** Whether it must receive an event, or report a gap for it. */
+  /** Whether the subscriber must receive an event, or report a gap for it. */
   mustReceive({ topic, appearedAt }: LedgerEvent): boolean {
     return appearedAt >= this.#expectedSince && this.options.matches(topic);
   }

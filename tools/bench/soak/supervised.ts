@@ -9,7 +9,7 @@ const MAX_ERROR_LINES = 6;
 
 /** Options of a supervised process. */
 export interface SupervisedOptions {
-  /** Its name in the report. */
+  /** The process's name in the report. */
   readonly name: string;
   /** Returns the command for each start. */
   readonly command: () => readonly string[];
@@ -17,23 +17,23 @@ export interface SupervisedOptions {
   readonly onLine?: (line: string) => void;
   /** Receives each line of standard error. Returns whether the line is expected, so that the report omits it. */
   readonly onErrorLine?: (line: string) => boolean;
-  /** Whether it reads its standard input. */
+  /** Whether the process reads its standard input. */
   readonly readsInput?: boolean;
 }
 
 /** A supervised process. All its output is read before it is restarted. */
 export class SupervisedProcess {
-  /** Its name in the report. */
+  /** The process's name in the report. */
   readonly name: string;
   /**
    * The time since which it has been running without a stop, on the clock of `performance.now()`; `undefined` while it
    * is not running.
    */
   upSince: number | undefined;
-  /** Number of its kills, and of its exits without one. */
+  /** Number of the process's kills, and of its exits without one. */
   kills = 0;
   exits = 0;
-  /** Unexpected lines of its standard error: the first and the last ones. */
+  /** Unexpected lines of the process's standard error: the first and the last ones. */
   readonly errorLines: string[] = [];
   readonly #options: SupervisedOptions;
   #child: Deno.ChildProcess | undefined;
@@ -56,9 +56,9 @@ export class SupervisedProcess {
   }
 
   /**
-   * Kills it with SIGKILL, unless it has been killed already.
+   * Kills the process with SIGKILL, unless it has been killed already.
    *
-   * @param downtimeMs time before its restart in milliseconds
+   * @param downtimeMs time before the restart, in milliseconds
    */
   kill(downtimeMs: number): void {
     if (this.#child === undefined || this.#isKilled) return;
@@ -68,12 +68,12 @@ export class SupervisedProcess {
     this.#signal("SIGKILL");
   }
 
-  /** Restarts it at once, if it is down. */
+  /** Restarts the process at once, if it is down. */
   startNow(): void {
     if (this.#child === undefined) this.#wake.resolve();
   }
 
-  /** Stops it, as Ctrl-Z does. */
+  /** Stops the process, as Ctrl-Z does. */
   pause(): void {
     this.#signal("SIGSTOP");
     this.upSince = undefined;
@@ -90,7 +90,7 @@ export class SupervisedProcess {
     await this.#input?.write(new TextEncoder().encode(text)).catch(() => {});
   }
 
-  /** Ends it without a restart. */
+  /** Ends the process without a restart. */
   async terminate(): Promise<void> {
     this.#shouldRun = false;
     this.#wake.resolve();

@@ -31,7 +31,7 @@ export class Testbed implements AsyncDisposable {
 
   /**
    * @param directory an empty directory for the bus and the files of the processes
-   * @param port The hub listens on it. It must stay free while the hub is down.
+   * @param port the hub's port, which must stay free while the hub is down
    */
   constructor(directory: string, port: number) {
     const bus = this.bus = `${directory}/bus`;

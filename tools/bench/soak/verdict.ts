@@ -5,11 +5,13 @@ import type { ReportedGap, Subscriber } from "./subscriber.ts";
 /** The verdict on one subscriber. */
 export interface Verdict {
   readonly name: string;
-  /** Number of events that it had to receive since the faults began. */
+  /** Number of events that the subscriber had to receive since the faults began. */
   readonly expected: number;
-  /** Number of these that it has received. */
+  /** Number of the expected events that the subscriber has received. */
   readonly delivered: number;
-  /** Events that it has not received, although they still exist, or existed when it received a later one. */
+  /**
+   * Events that the subscriber has not received, although they still exist, or existed when it received a later one.
+   */
   readonly lost: readonly LedgerEvent[];
   /** Number of events that were removed before it could receive them, within a gap that it reported. */
   readonly inGaps: number;
