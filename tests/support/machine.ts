@@ -21,7 +21,7 @@ export class Machine implements Disposable {
   readonly path = this.#directory.path;
   readonly bus = `${this.path}/bus`;
 
-  /** @param mode The bus gets this mode, and belongs to the owner and the group. */
+  /** @param mode the mode of the bus, which belongs to the owner and the group */
   constructor(mode: number) {
     // The users may not enter the directories of root, where Deno and the checkout may be.
     installOllie(this.path);

@@ -34,11 +34,11 @@ export const OLLIE_IN_SHELL = OLLIE.map((word) => `'${word}'`).join(" ");
 
 /** Options of a process. */
 export interface RunOptions {
-  /** Its standard input. @default {""} */
+  /** The command's standard input. @default {""} */
   readonly stdin?: string | Uint8Array;
   /** Variables that are added to its environment. */
   readonly env?: Record<string, string>;
-  /** Its working directory. */
+  /** The command's working directory. */
   readonly cwd?: string;
   /** Words before the command, such as `setpriv` and its options. */
   readonly under?: readonly string[];
@@ -49,7 +49,7 @@ export interface Ended {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
-  /** Its standard output, as bytes. */
+  /** The command's standard output, as bytes. */
   readonly bytes: Uint8Array;
 }
 
@@ -101,9 +101,9 @@ async function run([program, ...args]: string[], { stdin, env, cwd }: RunOptions
 export class Running implements AsyncDisposable {
   readonly #child: Deno.ChildProcess;
   readonly #stdin: WritableStreamDefaultWriter<Uint8Array>;
-  /** Its standard output. */
+  /** The process's standard output. */
   readonly stdout: Lines;
-  /** Its standard error. */
+  /** The process's standard error. */
   readonly stderr: Lines;
 
   /** Starts a process. */
@@ -149,7 +149,7 @@ export class Running implements AsyncDisposable {
     throw new Error(`the server ended before it listened: ${said.join("\n")}`);
   }
 
-  /** Its process id. */
+  /** The process id. */
   get pid(): number {
     return this.#child.pid;
   }
@@ -164,7 +164,7 @@ export class Running implements AsyncDisposable {
     await this.#stdin.write(new TextEncoder().encode(text));
   }
 
-  /** Closes its standard input. */
+  /** Closes the process's standard input. */
   async closeInput(): Promise<void> {
     await this.#stdin.close();
   }
@@ -178,7 +178,7 @@ export class Running implements AsyncDisposable {
     }
   }
 
-  /** Its peak memory so far, in bytes. */
+  /** The process's peak memory so far, in bytes. */
   get peakMemory(): number {
     const status = Deno.readTextFileSync(`/proc/${this.pid}/status`);
     return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) * 1024;
@@ -233,7 +233,6 @@ export class Lines {
   #ended = false;
   #wake = Promise.withResolvers<void>();
 
-  /** @param stream the stream to read */
   constructor(stream: ReadableStream<Uint8Array>) {
     this.#reading = this.#read(stream);
   }

@@ -20,7 +20,7 @@ export class CuttableDisk implements Disposable {
   readonly #directory: TemporaryDirectory;
   readonly #image: string;
   readonly #isThin: boolean;
-  /** Where it is mounted. */
+  /** Where the file system is mounted. */
   readonly path: string;
 
   /** @param options `thin` makes a thinly provisioned disk, for {@linkcode failSyncs}. */
@@ -73,7 +73,7 @@ export class CuttableDisk implements Disposable {
     );
   }
 
-  /** Mounts it again with what has reached the device, once no process uses it. */
+  /** Mounts the file system again with the data that has reached the device, once no process uses it. */
   async restart(): Promise<void> {
     await until("the release of the disk", () => run("umount", this.path));
     // A process with mounts of its own may keep the device, and with it the old state.

@@ -9,12 +9,12 @@ export abstract class ServerProcess implements AsyncDisposable {
   protected readonly logFile = `${this.directory.path}/log`;
   #child: Deno.ChildProcess | undefined;
 
-  /** Its log since it was last started. */
+  /** The server's log since it was last started. */
   get log(): string {
     return Deno.readTextFileSync(this.logFile);
   }
 
-  /** Starts it again with its data, and waits until it answers. */
+  /** Starts the server again with its data, and waits until it answers. */
   abstract restart(): Promise<void>;
 
   /**
@@ -33,7 +33,7 @@ export abstract class ServerProcess implements AsyncDisposable {
     });
   }
 
-  /** Kills it, and starts it again without its data. */
+  /** Kills the server, and starts it again without its data. */
   async restartEmpty(): Promise<void> {
     await this.kill();
     for (const { name, isDirectory } of Deno.readDirSync(this.directory.path)) {
@@ -42,20 +42,20 @@ export abstract class ServerProcess implements AsyncDisposable {
     await this.restart();
   }
 
-  /** Kills it. */
+  /** Kills the server. */
   async kill(): Promise<void> {
     this.#child?.kill("SIGKILL");
     await this.#child?.status;
   }
 
-  /** Stops its process until {@linkcode goOn} is called. */
+  /** Stops the server's process until {@linkcode goOn} is called. */
   async stop(): Promise<void> {
     this.#child?.kill("SIGSTOP");
     const status = `/proc/${this.#child?.pid}/stat`;
     await until("the stop", () => /\) T /.test(Deno.readTextFileSync(status)));
   }
 
-  /** Continues its process. */
+  /** Continues the server's process. */
   goOn(): void {
     this.#child?.kill("SIGCONT");
   }
