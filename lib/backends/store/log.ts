@@ -390,8 +390,8 @@ export function parsePosition(text: string, { store, example }: IdFormat): Offse
 /**
  * Finds a position in a table. After a power cut or a restore, the table may have lost the last rows before it.
  *
- * @returns the same object if the table has all of them; an earlier position if it has lost some; `undefined` if it
- * does not know the epoch
+ * @returns `offset` itself if the table has all rows before it; an earlier position if it has lost some; `undefined` if
+ *   it does not know the epoch
  */
 export function locatePosition(table: EventTable, offset: Offset): Offset | undefined {
   const { epoch, seq, selection } = offset;

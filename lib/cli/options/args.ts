@@ -213,7 +213,7 @@ export function parseChoice<Choice extends Choices>(words: Choice, text: string,
 /**
  * Lists words as a sentence does: `a, b and c`.
  *
- * @param words at least one
+ * @param words at least one word
  * @param last the conjunction before the last word
  */
 export function formatList(words: readonly string[], last: "and" | "or"): string {

@@ -90,7 +90,7 @@ export async function countByReplay(
 /**
  * Returns the callbacks of a subscription whose events are counted. An event that is too long to be read counts, too.
  *
- * @param onMissing receives the other errors
+ * @param onMissing receives the gaps, and the errors of other unreadable events
  */
 export function createErrorCallbacks(counts: EventCounts, onMissing: (error: BusError) => void) {
   return {

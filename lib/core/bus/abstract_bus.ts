@@ -85,8 +85,8 @@ export abstract class AbstractBus implements Bus {
    * Subscribes, without a cursor.
    *
    * @param filters at least one valid filter
-   * @param options those of {@linkcode Bus.subscribe}, with times in the form of `formatTime`. The backend ignores
-   * `cursor` and `ack`
+   * @param options the options of {@linkcode Bus.subscribe}, with times in the form of `formatTime`. The backend
+   *   ignores `cursor` and `ack`
    * @param cursor where the subscriber stores its position, if it has a cursor
    */
   protected abstract subscribeTo(

@@ -90,7 +90,7 @@ function toUnicodeEscape(character: string): string {
  * their limits becomes `null`.
  *
  * @param event the event's payload, and the headers that may declare its type
- * @param encoding selects other members
+ * @param encoding selects which members hold the payload
  * @param isLossless whether the reader restores each byte of JSON other than a string, given its text
  * `@default for the reader of encodeEventJson`
  * @returns the members, without braces around them

@@ -315,7 +315,7 @@ export interface WorkGroups {
   /**
    * Looks a job up.
    *
-   * @param id id of the event
+   * @param id id of the job's event
    * @returns `undefined` if the group has no such job, or does not remember it any more
    * @throws {BusError} If there is no such group.
    */
@@ -323,7 +323,7 @@ export interface WorkGroups {
   /**
    * Reads the payload of a job.
    *
-   * @param id id of the event
+   * @param id id of the job's event
    * @returns `undefined` if the group has no such job, or the bus has removed its event
    * @throws {BusError} If there is no such group.
    */
@@ -348,7 +348,7 @@ export interface WorkGroups {
    * Cancels jobs that are waiting, running or retrying. A running job's `signal` is aborted. That job is cancelled once
    * its worker answers or vanishes, unless the worker acknowledges it.
    *
-   * @param ids ids of the events
+   * @param ids ids of the jobs' events
    * @returns the number of jobs affected
    * @throws {BusError} If there is no such group.
    */

@@ -149,8 +149,8 @@ export function parseExactJson(text: string): unknown {
  * Whether JSON is nested deeper than a limit, or takes long to parse. For text that is not JSON, this is whether
  * `JSON.parse` would take long to find that out.
  *
- * @param limit levels of arrays and objects
- * @param maxSyntaxCharacters characters outside of strings
+ * @param limit maximum levels of nested arrays and objects
+ * @param maxSyntaxCharacters maximum number of characters outside of strings
  */
 export function isTooComplex(text: string, limit: number, maxSyntaxCharacters = MAX_VALUE_SYNTAX_CHARACTERS): boolean {
   if (text.length <= 2 * limit || !/^\s*[[{]/.test(text)) return false;

@@ -106,7 +106,6 @@ export class FileTooLargeError extends Error {
   /** Size of the file in bytes. */
   readonly bytes: number;
 
-  /** @param bytes size of the file */
   constructor(bytes: number) {
     super(`it has ${bytes} bytes`);
     this.bytes = bytes;

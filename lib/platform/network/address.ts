@@ -62,7 +62,7 @@ export class AddressRange {
    * Parses a range.
    *
    * @param text an address, such as `127.0.0.1` or `::1`, or a range in CIDR notation, such as `10.0.0.0/8`
-   * @returns `undefined` if it is neither
+   * @returns `undefined` if the text is neither an address nor a range
    *
    * @example
    * ```ts

@@ -207,7 +207,7 @@ export class Sqlite {
 
   /** Returns all rows of a query. */
   all<Row>(sql: string, ...values: SQLInputValue[]): Row[] {
-    // The caller's type describes the columns of its query.
+    // The tables are strict, so the query decides the types.
     return this.#prepareCached(sql).all(...toBindable(values)) as Row[];
   }
 

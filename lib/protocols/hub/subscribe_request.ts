@@ -41,7 +41,6 @@ export interface SubscribeRequest {
 /**
  * Reads the payload of a `__subscribe`, as docs/reference/subscription-protocol.md describes it.
  *
- * @param ref the `ref` of the envelope
  * @param isBasic whether the request belongs to the basic protocol, in which no id is a wildcard
  * @throws {EnvelopeError} If a member is missing or wrong.
  */

@@ -189,7 +189,6 @@ export function parsePacketSize(
  *
  * @param bytes exactly one packet. The result refers to a copy
  * @param dialect the protocol version; ignored for a CONNECT, which names its own
- * @param maxFilters maximum number of topic filters
  * @throws {MqttError} If the packet breaks a rule or a limit.
  */
 export function parsePacket(bytes: Uint8Array, dialect: Dialect, maxFilters: number): Mqtt.Packet {

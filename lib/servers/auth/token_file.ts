@@ -65,7 +65,6 @@ export async function addToken(path: string, name: string, words: readonly strin
  * Removes tokens from a file.
  *
  * @param nameOrId the name of a client, all of whose tokens are removed, or the id of a token
- * @returns the tokens that were removed
  * @throws {TokensError} If the file has an error.
  * @throws {Deno.errors.NotFound} If there is no file.
  */

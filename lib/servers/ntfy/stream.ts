@@ -101,7 +101,7 @@ async function resolveStartPosition(since: string, bus: Bus, filters: readonly s
  * Asks a bus whether a subscription can begin at a position. A stream that has begun cannot report an error to its
  * client.
  *
- * @returns the reason if it cannot
+ * @returns the error if the subscription cannot begin there
  * @throws {BusError} If no subscription can begin, for example because the bus is unreachable.
  */
 async function probeStartPosition(

@@ -70,7 +70,6 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
  * Creates a typed {@linkcode PubSub}. It holds nothing but its subscriptions, which end when the source is closed.
  *
  * @typeParam Events the arguments of `publish` for each type. Payloads are not checked when they arrive
- * @param source a `Spoke`, or any `Bus`
  *
  * @example
  * ```ts

@@ -78,7 +78,6 @@ export class StreamReplay implements Disposable {
   /**
    * Creates the replay, without sending a request yet.
    *
-   * @param subjects the subjects of the events
    * @param from the first event to read
    * @param options `headersOnly` leaves out payloads, and `signal` closes the replay
    */

@@ -217,7 +217,6 @@ export class Stream {
   /**
    * Finds the stream again, and updates {@linkcode id}. Creates a missing stream if the options of the bus allow that.
    *
-   * @returns whether the stream exists
    * @throws {Error} If the request fails.
    */
   async reopen(): Promise<boolean> {

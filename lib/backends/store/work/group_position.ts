@@ -97,7 +97,7 @@ const IS_FINISHED =
  * Returns whether an event is unfinished. An event costs one lookup for each group that selects it.
  *
  * @param sql the database of the groups, which must stay open
- * @param table the events of their bus
+ * @param table the event table of the groups' bus
  */
 export function compileUnfinished(sql: Sqlite, table: EventTable): (row: Row) => boolean {
   // Read the positions first. An event that becomes a job meanwhile is after them.

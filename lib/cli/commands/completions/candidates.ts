@@ -28,7 +28,7 @@ export interface ValueCompletions {
 /**
  * Lists the values of a subcommand that can be completed.
  *
- * @returns their completions by argument slot: `sub --format` for the value of an option, `sub 1` for an operand
+ * @returns the completions by argument slot: `sub --format` for the value of an option, `sub 1` for an operand
  */
 export function listCompletions(
   { name, options, operands }: Command,

@@ -285,7 +285,6 @@ function checkProxy(text: string): string {
  * So this module opens files to find the limit.
  *
  * @param path a file that can be read
- * @param limit the number to stop at
  * @returns the number of files, at most `limit`
  */
 function countFreeDescriptors(path: string, limit: number): number {

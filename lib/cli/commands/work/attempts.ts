@@ -92,7 +92,6 @@ export interface Attempt extends Disposable {
   /**
    * Starts the command.
    *
-   * @param command the program and its arguments
    * @param input the command's standard input, complete before it starts
    * @param outputs the descriptors for standard output and standard error
    * @throws {CommandError} If the command cannot be started.

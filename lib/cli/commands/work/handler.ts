@@ -77,7 +77,6 @@ export interface Handler {
 /**
  * Reads the options of a handler.
  *
- * @param command the program and its arguments
  * @throws {UsageError} If a value is wrong, or there is no group.
  * @throws {FilterError} If one of the filters is invalid.
  */

@@ -75,7 +75,6 @@ export function parseEventLine(line: string): SeriesEvent {
  * string keeps the characters that it has in the line, white space included.
  *
  * @param line the JSON of an object
- * @param members the parsed line
  * @param headers the event's headers, which may declare the payload's type
  * @returns the payload, and the headers with the text mark if `payload` needs it
  * @throws {EventLineError} If the payload is missing or malformed.

@@ -209,7 +209,7 @@ export class WsConnections {
    * Serves a client.
    *
    * @param stream the connection, which this method closes
-   * @param handle responds to its requests
+   * @param handle responds to the client's requests
    * @returns the same connection. Its `destroy` closes it at once, and it emits `close`
    */
   serve(stream: DuplexStream, handle: Handler<WsSocket>): Duplex {

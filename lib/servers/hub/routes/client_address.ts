@@ -16,7 +16,6 @@ import { type AddressRange, isIpAddress } from "../../../platform/network/addres
  * proxies.
  *
  * @param peer address at the other end of the connection; `undefined` if it has none, as over Iroh
- * @param proxies addresses of trusted proxies
  * @returns the address of the client, or of a trusted proxy that has added none
  *
  * @example

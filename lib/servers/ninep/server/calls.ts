@@ -98,7 +98,7 @@ export class PendingCalls {
   /**
    * Adds a request that cannot be cancelled.
    *
-   * @returns a function that answers it
+   * @returns a function that answers the request
    */
   add(tag: number): (answer: Message) => void {
     const call: PendingCall = { flushTags: [] };
