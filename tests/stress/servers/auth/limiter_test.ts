@@ -1,17 +1,17 @@
 /** A name with a restricted token has limits on each interface, and other users do not notice them. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { ClientLimiter, type ClientLimiterOptions, HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
-import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { openBus } from "../../../mod.ts";
-import { until } from "../../support/deadline.ts";
-import { measuredBy } from "../../support/garbage.ts";
-import { ollie } from "../../support/ollie.ts";
-import { storedTexts, takeTexts } from "../../support/reading.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { HubProcess } from "../hub/hub_process.ts";
-import { TestClient } from "../mqtt/mqtt_client.ts";
+import { ClientLimiter, type ClientLimiterOptions, HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
+import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
+import { openBus } from "../../../../mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { measuredBy } from "../../../support/garbage.ts";
+import { ollie } from "../../../support/ollie.ts";
+import { storedTexts, takeTexts } from "../../../support/reading.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 
 const RIGHTS = "pub=chat sub=chat sub=chat.* schedule=chat";
 const TOKENS = `eve eve ${RIGHTS}\neve2 eve ${RIGHTS}\nann ann ${RIGHTS}\nroot root\n`;
@@ -286,7 +286,7 @@ Deno.test("a name cannot multiply its filters by its connections", async () => {
 
 Deno.test("a waiting event keeps neither its batch nor the objects of its ref in memory", async () => {
   const bytesPerEvent = await measuredBy(`
-    import { Access, ClientLimiter } from ${JSON.stringify(import.meta.resolve("../../../lib/servers/hub/mod.ts"))};
+    import { Access, ClientLimiter } from ${JSON.stringify(import.meta.resolve("../../../../lib/servers/hub/mod.ts"))};
     const hub = new Hub(new MemoryBus(), { limiter: new ClientLimiter({ events: 0.01 }) });
     await hub.ready;
     const socket = { send() {}, close() {}, bufferedAmount: 0, readyState: 1 };

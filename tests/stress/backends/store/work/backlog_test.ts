@@ -1,14 +1,14 @@
 /** Long backlogs and long histories: the order of their jobs, and the rows that they take. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune as pruneDirectory, startRetention } from "../../../../lib/backends/directory/mod.ts";
-import { prune as pruneDatabase, SqliteBus } from "../../../../lib/backends/sqlite/mod.ts";
-import { Sqlite } from "../../../../lib/platform/sqlite/sqlite.ts";
-import { type Bus, MemoryBus } from "../../../../mod.ts";
-import { until } from "../../../support/deadline.ts";
-import { takeJob } from "../../../support/reading.ts";
-import { temporaryDirectory } from "../../../support/temporary.ts";
-import { temporaryDatabase, testOnDatabase } from "../../sqlite/database.ts";
-import { databasePath } from "./database.ts";
+import { DirectoryBus, prune as pruneDirectory, startRetention } from "../../../../../lib/backends/directory/mod.ts";
+import { prune as pruneDatabase, SqliteBus } from "../../../../../lib/backends/sqlite/mod.ts";
+import { Sqlite } from "../../../../../lib/platform/sqlite/sqlite.ts";
+import { type Bus, MemoryBus } from "../../../../../mod.ts";
+import { until } from "../../../../support/deadline.ts";
+import { takeJob } from "../../../../support/reading.ts";
+import { temporaryDirectory } from "../../../../support/temporary.ts";
+import { temporaryDatabase, testOnDatabase } from "../../../../backends/sqlite/database.ts";
+import { databasePath } from "../../../../backends/store/work/database.ts";
 
 function countRows(path: string, table: string): number {
   const sql = new Sqlite(path, { readOnly: true });

@@ -1,7 +1,7 @@
 /** `$OLLIE_BUS`, the bus of command lines without a BUS. */
 import assert from "node:assert/strict";
-import { ollie } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { ollie } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("subcommands use the BUS operand, then $OLLIE_BUS, then the current directory", async () => {
   using directory = temporaryDirectory();

@@ -1,10 +1,10 @@
 /** `ollie request`, with a shell script that answers. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { MemoryBus, reply } from "../../../mod.ts";
-import { ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { MemoryBus, reply } from "../../../../mod.ts";
+import { ollie, OLLIE_IN_SHELL, Running } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Answers two requests: with the text in capital letters, or with an error if the request is empty. */
 const SCRIPT = `

@@ -1,10 +1,10 @@
 /** Delayed events, from `ollie pub --in` to `ollie sub`, with and without a running process. */
 import assert from "node:assert/strict";
-import { listNames } from "../../backends/directory/bus_files.ts";
-import { until } from "../../support/deadline.ts";
-import { ollie, Running, startListening } from "../../support/ollie.ts";
-import { callOllie } from "../../support/shared_process.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { listNames } from "../../../backends/directory/bus_files.ts";
+import { until } from "../../../support/deadline.ts";
+import { ollie, Running, startListening } from "../../../support/ollie.ts";
+import { callOllie } from "../../../support/shared_process.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("a subscriber publishes an event when it is due", async () => {
   using directory = temporaryDirectory();

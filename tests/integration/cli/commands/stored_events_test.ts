@@ -1,9 +1,9 @@
 /** Commands that print the events of a period, the last of each topic, or all, and how they end. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { ollie, OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
-import { callOllie } from "../../support/shared_process.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { ollie, OLLIE_IN_SHELL, Running, shell } from "../../../support/ollie.ts";
+import { callOllie } from "../../../support/shared_process.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Publishes events as a script would, with its own times: one a day from 2026-01-01 on. */
 function publishDaily(bus: string, ...events: [topic: string, payload: string][]): void {

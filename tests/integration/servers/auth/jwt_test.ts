@@ -1,15 +1,15 @@
 /** A hub that accepts the tokens of an identity provider. */
 import assert from "node:assert/strict";
 import { base64url, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
-import { parseKeySet, parseSecret } from "../../../lib/servers/auth/jwt_keys.ts";
-import { type JwtOptions, JwtTokens } from "../../../lib/servers/auth/jwt_tokens.ts";
-import { RemoteKeys } from "../../../lib/servers/auth/remote_keys.ts";
-import { Spoke } from "../../../lib/spoke/mod.ts";
-import { until } from "../../support/deadline.ts";
-import { ollie } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { HubProcess } from "../hub/hub_process.ts";
-import { RawWebSocket } from "../hub/raw_websocket.ts";
+import { parseKeySet, parseSecret } from "../../../../lib/servers/auth/jwt_keys.ts";
+import { type JwtOptions, JwtTokens } from "../../../../lib/servers/auth/jwt_tokens.ts";
+import { RemoteKeys } from "../../../../lib/servers/auth/remote_keys.ts";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { ollie } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 
 const AUDIENCE = "https://bus.example";
 const ISSUER = "https://login.example";

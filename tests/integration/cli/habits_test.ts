@@ -1,11 +1,11 @@
 /** The habits of other programs: each spelling either works, or gets an error that shows the right one. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { MAX_PAYLOAD_BYTES } from "../../lib/core/event/limits.ts";
-import { startHub } from "../servers/hub/running_hub.ts";
-import { OLLIE, ollie, Running, startServer, succeed } from "../support/ollie.ts";
-import { callOllie } from "../support/shared_process.ts";
-import { type TemporaryDirectory, temporaryDirectory } from "../support/temporary.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../lib/core/event/limits.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
+import { OLLIE, ollie, Running, startServer, succeed } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
+import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
 
 /**
  * Creates a directory with the bus `./bus`, which has events, a work group and a recurring event, and with `tokens`.

@@ -1,10 +1,10 @@
 /** `ollie link` between two directories. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { listNames, readPayloads } from "../../backends/directory/bus_files.ts";
-import { until } from "../../support/deadline.ts";
-import { end, ollie, Running } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { listNames, readPayloads } from "../../../backends/directory/bus_files.ts";
+import { until } from "../../../support/deadline.ts";
+import { end, ollie, Running } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("a link with a cursor copies all stored events first, and later those since its last run", async () => {
   using directory = temporaryDirectory();

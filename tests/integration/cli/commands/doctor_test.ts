@@ -1,13 +1,13 @@
 /** `ollie doctor`. */
 import assert from "node:assert/strict";
-import type { Finding } from "../../../lib/cli/commands/doctor/finding.ts";
-import { parseSystemFacts, readSystemFacts } from "../../../lib/cli/commands/doctor/system_facts.ts";
-import { HubProcess } from "../../servers/hub/hub_process.ts";
-import { assumeConfinement } from "../../support/confinement.ts";
-import { ollie } from "../../support/ollie.ts";
-import { freePort } from "../../support/ports.ts";
-import { exists, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
-import { examine } from "./examine.ts";
+import type { Finding } from "../../../../lib/cli/commands/doctor/finding.ts";
+import { parseSystemFacts, readSystemFacts } from "../../../../lib/cli/commands/doctor/system_facts.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { assumeConfinement } from "../../../support/confinement.ts";
+import { ollie } from "../../../support/ollie.ts";
+import { freePort } from "../../../support/ports.ts";
+import { exists, type TemporaryDirectory, temporaryDirectory } from "../../../support/temporary.ts";
+import { examine } from "../../../cli/commands/examine.ts";
 
 /** Makes a bus that has no fault. */
 function healthyBus(): TemporaryDirectory {

@@ -1,10 +1,10 @@
 /** `ollie pub --json`, which publishes the output of `ollie events -f json`. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { ollie, shell, startServer } from "../../support/ollie.ts";
-import { callOllie } from "../../support/shared_process.ts";
-import { take } from "../../support/reading.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { ollie, shell, startServer } from "../../../support/ollie.ts";
+import { callOllie } from "../../../support/shared_process.ts";
+import { take } from "../../../support/reading.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Returns the stored events of a directory. */
 async function readEvents(path: string): Promise<unknown[]> {

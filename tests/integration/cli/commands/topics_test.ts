@@ -1,10 +1,10 @@
 /** `ollie topics` and `ollie stat`. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { countByReplay, EventCounts } from "../../../lib/cli/output/event_counts.ts";
-import { ollie } from "../../support/ollie.ts";
-import { callOllie } from "../../support/shared_process.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { countByReplay, EventCounts } from "../../../../lib/cli/output/event_counts.ts";
+import { ollie } from "../../../support/ollie.ts";
+import { callOllie } from "../../../support/shared_process.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
 const FIRST = "2026-01-01T00:00:00.000000000Z";
 

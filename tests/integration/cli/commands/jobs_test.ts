@@ -1,14 +1,14 @@
 /** `ollie jobs`: the groups of a bus, their jobs, and the actions of an operator. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { MAX_OUTPUT_LENGTH } from "../../../lib/core/work/job.ts";
-import { make } from "../../backends/directory/bus_files.ts";
-import { OLLIE, Running } from "../../support/ollie.ts";
-import { callOllie } from "../../support/shared_process.ts";
-import { takeJob } from "../../support/reading.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { jobs, threeJobs } from "./three_jobs.ts";
-import { startWork } from "./working.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { MAX_OUTPUT_LENGTH } from "../../../../lib/core/work/job.ts";
+import { make } from "../../../backends/directory/bus_files.ts";
+import { OLLIE, Running } from "../../../support/ollie.ts";
+import { callOllie } from "../../../support/shared_process.ts";
+import { takeJob } from "../../../support/reading.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
+import { jobs, threeJobs } from "../../../cli/commands/three_jobs.ts";
+import { startWork } from "../../../cli/commands/working.ts";
 
 /** Removes the durations of attempts. */
 function withoutTimes(text: string): string {

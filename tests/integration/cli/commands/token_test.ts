@@ -1,10 +1,10 @@
 /** `ollie token` changes the file that `ollie hub --tokens` reads. */
 import assert from "node:assert/strict";
-import { HubProcess } from "../../servers/hub/hub_process.ts";
-import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
-import { ollie } from "../../support/ollie.ts";
-import { callOllie } from "../../support/shared_process.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
+import { ollie } from "../../../support/ollie.ts";
+import { callOllie } from "../../../support/shared_process.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("an added token opens a hub with its permissions until it is revoked", async () => {
   using directory = temporaryDirectory();

@@ -1,7 +1,7 @@
 /** Input that is not UTF-8 keeps its bytes, or is refused. */
 import assert from "node:assert/strict";
-import { ollie, shell, succeed } from "../support/ollie.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
+import { ollie, shell, succeed } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 const REFUSED = {
   "a payload": "ollie pub -d $text ./bus",

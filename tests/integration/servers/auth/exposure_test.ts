@@ -1,12 +1,12 @@
 /** A server does not serve other machines by accident: through a proxy, or over 9P. */
 import assert from "node:assert/strict";
-import { createHubHandler, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
-import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
-import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
-import { OLLIE, Running } from "../../support/ollie.ts";
-import { RawWebSocket } from "../hub/raw_websocket.ts";
+import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
+import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
+import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
+import { MemoryBus } from "../../../../mod.ts";
+import { OLLIE, Running } from "../../../support/ollie.ts";
+import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 
 const headers = { "x-forwarded-for": "192.0.2.7" };
 

@@ -1,8 +1,8 @@
 /** Each server as a process, on a directory and on `mem:`, with a client of its protocol. */
 import assert from "node:assert/strict";
-import { TestClient } from "../servers/mqtt/mqtt_client.ts";
-import { OLLIE, Running, startHubWith, startListening, succeed } from "../support/ollie.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
+import { TestClient } from "../../servers/mqtt/mqtt_client.ts";
+import { OLLIE, Running, startHubWith, startListening, succeed } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 for (const kind of ["a directory", "mem:"]) {
   /** Registers a test that gets the address of a server, which runs until the test ends. */

@@ -1,10 +1,10 @@
 /** The behaviour that `HubBus` and `Spoke` share, at a real hub. */
 import assert from "node:assert/strict";
-import { serveHub, type ServeHubOptions, Tokens, type Transport } from "../../../lib/servers/hub/mod.ts";
-import { type BusError, openBus, reply, SlowConsumerError } from "../../../mod.ts";
-import { until } from "../../support/deadline.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { readText, readTexts, testBothViews } from "./views.ts";
+import { serveHub, type ServeHubOptions, Tokens, type Transport } from "../../../../lib/servers/hub/mod.ts";
+import { type BusError, openBus, reply, SlowConsumerError } from "../../../../mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { readText, readTexts, testBothViews } from "../../../backends/hub/views.ts";
 
 /** Starts a hub, with a transport whose sockets the test sees. */
 async function startHub(store: "mem:" | "sqlite:", options: ServeHubOptions = {}) {
