@@ -48,7 +48,7 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
   readonly topic: string;
   /** Type and id as the application published them: `{ type: "room", id: "Living Room" }`. */
   readonly name: TypeAndId;
-  /** Name of the token that published the event, from the header `published-by`. No client of a hub can set it. */
+  /** The user who published the event, from the header `published-by`. No client of a hub can set it. */
   readonly publisher: string | undefined;
   /** Id of the event on the bus, as `BusEvent.id`. Empty if the hub does not report it. */
   readonly id: string;
@@ -98,7 +98,7 @@ export interface SpokeStatus {
   readonly topic?: string;
   /** The close code of RFC 6455 that the hub sent. */
   readonly code?: number;
-  /** The error, if a filter or the renewal of a token has failed. Its `code` is `forbidden` for a missing right. */
+  /** The error, if a filter or the renewal of a token has failed. A missing permission has the `code` `forbidden`. */
   readonly error?: BusError;
 }
 

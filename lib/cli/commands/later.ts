@@ -48,7 +48,7 @@ export const command: Command = {
   ],
   description: `List or cancel the events scheduled with ollie pub --in, --at or --cron. Each line shows when the event
 is due next, its topic and its id. For a recurring event, it also shows the cron expression and the time zone. The last
-column is the name of the token that scheduled the event. In a pipe or a file, tabs separate the columns.`,
+column is the user who scheduled the event. In a pipe or a file, tabs separate the columns.`,
   options,
   examples: [
     ["ollie later /tmp/a", "list the scheduled events"],

@@ -22,9 +22,9 @@ import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { confineIfExposed } from "../sandbox/written_files.ts";
 
 const ACTIONS = {
-  add: "create a token for NAME, and print it",
+  add: "create a token for the user NAME, and print it",
   list: "list the tokens in FILE",
-  revoke: "remove all tokens of NAME, or the one token whose id is NAME",
+  revoke: "remove all tokens of the user NAME, or the one token whose id is NAME",
 } as const;
 
 const options = {

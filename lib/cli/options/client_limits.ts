@@ -16,9 +16,10 @@ export const LIMIT_OPTION = {
     heading: "Rate limits and other limits",
     value: "LIMITS",
     many: true,
-    help: `set per-user rate limits, such as events=20 (events a second), for users whose token has limited permissions;
-the defaults are ${DEFAULTS.replaceAll(",", ", ")}. events and bytes count per second, and cpu is a percentage of the
-hub's time. The value none removes a limit. With name=NAME, LIMITS apply only to that user. Can be repeated`,
+    help: `set per-user rate limits, such as events=20 (events a second), for users with a restricted token (one
+with limited permissions); the defaults are ${DEFAULTS.replaceAll(",", ", ")}. events and bytes count per second,
+and cpu is a percentage of the hub's time. The value none removes a limit. With name=NAME, LIMITS apply only to that
+user. Can be repeated`,
   },
 } as const satisfies OptionTable;
 

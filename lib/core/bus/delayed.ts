@@ -22,7 +22,7 @@ export interface DelayedEvent extends EventHead {
 
 /** A delayed event with the author and the size, which a bus knows only after reading the event. */
 export interface AuthoredEvent extends DelayedEvent {
-  /** The name of the token that has scheduled it, if one has. */
+  /** The user who has scheduled it, if a client with a token did. */
   readonly author?: string;
   /** Length of the payload in bytes. */
   readonly size?: number;

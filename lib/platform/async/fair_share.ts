@@ -1,7 +1,7 @@
 /**
  * Shares the event loop fairly among the clients of a server, as Kafka's request quota does (KIP-124).
  *
- * Each connection pays for its time from an {@linkcode Account}. All connections of a restricted name have the same
+ * Each connection pays for its time from an {@linkcode Account}. All connections of a restricted user have the same
  * one. Accounts take turns, however many tasks each has, and one that has used more than its share sits out. A task
  * inherits its {@linkcode Client} across `await`, so a loop need not know for whom it runs:
  *

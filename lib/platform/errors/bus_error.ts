@@ -74,7 +74,7 @@ export class SlowConsumerError extends BusError {
  *
  * - `invalid`: an address, topic, filter, id or option is wrong.
  * - `unsupported`: this backend, server or runtime lacks the feature.
- * - `forbidden`: a token or login is missing or wrong, or lacks the right.
+ * - `forbidden`: a token or login is missing or wrong, or lacks the permission.
  * - `not-found`: the bus, stream, group or event does not exist.
  * - `conflict`: the request contradicts the current state, such as the filter of a group.
  * - `refused`: the bus does not take this event, for example because it is too long.

@@ -28,7 +28,7 @@ export interface DelayedSummary extends EventHead {
   readonly size?: number;
   /** The start of the payload, if that is text. */
   readonly preview?: string;
-  /** The name of the token that has scheduled the event. */
+  /** The user who has scheduled the event. */
   readonly author?: string;
 }
 

@@ -187,8 +187,8 @@ class Usage implements LimitedUser {
 }
 
 /**
- * The limits of the names with restricted tokens. Servers of one bus that share an instance count together. A full
- * token has no limits. Beside tokens, all clients without one have the name `anonymous`.
+ * The limits of the users with restricted tokens. Servers of one bus that share an instance count together. A full
+ * token has no limits. On a server with tokens, all clients without one are the user `anonymous`.
  *
  * @example
  * ```ts
@@ -310,7 +310,7 @@ export class ClientLimiter {
 
   /**
    * Calls `publish` for a batch, within its name's window at the bus. A schedule must be alone in its batch. For a
-   * limited name, the limiter first counts the pending schedules. The new one fails with `overloaded` if they are too
+   * limited user, the limiter first counts the pending schedules. The new one fails with `overloaded` if they are too
    * many, and with `unsupported` if the bus cannot count them.
    */
   limitBatch(

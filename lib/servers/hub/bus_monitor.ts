@@ -125,7 +125,7 @@ export class BusMonitor {
       this.#inFlight.delete(batch);
       this.#timedOutCount++;
       const reason = `the bus has not answered for ${this.#publishTimeoutMs / 1000} s, ` +
-        "so the event may or may not be stored; a retry can repeat it, unless it has a deduplication id";
+        "so the event may or may not be stored; a retry can repeat it, unless it has an idempotency key";
       batch.resolve(createErrors(batch.events, "unknown-outcome", reason));
     }
   }

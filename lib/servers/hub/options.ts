@@ -112,7 +112,7 @@ export interface HubHandlerOptions extends HubOptions {
   readonly tokens?: TokenVerifier;
   /**
    * Whether clients without a token may use the hub, too. A hub that other machines can reach needs `tokens` or this.
-   * Beside `tokens`, they share the restricted name `anonymous`.
+   * With `tokens`, they count as one restricted user, `anonymous`.
    *
    * @default {false}
    */

@@ -36,7 +36,7 @@ export interface ServeOptions {
   readonly tokens?: TokenVerifier;
   /**
    * Whether clients without a token may use the server, too. A server that other machines can reach needs `tokens` or
-   * this. Beside `tokens`, they share the restricted name `anonymous`.
+   * this. With `tokens`, they count as one restricted user, `anonymous`.
    *
    * @default {false}
    */

@@ -58,7 +58,7 @@ const ACCEPTED_SCHEMES = {
 
 const COMMON_ERRORS = {
   400: "The request is invalid.",
-  403: "The token lacks the right, or the hub refuses this origin or host.",
+  403: "The token lacks the permission, or the hub refuses this origin or host.",
   503: "The hub is overloaded or stopping, or cannot use its bus.",
 };
 

@@ -164,7 +164,7 @@ export const BODY_ERRORS = {
 
 /** The errors of each operation that uses the bus. */
 export const BUS_ERRORS = {
-  429: "The name of the token has met one of its limits.",
+  429: "The user has reached a rate limit or a quota.",
   409: "The group or stream does not exist, or the request contradicts its state.",
   500: "A stored event cannot be read.",
   501: "The bus lacks this feature.",
@@ -471,7 +471,7 @@ const DELAYED_EVENT = defineModel(
     time: describe(TIME, "When the event is due next."),
     cron: describeOptional(v.string(), "The cron expression, if the event recurs."),
     tz: describeOptional(v.string(), "The time zone of the cron expression."),
-    author: describeOptional(v.string(), "The name of the token that has scheduled the event."),
+    author: describeOptional(v.string(), "The user who has scheduled the event."),
   } satisfies Members<Omit<AuthoredEvent, "timeZone" | "size"> & { tz?: string }>,
 );
 

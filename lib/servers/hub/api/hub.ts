@@ -19,7 +19,11 @@ import {
 } from "./schemas.ts";
 import * as v from "./valibot.ts";
 
-const CLIENT_NAME = describeOptional(v.string(), "The name of the client's token, or `anonymous`.", "alice");
+const CLIENT_NAME = describeOptional(
+  v.string(),
+  "The user that the client's token belongs to, or `anonymous`.",
+  "alice",
+);
 
 /** A client in a list. */
 export const CONNECTION = defineModel(
