@@ -14,7 +14,9 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 function manualHeartbeats(): Disposable & { beat(): void } {
   const original = globalThis.setInterval;
   let beat = () => {};
-  globalThis.setInterval = Object.assign((callback: () => void) => {
+  globalThis.setInterval = Object.assign((callback: () => void, intervalMs?: number) => {
+    // The bus has timers of its own.
+    if (intervalMs !== 15_000) return original(callback, intervalMs);
     beat = callback;
     return original(() => {}, 1_000_000);
   }, original);

@@ -57,7 +57,7 @@ export function checkPublish(
  */
 export function normalizePublishOptions(topic: string, options: PublishOptions): PublishOptions {
   const { ttlMs, time, due, via, deduplicationId, producer } = options;
-  if (deduplicationId === "") refuseOption(topic, "its deduplication id is empty; name the event, or leave out the id");
+  if (deduplicationId === "") refuseOption(topic, "its idempotency key (deduplicationId) is empty; name the event, or leave out the key");
   if (producer !== undefined && !isProducerSequence(producer)) refuseOption(topic, PRODUCER_RULE);
   checkRetryAge(topic, producer, PRODUCER_MEMORY_MS);
   if (ttlMs !== undefined && !(typeof ttlMs === "number" && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) {
