@@ -2,9 +2,9 @@
  * Keeps the index of a directory open and up to date, and reports its new rows.
  *
  * The watch is a hint, and the listing is the truth. So the follower starts a watch, lists the directory, and then
- * relies on the watch for as long as its watcher stays open. Each fault has the same remedy: the watcher closes, and the
- * next update starts over with a new watch and a listing. No file is numbered from a watch event in between, so none
- * overtakes a file that was missed. The index ignores a name that it has, so each file is numbered once.
+ * relies on the watch for as long as its watcher stays open. Each fault has the same remedy: the watcher closes,
+ * and the next update starts over with a new watch and a listing. No file is numbered from a watch event in between, so
+ * none overtakes a file that was missed. The index ignores a name that it has, so each file is numbered once.
  *
  * There are three loops:
  *
