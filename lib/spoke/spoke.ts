@@ -8,7 +8,6 @@
  */
 import { BufferedSubscription } from "../backends/hub/buffered_subscription.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
-import { ClientPresence } from "../backends/hub/presence.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import type { TokenProvider } from "../backends/hub/token_source.ts";
 import { createSocketTransport, toTransport, type Transport } from "../backends/hub/transport.ts";
@@ -32,7 +31,7 @@ import type { Port } from "../platform/network/port.ts";
 import { formatJsonEnvelope } from "../protocols/hub/envelope.ts";
 import { type ListenerOptions, type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 import { fetchHistoryPage, type SpokeHistoryOptions, type SpokeHistoryPage } from "./history.ts";
-import { type SpokePresence, type SpokePresenceOptions, TopicPresence } from "./presence.ts";
+import { ClientPresence, type SpokePresence, type SpokePresenceOptions, TopicPresence } from "./presence.ts";
 import { SpokeState } from "./state.ts";
 import type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts";
 
