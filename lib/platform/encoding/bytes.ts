@@ -12,6 +12,7 @@ const encoder = new TextEncoder();
 const scratch = new Uint8Array(16 * 1024);
 const lenientUtf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const strictUtf8WithoutBom = new TextDecoder("utf-8", { fatal: true });
 
 /** Returns the length of a text in bytes of UTF-8. */
 export function measureUtf8(text: string): number {
@@ -32,9 +33,21 @@ export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   return text?.includes("\ufffd") === false ? text : tryOrUndefined(() => strictUtf8.decode(bytes));
 }
 
+/** Decodes a text that a client has sent, and drops a byte order mark. Returns `undefined` if it is not UTF-8. */
+export function tryDecodeText(bytes: AllowSharedBufferSource): string | undefined {
+  return tryOrUndefined(() => strictUtf8WithoutBom.decode(bytes));
+}
+
 /** Encodes bytes as hexadecimal digits. Node 22 lacks `toHex`. */
 export function encodeHex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** Whether a value is a byte string with the same bytes as another. `every` takes 20 times as long. */
+export function equalsBytes(bytes: Uint8Array, other: unknown): boolean {
+  if (!(other instanceof Uint8Array) || other.length !== bytes.length) return false;
+  for (let at = 0; at < bytes.length; at++) if (bytes[at] !== other[at]) return false;
+  return true;
 }
 
 /**

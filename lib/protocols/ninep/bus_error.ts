@@ -7,6 +7,7 @@ import type { Position } from "../../core/bus/position/position.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter.ts";
+import { tryDecodeText } from "../../platform/encoding/bytes.ts";
 import { BusError, ERROR_CODES, RefusedEventError, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { formatCauseChain, isOutOfDescriptors } from "../../platform/runtime/errors.ts";
@@ -24,8 +25,6 @@ const UNKNOWN_OUTCOME_PREFIX = "unknown outcome: ";
 /** Prefix of the error for a gap. JSON follows it. */
 export const GAP_PREFIX = "events are gone: ";
 
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
-
 /**
  * Decodes text that a client wrote.
  *
@@ -33,11 +32,9 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
  * @throws {NinepError} If the text is not UTF-8.
  */
 export function decodeClientText(bytes: Uint8Array, label: string): string {
-  try {
-    return strictUtf8.decode(bytes);
-  } catch {
-    throw new NinepError(`${label} is not UTF-8`, Errno.EINVAL);
-  }
+  const text = tryDecodeText(bytes);
+  if (text === undefined) throw new NinepError(`${label} is not UTF-8`, Errno.EINVAL);
+  return text;
 }
 
 /**
@@ -49,13 +46,9 @@ export function toNinepError(error: unknown): unknown {
   if (error instanceof TopicError || error instanceof FilterError) {
     return new NinepError(error.message, Errno.EINVAL, { cause: error });
   }
-  if (error instanceof UnreadableEventError) {
-    return new NinepError(`${UNREADABLE_PREFIX}${formatPublicError(error)}`, Errno[ERROR_CODES[error.code].errno], {
-      cause: error,
-    });
-  }
-  if (error instanceof RefusedEventError) {
-    return new NinepError(`${REFUSED_PREFIX}${formatPublicError(error)}`, Errno[ERROR_CODES[error.code].errno], {
+  if (error instanceof UnreadableEventError || error instanceof RefusedEventError) {
+    const prefix = error instanceof RefusedEventError ? REFUSED_PREFIX : UNREADABLE_PREFIX;
+    return new NinepError(`${prefix}${formatPublicError(error)}`, Errno[ERROR_CODES[error.code].errno], {
       cause: error,
     });
   }

@@ -7,6 +7,7 @@
 import type { Published, PublishOptions } from "../../../core/bus/bus.ts";
 import type { QueueOptions } from "../../../core/bus/publish/batch.ts";
 import { isTimeSliceOver } from "../../../platform/async/event_loop.ts";
+import { equalsBytes } from "../../../platform/encoding/bytes.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { describeNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
@@ -155,19 +156,12 @@ export class CompletePublisher extends DirectoryPublisher {
   /** Whether an event has this payload. An event that this process cannot read counts as another one. */
   #hasPayload(name: string, payload: Uint8Array): boolean {
     try {
-      const storedPayload = readRegularFile(`${this.path}/events/${name}`, true, payload.length);
-      return storedPayload.length === payload.length && isSameBytes(storedPayload, payload);
+      return equalsBytes(payload, readRegularFile(`${this.path}/events/${name}`, true, payload.length));
     } catch (error) {
       if (isOutOfDescriptors(error)) throw error;
       return false;
     }
   }
-}
-
-/** Compares byte strings of one length. `every` takes 20 times as long. */
-function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
-  for (let at = 0; at < one.length; at++) if (one[at] !== other[at]) return false;
-  return true;
 }
 
 /**

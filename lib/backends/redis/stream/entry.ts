@@ -12,6 +12,7 @@ import type { PublishOptions } from "../../../core/bus/bus.ts";
 import { parseVia } from "../../../core/bus/identity.ts";
 import { BusEvent, type EventHeaders, type EventKey } from "../../../core/event/event.ts";
 import { isHeaders } from "../../../core/event/headers.ts";
+import { equalsBytes } from "../../../platform/encoding/bytes.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import { type Reply, replyToArray, replyToText, toUint8Array } from "../reply.ts";
@@ -113,12 +114,6 @@ function parseTopic(reply: Reply): string {
     lastTopic = { topic: decodeBoundedText(reply), bytes: utf8.encode(decodeBoundedText(reply)) };
   }
   return lastTopic.topic;
-}
-
-function equalsBytes(bytes: Uint8Array, reply: Reply): boolean {
-  if (!(reply instanceof Uint8Array) || reply.length !== bytes.length) return false;
-  for (let at = 0; at < bytes.length; at++) if (bytes[at] !== reply[at]) return false;
-  return true;
 }
 
 /** Parses the field `headers`. Returns `undefined` for invalid headers, which other programs may write. */

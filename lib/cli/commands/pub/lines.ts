@@ -8,11 +8,10 @@ import { publishEach, publishInOrder, type SeriesEvent } from "../../../core/bus
 import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import { adaptTextMark, type EventHeaders } from "../../../core/event/event.ts";
 import { TopicError } from "../../../core/event/topic.ts";
+import { tryDecodeText } from "../../../platform/encoding/bytes.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { CommandError } from "../../errors.ts";
 import { readInputLineBatches } from "../../input.ts";
-
-const utf8 = new TextDecoder("utf-8", { fatal: true });
 
 /** With `--lines`, each line is a payload, and these are the other parts of its event. A line of `--json` has its own. */
 interface LineOptions {
@@ -88,11 +87,7 @@ async function createLineParser(
  * @throws {EventLineError} If it is not an event.
  */
 function parseJsonLine(line: Uint8Array): SeriesEvent {
-  let text: string;
-  try {
-    text = utf8.decode(line);
-  } catch {
-    throw new EventLineError("the line is not UTF-8: put other bytes into payload_base64");
-  }
+  const text = tryDecodeText(line);
+  if (text === undefined) throw new EventLineError("the line is not UTF-8: put other bytes into payload_base64");
   return parseEventLine(text);
 }

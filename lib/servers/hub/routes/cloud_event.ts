@@ -12,15 +12,14 @@ import { MAX_HEADER_CHARACTERS } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson, toSingleLineJson } from "../../../core/event/json.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { encodeBase64, parseBase64 } from "../../../platform/encoding/base64.ts";
+import { tryDecodeText } from "../../../platform/encoding/bytes.ts";
 import { isPortableJson, minifyJson, parsePlainJson, visitRawMembers } from "../../../platform/encoding/json.ts";
 import { decodePercentEscapes } from "../../../platform/network/address.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
-import { errorMessage, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { detectContentType } from "../../http/event_message.ts";
 import { REQUIRED_ATTRIBUTES } from "../api/events.ts";
 import { getDotPath, safeParse } from "../api/valibot.ts";
-
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /** The content of a CloudEvent, as an event has it. */
 export interface CloudEventParts {
@@ -87,7 +86,7 @@ function invalidCloudEventError(reason: string): HttpError {
 }
 
 function parseJsonBody(body: Uint8Array): { readonly value: unknown; readonly text: string } {
-  const text = tryOrUndefined(() => strictUtf8.decode(body));
+  const text = tryDecodeText(body);
   if (text === undefined) throw invalidCloudEventError("it is not UTF-8");
   try {
     return { value: parsePlainJson(text), text };

@@ -22,7 +22,7 @@ import {
 } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { finishSlicedTask, runInTurn, type SlicedTask } from "../../../platform/async/sliced_task.ts";
-import { copyString, measureUtf8 } from "../../../platform/encoding/bytes.ts";
+import { copyString, measureUtf8, tryDecodeText } from "../../../platform/encoding/bytes.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
@@ -77,8 +77,6 @@ export interface ClientRequestsOptions extends Pick<AddConnectionOptions, "renew
 
 /** Approximate memory of a header besides its text, in bytes. */
 const HEADER_OVERHEAD_BYTES = 128;
-
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /** The requests of one client. */
 export class ClientRequests implements FilterOwner {
@@ -521,9 +519,7 @@ function parseTrailingRef(data: unknown): number | undefined {
 function decodeClientMessage(data: unknown): string {
   if (typeof data === "string") return data;
   if (!(data instanceof ArrayBuffer || ArrayBuffer.isView(data))) throw new EnvelopeError("this is not text");
-  try {
-    return strictUtf8.decode(data);
-  } catch {
-    throw new EnvelopeError("this is not UTF-8");
-  }
+  const text = tryDecodeText(data);
+  if (text === undefined) throw new EnvelopeError("this is not UTF-8");
+  return text;
 }
