@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { refuseEvent } from "../../platform/errors/bus_error.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "./event.ts";
 
@@ -35,9 +35,7 @@ export function normalizeHeaders(topic: string, headers: EventHeaders | undefine
   if (findViolation(copy) === undefined) return Object.keys(copy).length === 0 ? undefined : copy;
   const normalized = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
   const reason = findViolation(normalized);
-  if (reason !== undefined) {
-    throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`, { code: "invalid" });
-  }
+  if (reason !== undefined) refuseEvent(topic, reason);
   return normalized;
 }
 
@@ -163,9 +161,7 @@ export function addPriorityHeader(
 ): EventHeaders | undefined {
   if (priority === undefined) return headers;
   if (isPriority(priority)) return { ...headers, [PRIORITY_HEADER]: `${priority}` };
-  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: priority takes ${PRIORITY_RANGE}`, {
-    code: "invalid",
-  });
+  refuseEvent(topic, `priority takes ${PRIORITY_RANGE}`);
 }
 
 // Retained events: those that a publisher marks as the state of their topic, as MQTT does. A bus keeps the last one of

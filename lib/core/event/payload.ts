@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { refuseEvent } from "../../platform/errors/bus_error.ts";
 import { OversizedEventError } from "./errors.ts";
 import type { BusEvent } from "./event.ts";
 import { MAX_PAYLOAD_BYTES } from "./limits.ts";
@@ -21,11 +21,8 @@ const utf8 = new TextEncoder();
 export function toPayloadBytes(topic: string, payload: Uint8Array | string): Uint8Array {
   if (typeof payload === "string") {
     if (payload.isWellFormed()) return utf8.encode(payload);
-    throw new RefusedEventError(
-      `cannot publish ${JSON.stringify(topic)}: its payload holds half of a surrogate pair, which UTF-8 cannot ` +
-        "encode; cut text between characters, or publish it as JSON",
-      { code: "invalid" },
-    );
+    const remedy = "cut text between characters, or publish it as JSON";
+    refuseEvent(topic, `its payload holds half of a surrogate pair, which UTF-8 cannot encode; ${remedy}`);
   }
   // Not `instanceof`: the bytes may come from another realm, such as a frame of a page.
   if (ArrayBuffer.isView(payload) && payload[Symbol.toStringTag] === "Uint8Array") return payload;
@@ -45,10 +42,8 @@ export function toPayloadBytes(topic: string, payload: Uint8Array | string): Uin
 export function validatePayload(topic: string, payload: Uint8Array | string): Uint8Array {
   const bytes = toPayloadBytes(topic, payload);
   if (bytes.length <= MAX_PAYLOAD_BYTES) return bytes;
-  throw new RefusedEventError(
-    `cannot publish ${JSON.stringify(topic)}: its payload has ${bytes.length} bytes, ` +
-      `and ${MAX_PAYLOAD_BYTES} are allowed; publish its location instead`,
-  );
+  const reason = `its payload has ${bytes.length} bytes, and ${MAX_PAYLOAD_BYTES} are allowed`;
+  refuseEvent(topic, `${reason}; publish its location instead`, "refused");
 }
 
 /**

@@ -43,6 +43,16 @@ export class RefusedEventError extends BusError {
 }
 
 /**
+ * Refuses to publish an event.
+ *
+ * @param reason the reason and the remedy
+ * @throws {RefusedEventError} Always.
+ */
+export function refuseEvent(topic: string, reason: string, code: ErrorCode = "invalid"): never {
+  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`, { code });
+}
+
+/**
  * Returns the error for an event of which an attempt was sent, but neither acknowledged nor refused.
  *
  * @param cause why the publisher has stopped waiting

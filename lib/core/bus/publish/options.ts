@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { BusError, RefusedEventError } from "../../../platform/errors/bus_error.ts";
+import { BusError, RefusedEventError, refuseEvent } from "../../../platform/errors/bus_error.ts";
 import { type Clock, formatTime, parseEpochMs, systemClock, toEpochMs } from "../../../platform/time/clock.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import type { EventHeaders } from "../../event/event.ts";
@@ -57,18 +57,18 @@ export function checkPublish(
  */
 export function normalizePublishOptions(topic: string, options: PublishOptions): PublishOptions {
   const { ttlMs, time, due, via, deduplicationId, producer } = options;
-  if (deduplicationId === "") refuseOption(topic, "its idempotency key (deduplicationId) is empty; name the event, or leave out the key");
-  if (producer !== undefined && !isProducerSequence(producer)) refuseOption(topic, PRODUCER_RULE);
+  if (deduplicationId === "") refuseEvent(topic, "its idempotency key is empty; name the event, or leave out the key");
+  if (producer !== undefined && !isProducerSequence(producer)) refuseEvent(topic, PRODUCER_RULE);
   checkRetryAge(topic, producer, PRODUCER_MEMORY_MS);
   if (ttlMs !== undefined && !(typeof ttlMs === "number" && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) {
-    refuseOption(topic, `its time to live takes 0 to ${MAX_TTL_MS} ms`);
+    refuseEvent(topic, `its time to live takes 0 to ${MAX_TTL_MS} ms`);
   }
   const headers = addTtlHeader(addPriorityHeader(topic, options), ttlMs);
   if ((headers ?? time ?? due ?? via) === undefined) return options;
-  if (via?.length && !isVia(via)) refuseOption(topic, `"via" takes the identities of ${MAX_HOPS} buses at most`);
+  if (via?.length && !isVia(via)) refuseEvent(topic, `"via" takes the identities of ${MAX_HOPS} buses at most`);
   const originalTime = time === undefined ? undefined : normalizeTime(time);
   if (time !== undefined && originalTime === undefined) {
-    refuseOption(topic, `${JSON.stringify(time)} is not a time such as 2026-05-08T12:34:56.123456789Z`);
+    refuseEvent(topic, `${JSON.stringify(time)} is not a time such as 2026-05-08T12:34:56.123456789Z`);
   }
   const checked = {
     ...options,
@@ -100,10 +100,6 @@ export function resolveOverdue(options: PublishOptions, clock: Clock = systemClo
 export function deductLateness(headers: EventHeaders | undefined, lateMs: number): EventHeaders | undefined {
   const ttlMs = readTtlMs(headers);
   return ttlMs === undefined ? headers : addTtlHeader(headers, ttlMs - Math.max(0, lateMs));
-}
-
-function refuseOption(topic: string, reason: string): never {
-  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`, { code: "invalid" });
 }
 
 /**
@@ -164,11 +160,8 @@ function resolveDueTime(topic: string, { due, time }: PublishOptions): string | 
  * ```
  */
 export function checkCapabilities(topic: string, options: PublishOptions, capabilities: Capabilities): void {
-  const refuse = (feature: string, remedy: string): never => {
-    throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: the bus has no ${feature}; ${remedy}`, {
-      code: "unsupported",
-    });
-  };
+  const refuse = (feature: string, remedy: string) =>
+    refuseEvent(topic, `the bus has no ${feature}; ${remedy}`, "unsupported");
   const { headers, via, time, due, cron, timeZone, deduplicationId, deduplicationWindow, sync } = options;
   if (!capabilities.headers) {
     if (headers !== undefined) refuse("headers", "leave them out, or use a stream");
