@@ -308,11 +308,9 @@ export class NatsBus extends AbstractBus {
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
     const needsStream = this.#hasStream || (options.from ?? "now") !== "now";
-    const subscription = needsStream
+    return needsStream
       ? this.#subscribeToStream(filters, options, (sources, query) => sources.open(query))
       : this.#live.subscribe(filters, options);
-    if (options.signal?.aborted) subscription.return();
-    return subscription;
   }
 
   /**

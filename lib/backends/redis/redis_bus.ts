@@ -185,11 +185,9 @@ export class RedisBus extends AbstractBus {
     if (this.#stream === undefined && (options.from ?? "now") !== "now") {
       throw new BusError("unsupported", `cannot replay events: ${formatMissingStream(this.#capabilities)}`);
     }
-    const subscription = this.#stream === undefined
+    return this.#stream === undefined
       ? this.#channels.subscribe(filters, options)
       : this.#subscribeToStream(this.#stream, filters, options);
-    if (options.signal?.aborted) subscription.return();
-    return subscription;
   }
 
   /**

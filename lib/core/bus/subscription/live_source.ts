@@ -186,6 +186,7 @@ export class LiveSubscriptions<Connection> {
       source = this.#sharedSource ??= this.#backend.openSource(connection, () => this.#sharedSource = undefined);
       return source.join(subscription, filters);
     });
+    if (options.signal?.aborted) subscription.end();
     return subscription;
   }
 
