@@ -23,7 +23,7 @@ import {
   isKeyedScheduleId,
   type Recurrence,
 } from "../../core/bus/publish/recurrence.ts";
-import type { EventParts } from "../../core/event/event.ts";
+import { compareByTime, type EventParts } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/headers.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
@@ -216,7 +216,7 @@ export class NatsDelayedEvents implements DelayedEvents {
       const events = await Promise.all(
         Object.keys(state.subjects ?? {}).map((subject) => this.#readSchedule(stream, subject)),
       );
-      return events.filter((event) => event !== undefined).sort(compareByDueTime);
+      return events.filter((event) => event !== undefined).sort(compareByTime);
     });
   }
 
@@ -309,9 +309,4 @@ async function addSource({ manager, name }: Stream, source: string, filter: stri
   if (sources.some(({ name }) => name === source)) return config;
   const added = { name: source, subject_transforms: [{ src: filter, dest: ">" }] };
   return (await manager.streams.update(name, { sources: [...sources, added] })).config;
-}
-
-/** Compares events by the time when they are due, and then by id. */
-function compareByDueTime(a: DelayedEvent, b: DelayedEvent): number {
-  return (a.time === b.time ? a.id < b.id : a.time < b.time) ? -1 : 1;
 }

@@ -244,3 +244,8 @@ export function adaptTextMark(content: EventContent, capabilities: { readonly he
   const text = readText(payload);
   return { payload: needsTextMark(text) ? JSON.stringify(text) : payload, headers: removeTextMark(headers) };
 }
+
+/** Compares two events or jobs by time and then by id, for a list with the oldest first. */
+export function compareByTime(a: EventKey, b: EventKey): number {
+  return a.time < b.time || (a.time === b.time && a.id < b.id) ? -1 : 1;
+}

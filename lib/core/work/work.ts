@@ -4,7 +4,7 @@
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
-import type { EventHead, EventHeaders } from "../event/event.ts";
+import type { EventHeaders } from "../event/event.ts";
 import type { Job, JobLease, LeaseAction, SettleResult } from "./job.ts";
 
 /** Maximum characters of a worker's name that a group keeps. */
@@ -286,11 +286,6 @@ export interface JobDetails extends JobStatus {
   readonly headers?: EventHeaders;
   /** The job's last 25 attempts, oldest first. NATS keeps none. */
   readonly attempts: readonly Attempt[];
-}
-
-/** Compares two jobs for a list with the oldest event first. */
-export function compareJobs(a: EventHead, b: EventHead): number {
-  return a.time < b.time || (a.time === b.time && a.id < b.id) ? -1 : 1;
 }
 
 /** The work groups of a bus, as an operator sees them. A method that a backend lacks rejects with a `BusError`. */

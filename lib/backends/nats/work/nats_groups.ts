@@ -4,12 +4,11 @@
  *
  * @module
  */
-import type { BusEvent } from "../../../core/event/event.ts";
+import { type BusEvent, compareByTime } from "../../../core/event/event.ts";
 import { RECENT_STATES } from "../../../core/work/format.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../../core/work/job.ts";
 import { createGroupInUseError, createMissingGroupError, toLeaseStatus } from "../../../core/work/rules.ts";
 import {
-  compareJobs,
   FINISHED_JOB_STATES,
   type GroupStatus,
   type JobDetails,
@@ -92,7 +91,7 @@ export class NatsGroups implements WorkGroups {
     const group = await this.#findGroup(name);
     const { jobs } = await readDeliveredJobs(group);
     const waiting = states.includes("waiting") ? (await Array.fromAsync(readWaitingJobs(group))).flat() : [];
-    return [...jobs.values(), ...waiting].filter(({ state }) => states.includes(state)).sort(compareJobs);
+    return [...jobs.values(), ...waiting].filter(({ state }) => states.includes(state)).sort(compareByTime);
   }
 
   async job(name: string, id: string): Promise<JobDetails | undefined> {
@@ -239,7 +238,7 @@ async function readDeliveredJobs({ consumer, records }: Group): Promise<Delivere
   const idle: JobRecord[] = [];
   const leaseHolders: WorkerStatus[] = [];
   const removals: Promise<unknown>[] = [];
-  for (const record of recorded.sort(compareJobs)) {
+  for (const record of recorded.sort(compareByTime)) {
     const { sequence } = parseEventId(record.id);
     // Without its event, no worker can handle a job.
     if (sequence < first) removals.push(records.remove(consumer.group, sequence));

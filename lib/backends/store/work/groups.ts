@@ -5,12 +5,12 @@
  *
  * @module
  */
+import { compareByTime } from "../../../core/event/event.ts";
 import { hasPassed } from "../../../core/event/headers.ts";
 import { isAnswer, type JobLease, type LeaseAction, NO_OUTPUT, type SettleResult } from "../../../core/work/job.ts";
 import { createMissingGroupError, toLeaseStatus } from "../../../core/work/rules.ts";
 import {
   type Attempt,
-  compareJobs,
   type GroupStatus,
   type JobDetails,
   type JobState,
@@ -152,7 +152,7 @@ export class StoredGroups implements WorkGroups {
           for (const row of rows) jobs.set(row.id, toListedStatus(row));
         }
       }
-      return [...jobs.values()].filter(({ state }) => states.includes(state)).sort(compareJobs);
+      return [...jobs.values()].filter(({ state }) => states.includes(state)).sort(compareByTime);
     });
   }
 
