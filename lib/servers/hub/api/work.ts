@@ -143,6 +143,11 @@ const GROUP_OPERATION = {
   errors: BUS_ERRORS,
 } satisfies Partial<Operation>;
 
+/** Describes the query parameter for an option of a worker. */
+function describeWorkOption<Name extends keyof typeof OPTION_FIELDS>(name: Name, text: string, ...examples: string[]) {
+  return describeOptional(createParsedParameter(OPTION_FIELDS[name][1]), text, ...examples);
+}
+
 const TAKE_QUERY = v.strictObject({
   filter: describeOptional(createList(WORD), "The events of the group. By default, those that it has.", ["image.*"]),
   from: describeOptional(
@@ -150,41 +155,28 @@ const TAKE_QUERY = v.strictObject({
     "Where a new group begins. By default `start`, if the bus keeps events.",
   ),
   retries: describeOptional(WHOLE_NUMBER, "Number of attempts after the first, until the job is dead. By default 5."),
-  backoff: describeOptional(
-    createParsedParameter(OPTION_FIELDS.backoffMs[1]),
+  backoff: describeWorkOption(
+    "backoffMs",
     "The first and the longest duration between attempts. It doubles with each failure. By default `1s..5m`.",
     "1s..5m",
   ),
   order: v.optional(ORDER),
-  worker: describeOptional(createParsedParameter(OPTION_FIELDS.worker[1]), "The worker's name, for the operator."),
-  grace: describeOptional(
-    createParsedParameter(OPTION_FIELDS.graceMs[1]),
+  worker: describeWorkOption("worker", "The worker's name, for the operator."),
+  grace: describeWorkOption(
+    "graceMs",
     "A duration in which no worker gets the job, after its lease has expired or the client's token was revoked.",
     "1m",
   ),
-  sync: describeOptional(
-    createParsedParameter(OPTION_FIELDS.sync[1]),
-    "With `no`, an answer does not wait for the disk.",
-    "yes",
-  ),
-  proxy: describeOptional(
-    createParsedParameter(OPTION_FIELDS.proxy[1]),
+  sync: describeWorkOption("sync", "With `no`, an answer does not wait for the disk.", "yes"),
+  proxy: describeWorkOption(
+    "proxy",
     "`yes` if the worker only passes jobs on, so that its death does not count as a failure.",
     "no",
   ),
-  rate: describeOptional(
-    createParsedParameter(OPTION_FIELDS.rate[1]),
-    "Maximum attempts in a duration, or `none`.",
-    "10/s",
-    "5/30s",
-  ),
-  limit: describeOptional(
-    createParsedParameter(OPTION_FIELDS.limit[1]),
-    "Maximum jobs that run at once, or `none`.",
-    "4",
-  ),
-  announce: describeOptional(
-    createParsedParameter(OPTION_FIELDS.announce[1]),
+  rate: describeWorkOption("rate", "Maximum attempts in a duration, or `none`.", "10/s", "5/30s"),
+  limit: describeWorkOption("limit", "Maximum jobs that run at once, or `none`.", "4"),
+  announce: describeWorkOption(
+    "announce",
     "With `yes`, the end of each job is an event of `ollie.job.GROUP.STATE`.",
     "no",
   ),
