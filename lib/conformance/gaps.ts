@@ -56,10 +56,8 @@ async function resume(
   const found: string[] = [];
   let saved: string | undefined;
   const cursor = resumes === "cursor" ? { load: () => saved, save: (text: string) => void (saved = text) } : undefined;
-  const subscribe = async (bus: Bus, from: SubscribeOptions["from"]) => {
-    const events = await awaitReady(bus.subscribe("n", { from, cursor, onGap: () => found.push("GAP") }));
-    return events;
-  };
+  const subscribe = (bus: Bus, from: SubscribeOptions["from"]) =>
+    awaitReady(bus.subscribe("n", { from, cursor, onGap: () => found.push("GAP") }));
   const readUntil = async (last: string) => {
     while (found.at(-1) !== last) {
       const { value } = await within(events.next(), last);

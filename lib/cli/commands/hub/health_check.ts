@@ -52,27 +52,20 @@ export async function checkHealth(
   );
 }
 
-/** The result of {@linkcode probeHealth}. */
-interface Health {
-  /** Whether a hub has answered. */
-  readonly isHub: boolean;
-  /** The error, if there was no response. */
-  readonly error?: Error;
-}
-
 /**
  * Asks whether a hub answers at an address of this machine. `fetch` would ask a proxy that the environment names.
  *
  * @param hostname a name or an address, an IPv6 one without brackets
  * @param timeoutMs how long to wait for an answer, in milliseconds
  * @param ca the certificates to trust, PEM, for a hub that speaks TLS
+ * @returns whether a hub has answered, and the error if there was no response
  */
-async function probeHealth(hostname: string, port: number, timeoutMs: number, ca?: string): Promise<Health> {
+async function probeHealth(hostname: string, port: number, timeoutMs: number, ca?: string) {
   const { get } = ca === undefined ? await import("node:http") : await import("node:https");
   // The certificate is for the name that clients use, which need not be the address to listen at.
   const tlsOptions = { ca, checkServerIdentity: () => undefined };
   const options = { hostname, port, path: "/healthz", headers: { host: "localhost" }, agent: false, ...tlsOptions };
-  return await new Promise((resolve) => {
+  return await new Promise<{ isHub: boolean; error?: Error }>((resolve) => {
     const request = get({ ...options, signal: AbortSignal.timeout(timeoutMs) }, (response) => {
       // Another server's answer may be endless, so this reads one chunk.
       response.once("data", (chunk) => {
