@@ -27,7 +27,7 @@ import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { CloseInfo } from "./connect_error.ts";
 import { denoNetwork } from "./deno_network.ts";
 import { type Incoming, parseIncoming } from "./incoming.ts";
-import { PortSocket } from "./port_socket.ts";
+import { CONNECTING, OPEN, PortSocket } from "./port_socket.ts";
 import type { ClientSocket, Transport } from "./transport.ts";
 import { parseBasicEvent } from "./without_extensions.ts";
 
@@ -65,8 +65,6 @@ const DRAIN_POLL_INTERVAL_MS = 1;
 /** Maximum characters of a message. The longest payload takes 60 Mi as JSON. */
 const MAX_MESSAGE_LENGTH = 64 * 1024 * 1024;
 const NORMAL_CLOSURE = 1000;
-const CONNECTING = 0;
-const OPEN = 1;
 
 /** One connection of a client. */
 export class ClientConnection {

@@ -19,8 +19,11 @@ import { formatHubMessage, isClientMessageType, readMembers } from "../../protoc
 import { parseIncoming } from "./incoming.ts";
 
 const OFFER_INTERVAL_MS = 250;
-const CONNECTING = 0;
-const OPEN = 1;
+
+/** The `readyState` of a socket during its handshake. */
+export const CONNECTING = 0;
+/** The `readyState` of a socket that can send. */
+export const OPEN = 1;
 const CLOSED = 3;
 
 type EventType = "open" | "message" | "error" | "close";

@@ -17,7 +17,7 @@ import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
 import { TerminalHint } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
-import { parseHeaders } from "./pub/mod.ts";
+import { HEADER_OPTION, parseHeaders } from "./pub/mod.ts";
 
 const options = {
   topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; you can then leave out BUS" },
@@ -27,11 +27,7 @@ const options = {
     value: "DURATION",
     help: "exit with status 124 if no answer arrives within DURATION (default: 30s)",
   },
-  header: {
-    value: "NAME=VALUE",
-    many: true,
-    help: "add a header, such as content-type=image/png; can be repeated",
-  },
+  header: HEADER_OPTION,
   ...HELP_OPTION,
 } as const;
 

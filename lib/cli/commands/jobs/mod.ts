@@ -4,7 +4,6 @@
  * @module
  */
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
-import type { Bus } from "../../../core/bus/bus.ts";
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
 import { formatAttemptResult, hasEnded, lacksAttempts } from "../../../core/work/format.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
@@ -15,7 +14,7 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { UsageError } from "../../errors.ts";
 import { splitAction } from "../../options/action.ts";
 import { createFormatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
-import { BACKEND_OPTIONS, resolveAnyBus, type ResolvedBus } from "../../options/backend.ts";
+import { BACKEND_OPTIONS, resolveAnyBus } from "../../options/backend.ts";
 import { mayBeBus, parseBusOperand } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { requireBus } from "../../options/missing_bus.ts";
@@ -116,7 +115,8 @@ export async function run(args: readonly string[]): Promise<number> {
   checkOptions(values, action);
   const resolved = await resolveAnyBus(address, backendFlags, { isOneShot: !values.watch && !values.follow });
   dropPermissionsExcept(...resolved.permissions);
-  await using bus = openExistingBus(resolved);
+  requireBus(resolved);
+  await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
   const { groups } = bus;
   if (groups === undefined) {
     throw new BusError("unsupported", `cannot list the work groups of ${address}: ${NO_WORK_GROUPS}`);
@@ -186,11 +186,6 @@ function checkOptions({ group, state, follow, watch, json }: Values, action: Act
   if (watch && (!isList || json || !Deno.stdout.isTerminal())) {
     throw new UsageError("--watch draws a table on a terminal, and goes with neither --json nor an action but list");
   }
-}
-
-function openExistingBus(resolved: ResolvedBus): Bus {
-  requireBus(resolved);
-  return resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
 }
 
 async function printRows<Row>(

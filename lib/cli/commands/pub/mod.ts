@@ -24,6 +24,13 @@ import { NO_SYNC_OPTION, parseSync } from "../../options/sync.ts";
 import { dropPermissionsExcept, type PermissionKind } from "../../sandbox/permissions.ts";
 import { confineIfExposed, listWrittenFiles } from "../../sandbox/written_files.ts";
 
+/** The option `--header`, which `ollie request` has, too. */
+export const HEADER_OPTION = {
+  value: "NAME=VALUE",
+  many: true,
+  help: "add a header, such as content-type=image/png; can be repeated",
+} as const;
+
 const options = {
   data: { short: "d", value: "TEXT", help: "publish TEXT instead of standard input" },
   lines: { short: "l", help: "publish each line of standard input as an event; without its newline, as it arrives" },
@@ -38,12 +45,7 @@ const options = {
   verbose: { short: "v", help: "print each event's id" },
   ...HELP_OPTION,
 
-  header: {
-    heading: "Headers and delivery",
-    value: "NAME=VALUE",
-    many: true,
-    help: "add a header, such as content-type=image/png; can be repeated",
-  },
+  header: { ...HEADER_OPTION, heading: "Headers and delivery" },
   id: { value: "KEY", help: "set an idempotency key: a repeat with the same TOPIC and KEY in two minutes is ignored" },
   ttl: { value: "DURATION", help: "set a time to live (TTL), after which the event is no longer delivered" },
   retain: { short: "r", help: "keep the event as the current value of its topic, like a retained message of MQTT" },

@@ -20,7 +20,8 @@ const MAX_SOCKET_PATH_BYTES = 100;
 export class SocketFile implements Disposable {
   readonly #path: string;
   readonly #mode: number;
-  readonly #directory: string;
+  /** The directory that the socket is made in. `linkIntoPlace()` removes it. */
+  readonly directory: string;
   /** The file information of the directory when it was made. */
   readonly #directoryInfo: FileInfo;
   /** The inode of the socket that a killed server has left behind, if there is one. */
@@ -31,7 +32,7 @@ export class SocketFile implements Disposable {
     this.#directoryInfo = Deno.lstatSync(directory);
     this.#path = path;
     this.#mode = mode;
-    this.#directory = directory;
+    this.directory = directory;
     this.#staleInode = staleIno;
   }
 
@@ -58,14 +59,9 @@ export class SocketFile implements Disposable {
     }
   }
 
-  /** The directory that the socket is made in. `linkIntoPlace()` removes it. */
-  get directory(): string {
-    return this.#directory;
-  }
-
   /** The temporary path at which the server listens. */
   get path(): string {
-    return `${this.#directory}/s`;
+    return `${this.directory}/s`;
   }
 
   /**
@@ -78,7 +74,7 @@ export class SocketFile implements Disposable {
     try {
       const inode = this.#verifySocket().ino;
       Deno.chmodSync(this.path, this.#mode);
-      if (this.#staleInode !== undefined) moveStaleSocket(this.#path, `${this.#directory}/stale`, this.#staleInode);
+      if (this.#staleInode !== undefined) moveStaleSocket(this.#path, `${this.directory}/stale`, this.#staleInode);
       Deno.linkSync(this.path, this.#path);
       this.#inode = inode;
     } catch (error) {
@@ -94,8 +90,8 @@ export class SocketFile implements Disposable {
   /** Checks the socket before its mode is set: a symbolic link in its place would set the mode of another file. */
   #verifySocket(): FileInfo {
     const socket = Deno.lstatSync(this.path);
-    if (socket.isSocket && isSameInode(Deno.lstatSync(this.#directory), this.#directoryInfo)) return socket;
-    throw new Error(`another process has replaced the socket in ${this.#directory}`);
+    if (socket.isSocket && isSameInode(Deno.lstatSync(this.directory), this.#directoryInfo)) return socket;
+    throw new Error(`another process has replaced the socket in ${this.directory}`);
   }
 
   [Symbol.dispose](): void {
@@ -109,7 +105,7 @@ export class SocketFile implements Disposable {
   }
 
   #removeDirectory(): void {
-    ignoreNotFound(() => Deno.removeSync(this.#directory, { recursive: true }));
+    ignoreNotFound(() => Deno.removeSync(this.directory, { recursive: true }));
   }
 }
 
