@@ -210,7 +210,7 @@ const CASES: Readonly<Record<string, Case>> = {
     const [copy] = await take(events, 1);
     assert.equal(copy.originalTime ?? copy.time, ORIGINAL_TIME);
   },
-  "equal copies with three deduplication ids": async (bus, topic) => {
+  "equal copies with three idempotency keys": async (bus, topic) => {
     const publish = (id: number) => bus.publish(topic, "1", { time: ORIGINAL_TIME, deduplicationId: `${topic}/${id}` });
     const published = await Promise.all([1, 2, 3].map(publish));
     assert.deepEqual(
@@ -221,14 +221,14 @@ const CASES: Readonly<Record<string, Case>> = {
     // A link or an import would merge equal events of one time.
     assert.equal(new Set(published.map(({ time }) => time)).size, 3);
   },
-  "copies of three times with one deduplication id": async (bus, topic) => {
+  "copies of three times with one idempotency key": async (bus, topic) => {
     const publish = (day: number) =>
       bus.publish(topic, "1", { time: `2020-01-0${day}T00:00Z`, deduplicationId: topic });
     const first = { ...await publish(1), duplicate: true };
     assert.deepEqual([await publish(2), await publish(3)], [first, first]);
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1");
   },
-  "equal copies without a deduplication id, whatever their headers": async (bus, topic) => {
+  "equal copies without an idempotency key, whatever their headers": async (bus, topic) => {
     await bus.ping();
     for (const headers of [undefined, undefined, { a: "b" }]) {
       await bus.publish(topic, "1", { time: ORIGINAL_TIME, headers });

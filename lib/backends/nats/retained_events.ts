@@ -86,7 +86,7 @@ export class NatsRetainedEvents {
   }
 
   /**
-   * Returns the first event of a deduplication id, if it is stored and retained. It may differ from its repeat, and its
+   * Returns the first event of an idempotency key, if it is stored and retained. It may differ from its repeat, and its
    * publisher may have died before the copy.
    */
   async #fetchOriginal({ id }: Published): Promise<Original | undefined> {

@@ -116,7 +116,7 @@ export class Appender {
   /**
    * Adds an event with the time of its original, unless one with the same time, topic and payload is stored.
    *
-   * @param isDistinct whether its deduplication id shows that it is another event. It is then dated after the equal
+   * @param isDistinct whether its idempotency key shows that it is another event. It is then dated after the equal
    * ones, since links and imports would merge them
    */
   #appendCopy(event: NewEvent, time: string, isDistinct: boolean): Published {

@@ -2,7 +2,7 @@
  * The reference model of a bus: its specification, as lists in memory. It knows no backend, only capabilities.
  *
  * Most methods return what a bus must answer. Where a bus has a choice, as for an id, the method takes the answer and
- * asserts that it is allowed. No time passes: no deduplication id expires, and no delayed event becomes due. An
+ * asserts that it is allowed. No time passes: no idempotency key expires, and no delayed event becomes due. An
  * event has expired when it arrives, or never does.
  */
 import assert from "node:assert/strict";
@@ -74,7 +74,7 @@ export class BusModel {
     });
   }
 
-  /** Whether the bus may have forgotten a deduplication id: one for days lasts until its event is removed, at least. */
+  /** Whether the bus may have forgotten an idempotency key: one for days lasts until its event is removed, at least. */
   mayHaveForgotten(draft: Draft): boolean {
     return draft.deduplicationWindow === "days" && this.#byKey.get(formatKey(draft))?.isRemoved === true;
   }

@@ -252,7 +252,7 @@ export class Access {
 }
 
 /**
- * Returns a deduplication id that no other client has. Otherwise, a client could send the deduplication id of another
+ * Returns an idempotency key that no other client has. Otherwise, a client could send the idempotency key of another
  * one. It could then suppress an event, or discover the id that this event has on the bus.
  *
  * @param access the permissions of the client; `undefined` if the hub does not authenticate clients

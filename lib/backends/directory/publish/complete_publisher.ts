@@ -98,7 +98,7 @@ export class CompletePublisher extends DirectoryPublisher {
     return this.#generateCopyNames(topic, payload, parseEpochNs(time), event);
   }
 
-  /** Yields the names that a copy may have. Without a deduplication id, returns that of an equal stored event. */
+  /** Yields the names that a copy may have. Without an idempotency key, returns that of an equal stored event. */
   *#generateCopyNames(
     topic: string,
     payload: Uint8Array,

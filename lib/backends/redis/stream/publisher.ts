@@ -39,7 +39,7 @@ const BATCH_TTL_SECONDS = 300;
 /** Time for which the server remembers an event of a producer, in seconds. It has no limit on their number. */
 const PRODUCER_TTL_SECONDS = 3600;
 
-/** The prefix of a result that is the id of an earlier event with the same topic and deduplication id. */
+/** The prefix of a result that is the id of an earlier event with the same topic and idempotency key. */
 const DUPLICATE_MARK = "=";
 
 /** The prefix of a result that is the id of a stored event which the user may not publish on its channel. */
@@ -49,7 +49,7 @@ const CHANNEL_DENIED_MARK = "!";
  * The script that publishes a batch. Keys: the stream, the publisher's last batch, the last event of each topic, and
  * the retained events. In the third key, the field without a name counts the events.
  *
- * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if events go to channels, too. Then
+ * Arguments: number of the batch, prefix of the keys for idempotency keys, 1 if events go to channels, too. Then
  * for each event: topic, payload, the name of its key and its window in seconds, the name of its producer's slot and its
  * sequence, number of further arguments for `XADD`, these arguments, and the channel and its message.
  *

@@ -103,15 +103,15 @@ export function deductLateness(headers: EventHeaders | undefined, lateMs: number
 }
 
 /**
- * Time in which an event with a deduplication id is published once, in seconds. Two minutes are the default of
+ * Time in which an event with an idempotency key is published once, in seconds. Two minutes are the default of
  * JetStream, too. Senders of webhooks retry for a little more than three days.
  */
 export const DEDUPLICATION_WINDOW_SECONDS = { minutes: 120, days: 4 * 24 * 60 * 60 } as const;
 
-/** Maximum characters of a deduplication id. A bus may keep the text for minutes, or as a header of the event. */
+/** Maximum characters of an idempotency key. A bus may keep the text for minutes, or as a header of the event. */
 export const MAX_DEDUPLICATION_CHARACTERS = 1000;
 
-/** Whether a value from another process is a valid deduplication id. */
+/** Whether a value from another process is a valid idempotency key. */
 export function isDeduplicationId(value: unknown): value is string {
   return typeof value === "string" && value !== "" && value.length <= MAX_DEDUPLICATION_CHARACTERS &&
     value.isWellFormed();

@@ -1,5 +1,5 @@
 /**
- * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and its deduplication id. It checks the
+ * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and its idempotency key. It checks the
  * client's permissions, and the signature of a webhook.
  *
  * @module
@@ -43,7 +43,7 @@ export interface ReadPublishOptions extends BodyLimits {
   readonly getCurrentAccess: () => Promise<Access | undefined>;
 }
 
-/** Maximum characters of a delivery id. With the topic and the client's name, it must fit in a deduplication id. */
+/** Maximum characters of a delivery id. With the topic and the client's name, it must fit in an idempotency key. */
 const MAX_DELIVERY_ID_LENGTH = 256;
 
 /**
