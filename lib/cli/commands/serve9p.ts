@@ -12,7 +12,7 @@ import { MODE_OPTION, parseListen, parseMode } from "../options/network.ts";
 import { parseCount } from "../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../options/sync.ts";
 import { LOG_OPTION, setLogFormat } from "../output/log.ts";
-import { prepareServer, runServer } from "../sandbox/server.ts";
+import { prepareServer, runServer, SERVED_BUS_OPERAND } from "../sandbox/server.ts";
 
 const options = {
   listen: {
@@ -42,7 +42,7 @@ const options = {
 /** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "serve9p",
-  operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
+  operands: [SERVED_BUS_OPERAND],
   description: `Serve a bus as files, over 9P2000, 9P2000.u and 9P2000.L, until SIGINT or SIGTERM. Without BUS or
 $OLLIE_BUS, it serves mem:, a bus in memory that is lost at exit. It creates a missing directory or database.
 

@@ -87,6 +87,12 @@ export async function prepareServer(
   return { commandName, values, bus, listeners, keysCa };
 }
 
+/** The backends that a server can serve. The library of Iroh does not run in its sandbox. */
+const backends = ["directory", "sqlite", "9p", "hub", "nats", "redis"];
+
+/** The operand of a server. */
+export const SERVED_BUS_OPERAND = { value: "BUS", optional: true, backends, suggestions: ["mem:"] } as const;
+
 /**
  * Returns the address of a server's bus.
  *

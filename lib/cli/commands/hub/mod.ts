@@ -23,7 +23,7 @@ import { parseBytes, parseCount } from "../../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../../options/sync.ts";
 import { logLine } from "../../output/failure.ts";
 import { LOG_OPTION, setLogFormat } from "../../output/log.ts";
-import { parseServerBusOperand, prepareServer, runServer } from "../../sandbox/server.ts";
+import { parseServerBusOperand, prepareServer, runServer, SERVED_BUS_OPERAND } from "../../sandbox/server.ts";
 import { findTokenFlag, reservePort } from "../../sandbox/server_files.ts";
 import type { Listener, ServerOptions } from "../../sandbox/server_worker.ts";
 import { checkHealth } from "./health_check.ts";
@@ -128,7 +128,7 @@ connect or with --trust-proxy, else deno)`,
 /** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "hub",
-  operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
+  operands: [SERVED_BUS_OPERAND],
   description: `Serve a bus over WebSocket and HTTP, until SIGINT or SIGTERM. The hub has a dashboard at /, and
 describes its HTTP API at /openapi.json. Without BUS or $OLLIE_BUS, it serves mem:, a bus in memory that is lost at
 exit. It creates a missing directory or database.

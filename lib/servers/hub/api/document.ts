@@ -1,3 +1,4 @@
+// deno-lint-ignore-file no-import-prefix -- a program that imports a checkout lacks the import map
 /**
  * Generates the OpenAPI document from the operations. A hub loads this module and its package for the first request
  * of `/openapi.json`, so they cost nothing at its start.
@@ -5,13 +6,16 @@
  * @see https://spec.openapis.org/oas/v3.1.0
  * @module
  */
+import { type JsonSchema, toJsonSchema } from "npm:@valibot/to-json-schema@^1.8.1";
 import { ERROR_CODES } from "../../../platform/errors/bus_error.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
 import { ERROR_CODE } from "./events.ts";
-import { convertSchema, type Models } from "./json_schema.ts";
 import type { Body, Operation } from "./operation.ts";
 import { COUNT, describe, TEXT_CONTENT } from "./schemas.ts";
 import type * as v from "./valibot.ts";
+
+/** The named schemas of a document. */
+type Models = Record<string, JsonSchema>;
 
 const RETRYABLE_CODES = Object.entries(ERROR_CODES).filter(([, { retryable }]) => retryable).map(([code]) => code);
 
@@ -132,4 +136,21 @@ function describeError(description: string, status: string, content: Body["conte
 
 function mapValues<From, To>(record: Readonly<Record<string, From>>, map: (value: From, key: string) => To) {
   return Object.fromEntries(Object.entries(record).map(([key, value]) => [key, map(value, key)]));
+}
+
+/** Converts a schema. Each part with a `ref` in its metadata moves to `models`, and leaves a reference. */
+function convertSchema(schema: v.GenericSchema, models: Models): JsonSchema {
+  const { $schema: _, ...converted } = toJsonSchema(schema, {
+    // Describe the value of a parameter, not its text.
+    typeMode: "output",
+    ignoreActions: ["transform", "raw_transform", "raw_check"],
+    overrideAction: ({ valibotAction, jsonSchema }) =>
+      "metadata" in valibotAction ? Object.assign(jsonSchema, valibotAction.metadata) : undefined,
+  });
+  return JSON.parse(JSON.stringify(converted), (_, part) => {
+    if (typeof part?.ref !== "string") return part;
+    const { ref, ...model } = part;
+    models[ref] = model;
+    return { $ref: `#/components/schemas/${ref}` };
+  });
 }

@@ -34,7 +34,7 @@ import {
   TAKE_JOB,
   type WORKER,
 } from "../api/work.ts";
-import { searchJobs } from "./job_search.ts";
+import { searchJobs } from "../search.ts";
 import { type GroupRequest, HttpJobs } from "./jobs.ts";
 import { PAYLOAD_SECURITY_HEADERS } from "./last_event.ts";
 import { createJsonResponse, type Router } from "./router.ts";

@@ -19,7 +19,7 @@ import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.
 import { type ResumableSubscription, subscribeResumably } from "../../shared/resumable_subscription.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut, RecentEvent } from "../delivery/fan_out.ts";
-import { ReplaySearch } from "./search.ts";
+import { ReplaySearch } from "../search.ts";
 import type { ClientSession } from "./session.ts";
 
 /** Number of events that a replay sends in a row, in one write. It must be faster than the live events to catch up. */

@@ -1,18 +1,24 @@
 /**
- * Searches the events of a replay for the texts of its request.
+ * Searches events for texts: those of a replay, and those of jobs.
  *
  * @module
  */
-import type { BusEvent } from "../../../core/event/event.ts";
-import { isTurnOver, LARGE_MESSAGE_BYTES, waitForLongTurn, waitForTurn } from "../../../platform/async/fair_share.ts";
-import { extractSearchableText, MAX_SEARCH_TERM_LENGTH } from "../../../protocols/hub/envelope.ts";
-import type { FrameCache } from "../delivery/frames.ts";
+import type { BusEvent } from "../../core/event/event.ts";
+import type { JobStatus, ListedJob } from "../../core/work/work.ts";
+import { isTurnOver, LARGE_MESSAGE_BYTES, waitForLongTurn, waitForTurn } from "../../platform/async/fair_share.ts";
+import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
+import { extractSearchableText, MAX_SEARCH_TERM_LENGTH } from "../../protocols/hub/envelope.ts";
+import type { FrameCache } from "./delivery/frames.ts";
 
 /** Interval of progress reports, in milliseconds. */
 const PROGRESS_INTERVAL_MS = 1000;
 
 /** Number of characters that are searched in one step. For some texts, that takes 10 ms. */
 const CHUNK_CHARACTERS = 64 * 1024;
+
+/** Maximum characters of a preview, and of its part before a match. A phone shows about 45. */
+const PREVIEW_CHARACTERS = 200;
+const CONTEXT_CHARACTERS = 20;
 
 /** The search in one replay. */
 export class ReplaySearch {
@@ -51,13 +57,41 @@ export class ReplaySearch {
   }
 }
 
+/** Returns up to `limit` jobs that have each word of `search`. A preview shows a match, or else the payload's start. */
+export async function searchJobs(
+  payloads: AsyncIterable<[JobStatus, Uint8Array | undefined]>,
+  search: string,
+  limit: number,
+): Promise<ListedJob[]> {
+  const patterns = search.match(/\S+/g)?.map(compileSearchTerm) ?? [];
+  const found = [];
+  for await (const [job, payload] of payloads) {
+    if (isTurnOver()) await waitForTurn();
+    const text = payload && tryDecodeUtf8(payload);
+    let index = 0;
+    for (const pattern of patterns) {
+      if (index >= 0 && !pattern.test(job.topic)) index = await findSearchTerm(text ?? "", pattern);
+    }
+    if (index >= 0) found.push({ ...job, preview: text && cutPreview(text, index) });
+    if (found.length >= limit) break;
+  }
+  return found;
+}
+
+function cutPreview(text: string, matchIndex: number): string {
+  const start = Math.max(0, matchIndex - CONTEXT_CHARACTERS);
+  // A slice would keep the whole payload in memory, and may end within a character.
+  const bytes = new TextEncoder().encode(text.slice(start, start + PREVIEW_CHARACTERS));
+  return (start > 0 ? "…" : "") + new TextDecoder().decode(bytes);
+}
+
 /** Returns an expression that finds a text in upper or lower case. */
-export function compileSearchTerm(text: string): RegExp {
+function compileSearchTerm(text: string): RegExp {
   return new RegExp(text.replace(/[\^$.*+?()[\]{}|\\/]/g, "\\$&"), "iu");
 }
 
 /** Returns the index of the first match, or -1. Yields between turns. */
-export async function findSearchTerm(text: string, pattern: RegExp): Promise<number> {
+async function findSearchTerm(text: string, pattern: RegExp): Promise<number> {
   for (let offset = 0; offset < text.length; offset += CHUNK_CHARACTERS) {
     if (isTurnOver()) await waitForTurn();
     // A match may begin in this chunk and end in the next one.
