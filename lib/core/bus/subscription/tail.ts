@@ -123,7 +123,8 @@ class LogTail<Offset> implements TailListener<Offset> {
   /** The readers that have read the log beyond that offset. They can catch up without a further entry of theirs. */
   readonly readersAhead = new Set<TailReader<Offset>>();
   readonly backlog: Backlog;
-  readonly started: PromiseWithResolvers<void> = Promise.withResolvers();
+  readonly #start = Promise.withResolvers<void>();
+  readonly started: Promise<void> = this.#start.promise;
   readonly #stop = new AbortController();
   readonly #onStop: () => void;
 
@@ -139,7 +140,7 @@ class LogTail<Offset> implements TailListener<Offset> {
   start(head: Offset): void {
     for (const reader of this.readers) reader.evict();
     this.reached = head;
-    this.started.resolve();
+    this.#start.resolve();
   }
 
   append({ entries, reached }: Page<Offset>): void {
@@ -169,7 +170,7 @@ class LogTail<Offset> implements TailListener<Offset> {
     if (!this.readers.delete(reader, filters) || !this.readers.isEmpty) return;
     this.#onStop();
     this.#stop.abort();
-    this.started.resolve();
+    this.#start.resolve();
   }
 }
 
@@ -245,7 +246,7 @@ export class TailReader<Offset> implements BudgetedQueue {
 
   /** Resolves with the end of the log, once no later entry can be missed. */
   async head(): Promise<Offset> {
-    await this.#tail.started.promise;
+    await this.#tail.started;
     return this.#tail.reached;
   }
 
