@@ -300,7 +300,7 @@ export class Hub {
     return Array.from(this.#clients.values(), ({ status }) => status);
   }
 
-  /** Whether the hub has received events over a connection that the bus has yet to store. */
+  /** Whether the hub has received events over a connection that the bus has yet to store, within rate limits. */
   get isPublishing(): boolean {
     return [...this.#clients.values(), ...this.#drainingClients].some((client) => client.isPublishing);
   }

@@ -54,6 +54,8 @@ export class ClientPublisher {
   /** Resolves with the `ref` that an event may follow; `undefined` if the last chained event has failed. */
   #chainEnd: Promise<unknown> | undefined;
   #isDraining = false;
+  /** Whether the queued events are beyond the client's rate limit. */
+  exceedsRate = false;
   #drained: Promise<void> | undefined;
   /**
    * Controls the client's throttling; set once it has had to wait for its rate limit. Aborting it ends throttling for
@@ -152,6 +154,7 @@ export class ClientPublisher {
     this.#isDraining = true;
     for (let first, delayMs; (first = this.#queue.first) !== undefined;) {
       delayMs ??= this.#reserveEvent(first);
+      this.exceedsRate = delayMs > 0;
       if (delayMs > 0) {
         if (this.#producerId !== undefined) throttledProducers.set(this.#producerId, supersede);
         await sleep(delayMs, (this.#throttle ??= new AbortController()).signal);

@@ -191,9 +191,9 @@ export class ClientRequests implements FilterOwner {
     return this.#context.limiter.findUser(this.session.access);
   }
 
-  /** Whether events of the client wait for the bus. */
+  /** Whether events of the client wait for the bus. Events beyond its rate limit must not delay a shutdown. */
   get isPublishing(): boolean {
-    return this.#publisher.bytes > 0;
+    return this.#publisher.bytes > 0 && !this.#publisher.exceedsRate;
   }
 
   /** Bytes of the client's messages that wait for the hub or the bus. */

@@ -110,6 +110,8 @@ Deno.test("a hub drops the throttled events of a revoked token, and publishes th
   for (const client of [eve, ann]) await client.publish("chat", LONG_TEXT);
   const results = Promise.allSettled([eve.publish("chat", "of eve"), ann.publish("chat", "of ann")]);
   await Promise.all([eve.ping(), ann.ping()]);
+  // Otherwise a client could prolong the shutdown with as many throttled events as the hub queues.
+  assert.equal(served.hub.hub.isPublishing, false);
   await served.hub.changeTokens(await Tokens.parse(`ann ann ${RIGHTS}`));
   await served.hub.close();
   assert.deepEqual((await results).map(({ status }) => status), ["rejected", "fulfilled"]);
