@@ -121,7 +121,7 @@ class LogTail<Offset> implements TailListener<Offset> {
   /** The offset up to which the readers have received all entries. It is set before `started` resolves. */
   reached!: Offset;
   /** The readers that have read the log beyond that offset. They can catch up without a further entry of theirs. */
-  readonly readersAhead = new Set<TailReader<Offset>>();
+  readonly readersAhead: Set<TailReader<Offset>> = new Set();
   readonly backlog: Backlog;
   readonly #start = Promise.withResolvers<void>();
   readonly started: Promise<void> = this.#start.promise;
