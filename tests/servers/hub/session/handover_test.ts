@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import type { LogQuery } from "../../../../lib/core/bus/subscription/log.ts";
-import { LogSubscription } from "../../../../lib/core/bus/subscription/log_subscription.ts";
+import { LogSubscriptions } from "../../../../lib/core/bus/subscription/log_subscription.ts";
 import { type TailListener, Tails } from "../../../../lib/core/bus/subscription/tail.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { Hub, HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
@@ -216,7 +216,7 @@ class LateTailBus extends MemoryBus {
       locate: (head: number) => Promise.resolve({ after: from === "now" ? head : 1 }),
       async *scan() {},
     });
-    return new LogSubscription({ filters, options, open, onEnd() {} });
+    return new LogSubscriptions().add({ filters, options, open });
   }
 
   advanceTail(content: BusEvent | undefined): void {
