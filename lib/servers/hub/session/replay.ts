@@ -166,7 +166,8 @@ export class Replay {
     if (mayYield && isTurnOver()) await waitForTurn();
     if (read === "idle" || this.#hasEnded) return;
     if (read.done) return this.#finish();
-    this.#pendingRead = undefined;
+    // The race keeps the event in memory for as long as either of its promises is referenced.
+    this.#pendingRead = this.#idle = undefined;
     const event = read.value;
     this.#position = subscription.position;
     if (this.#isCancelled(event)) return;
