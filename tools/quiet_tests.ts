@@ -10,7 +10,16 @@ import { stripVTControlCharacters } from "node:util";
 import { listBatchedFiles } from "../tests/batches/batch.ts";
 
 /** `test:rest` runs the tests and the examples in these. */
-const SLOW_PATHS = ["tests/integration", "tests/stress", "docs", "lib", "cli.ts", "mod.ts"];
+const SLOW_PATHS = [
+  "tests/slow",
+  "tests/system",
+  "tests/integration",
+  "tests/stress",
+  "docs",
+  "lib",
+  "cli.ts",
+  "mod.ts",
+];
 
 const PASSED = / \.\.\. ok \(\S+\)$/;
 const FAILED = / \.\.\. (FAILED|cancelled)/;

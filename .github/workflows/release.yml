@@ -79,7 +79,7 @@ jobs:
       - if: runner.os == 'Linux'
         run: >
           OLLIE="$PWD/ollie-$TARGET/ollie" deno task test:only
-          tests/cli tests/integration/cli/{commands,options,output,sandbox}
+          tests/cli tests/slow/cli/{commands,options,output,sandbox}
 
   # Packages have the executables that were tried.
   packages:

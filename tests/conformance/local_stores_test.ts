@@ -6,7 +6,7 @@ import { testRetained, testRetainedAfterRemoval } from "../../lib/conformance/re
 import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
 import { defineLocalStores } from "./local_stores.ts";
 
-// Syncs cost much processor time. The tests in tests/integration and tests/stress run the suite with them.
+// Syncs cost much processor time. The tests in tests/slow and tests/stress run the suite with them.
 for (const store of defineLocalStores({ sync: false })) {
   testEvents(store);
   testPeriods(store);

@@ -2,7 +2,7 @@
  * The shell examples of the README, on the bundle and without other programs. `--doc` runs its TypeScript.
  * `tests/integration/docs` runs the same examples with npx and curl, and the one that mounts.
  */
-import { runPage } from "../integration/docs/page.ts";
+import { runPage } from "../support/page.ts";
 
 /** Stands in for `curl -d DATA URL`. */
 const CURL = `curl() {

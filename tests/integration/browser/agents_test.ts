@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { shell, startListening, succeed } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { parseExamples } from "../docs/page.ts";
+import { parseExamples } from "../../support/page.ts";
 import { startBrowser } from "./browser.ts";
 
 Deno.test("the page of the guide to agents shows each token once after a reload and a killed hub", async () => {

@@ -4,7 +4,7 @@ import type { Page } from "playwright-core";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { parseExamples } from "../docs/page.ts";
+import { parseExamples } from "../../support/page.ts";
 import { startBrowser } from "./browser.ts";
 
 const GUIDE = "docs/guides/chat.md";

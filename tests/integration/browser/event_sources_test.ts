@@ -2,7 +2,7 @@
 /** A browser opens six connections to a host over HTTP/1.1, and each `EventSource` keeps one. */
 import assert from "node:assert/strict";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { certificate } from "../tls/certificate.ts";
+import { certificate } from "../../support/certificate.ts";
 import { startBrowser, startHub } from "./browser.ts";
 
 Deno.test("a page with eight EventSources can still publish, over HTTP/2", async () => {

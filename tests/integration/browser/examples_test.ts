@@ -6,7 +6,7 @@ import { startHub } from "../../servers/hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { readExamples } from "../docs/examples.ts";
-import { parseExamples } from "../docs/page.ts";
+import { parseExamples } from "../../support/page.ts";
 import { startBrowser } from "./browser.ts";
 
 /** Opens a page from a site of its own, beside a hub with the events of a sensor. */

@@ -1,7 +1,7 @@
 /** The guide docs/guides/webhooks.md, from a signed webhook to the output of its job in a real browser. */
 import assert from "node:assert/strict";
 import { freePort } from "../../support/ports.ts";
-import { runPage } from "../docs/page.ts";
+import { runPage } from "../../support/page.ts";
 import { startBrowser, Tabs } from "./browser.ts";
 import { says } from "./page_parts.ts";
 

@@ -1,4 +1,4 @@
-/** The mistakes of a new user that need other programs, or root. `mistakes_test.ts` has the others. */
+/** The mistakes of a new user that need other programs, or root. `tests/slow/cli/mistakes_test.ts` has the others. */
 import assert from "node:assert/strict";
 import { ollie, OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -5,7 +5,7 @@ import { shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../backends/nats/nats_server.ts";
 import { TestRedis } from "../backends/redis/redis_server.ts";
-import { parseExamples } from "./page.ts";
+import { parseExamples } from "../../support/page.ts";
 
 const [{ code: EXAMPLES }] = parseExamples("docs/guides/history.md");
 

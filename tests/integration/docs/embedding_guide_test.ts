@@ -7,7 +7,7 @@ import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { installLibrary } from "../packages/npm_project.ts";
 import { bun, node } from "../runtimes.ts";
-import { writeNamedExamples } from "./page.ts";
+import { writeNamedExamples } from "../../support/page.ts";
 
 const RUNTIMES = { Node: [node], Bun: [bun], Deno: [Deno.execPath(), "run", "--allow-read"] };
 

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { parseSections, runInGuest } from "../interop/guest.ts";
-import { parseExamples } from "./page.ts";
+import { parseExamples } from "../../support/page.ts";
 
 Deno.test("the mounts of README.md and docs/guides/mount.md show what the pages say", async () => {
   using directory = temporaryDirectory();

@@ -8,7 +8,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "../browser/browser.ts";
 import { installLibrary } from "../packages/npm_project.ts";
 import { RUNTIMES } from "../runtimes.ts";
-import { writeNamedExamples } from "./page.ts";
+import { writeNamedExamples } from "../../support/page.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -7,7 +7,7 @@ import { Running, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { installLibrary } from "../packages/npm_project.ts";
 import { bun, node } from "../runtimes.ts";
-import { parseExamples } from "./page.ts";
+import { parseExamples } from "../../support/page.ts";
 
 const CONFIG = fileURLToPath(new URL("../../../deno.json", import.meta.url));
 const [{ code: SHOP }, { code: RELAY }] = parseExamples("docs/guides/outbox.md");

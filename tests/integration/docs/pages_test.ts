@@ -2,7 +2,7 @@
 import { globSync } from "node:fs";
 import { TestRedis } from "../backends/redis/redis_server.ts";
 import { startMosquitto } from "./mosquitto.ts";
-import { parseExamples, runPage, runsHere } from "./page.ts";
+import { parseExamples, runPage, runsHere } from "../../support/page.ts";
 
 /** Pages with tests of their own: they need events, servers or handlers that they do not make. */
 const TESTED_ELSEWHERE =

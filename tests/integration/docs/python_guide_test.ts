@@ -5,7 +5,7 @@ import { openBus } from "../../../mod.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { PYTHON, writePythonFiles } from "./page.ts";
+import { PYTHON, writePythonFiles } from "../../support/page.ts";
 
 /** Starts a hub, and writes the guide's programs for it into a directory. */
 async function startGuideHub(home: string, address: string): Promise<RestartedHub> {

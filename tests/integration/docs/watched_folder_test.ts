@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Running, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { Background, parseExamples } from "./page.ts";
+import { Background, parseExamples } from "../../support/page.ts";
 
 const ADD_FILES = `set -e
 other=$(mktemp -p /dev/shm)

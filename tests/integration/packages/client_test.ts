@@ -8,7 +8,7 @@ import { startHub } from "../../servers/hub/running_hub.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "../browser/browser.ts";
 import { removeRecentApis } from "../browser/recent_apis.ts";
-import { parseExamples } from "../docs/page.ts";
+import { parseExamples } from "../../support/page.ts";
 import { createViteProject, run, succeed, TYPESCRIPT } from "./npm_project.ts";
 
 const OLD_NODE = "node@20.20.2";

@@ -12,9 +12,9 @@ import { handshakeText, OPCODE, RawWebSocket } from "../../servers/hub/raw_webso
 import { until, within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { writeNamedExamples } from "../docs/page.ts";
+import { writeNamedExamples } from "../../support/page.ts";
 import { RUNTIMES } from "../runtimes.ts";
-import { certificate, getOverTls } from "../tls/certificate.ts";
+import { certificate, getOverTls } from "../../support/certificate.ts";
 import { installLibrary, run, succeed, TYPESCRIPT } from "./npm_project.ts";
 
 const directory = temporaryDirectory();

@@ -8,7 +8,7 @@ import { OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser, Tabs } from "../browser/browser.ts";
-import { parseExamples } from "../docs/page.ts";
+import { parseExamples } from "../../support/page.ts";
 import { createViteProject, PATH_WITH_NODE, succeed } from "./npm_project.ts";
 
 const examples = parseExamples("docs/guides/react.md");

@@ -9,9 +9,9 @@ import { Spoke } from "../../../lib/spoke/mod.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { check } from "../cli/commands/hub_check.ts";
+import { check } from "../../slow/cli/commands/hub_check.ts";
 import { WebServer } from "../servers/hub/web_server.ts";
-import { UNKNOWN_ISSUER } from "./certificate.ts";
+import { UNKNOWN_ISSUER } from "../../support/certificate.ts";
 
 /** Makes the certificate of a CA, `ca.pem`, and those of servers, which all have the key `key.pem`. */
 async function makeCertificates() {

@@ -1,7 +1,7 @@
 /** The cluster of docs/guides/cluster.md. Its files and commands come from that page, unchanged. */
 import assert from "node:assert/strict";
 import { sleep } from "../../../lib/platform/async/timers.ts";
-import { parseExamples } from "../../../tests/integration/docs/page.ts";
+import { parseExamples } from "../../../tests/support/page.ts";
 import { until } from "../../../tests/support/deadline.ts";
 import { OLLIE_IN_SHELL, shell } from "../../../tests/support/ollie.ts";
 import { SupervisedProcess } from "../soak/supervised.ts";

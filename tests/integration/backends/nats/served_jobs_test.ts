@@ -1,6 +1,6 @@
 /** The jobs of servers on NATS. */
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { testServedJobs } from "../store/work/served_jobs.ts";
+import { testServedJobs } from "../../../slow/backends/store/work/served_jobs.ts";
 import { NatsServer } from "./nats_server.ts";
 
 testServedJobs("NATS", async () => {

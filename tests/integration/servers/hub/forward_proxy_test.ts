@@ -5,7 +5,7 @@ import { until } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell } from "../../../support/ollie.ts";
 import { freePort, isPortListening } from "../../../support/ports.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { certificate } from "../../tls/certificate.ts";
+import { certificate } from "../../../support/certificate.ts";
 
 /** Linux connects to this machine at this address, but the rule for proxies takes it for another machine. */
 const HOST = "0.0.0.0";

@@ -6,7 +6,7 @@ import { ollie, Running } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { connected, startBrowser, Tabs } from "../../browser/browser.ts";
 import { says, tailIs } from "../../browser/page_parts.ts";
-import { certificate } from "../../tls/certificate.ts";
+import { certificate } from "../../../support/certificate.ts";
 import { WebServer, type WebServerName } from "./web_server.ts";
 
 /** Reads a stream until it has a text. */

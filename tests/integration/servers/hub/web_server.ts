@@ -2,7 +2,7 @@
 import { until } from "../../../support/deadline.ts";
 import { Running } from "../../../support/ollie.ts";
 import { freePort, isPortListening } from "../../../support/ports.ts";
-import { parseExamples } from "../../docs/page.ts";
+import { parseExamples } from "../../../support/page.ts";
 
 /** A certificate and its key, as paths. */
 type Tls = readonly [cert: string, key: string];

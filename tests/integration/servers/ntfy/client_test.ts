@@ -5,7 +5,7 @@ import { within } from "../../../support/deadline.ts";
 import { ollie, Running, shell, startHubWith } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { readCommands } from "../../docs/client_commands.ts";
-import { parseExamples } from "../../docs/page.ts";
+import { parseExamples } from "../../../support/page.ts";
 import { startNtfy } from "./ntfy_server.ts";
 
 /** Runs a program to its end. Returns what it prints. */

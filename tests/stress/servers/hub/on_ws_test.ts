@@ -5,7 +5,7 @@ useTransport("ws");
 
 await import("../../../servers/auth/access_test.ts");
 await import("../../../servers/auth/login_test.ts");
-await import("../../../integration/cli/commands/reuse_port_test.ts");
+await import("../../../slow/cli/commands/reuse_port_test.ts");
 await import("../../../servers/hub/delivery/delivery_test.ts");
 await import("../../../servers/hub/routes/cloud_event_test.ts");
 await import("../../../servers/hub/routes/http_jobs_test.ts");
@@ -18,6 +18,6 @@ await import("../../../servers/hub/session/publisher_test.ts");
 await import("../../../servers/hub/session/stored_events_test.ts");
 await import("../../../servers/hub/via_test.ts");
 await import("../../../servers/hub/wire_test.ts");
-await import("../../../integration/servers/auth/access_test.ts");
+await import("../../../slow/servers/auth/access_test.ts");
 await import("./delivery/delivery_test.ts");
 await import("./session/jobs_test.ts");

@@ -1,0 +1,76 @@
+/** Buses that the system cleans away, and the script of docs/guides/backup.md on a bus that is in use. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { ollie, shell, succeed } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { parseExamples } from "../../support/page.ts";
+
+Deno.test("doctor warns of a bus in a directory that the system cleans, also behind a link", async () => {
+  for (const [parent, isCleaned] of [["/tmp", true], ["/var/tmp", true], ["/var/lib", false]] as const) {
+    using directory = temporaryDirectory();
+    const bus = Deno.makeTempDirSync({ dir: parent });
+    using _bus = { [Symbol.dispose]: () => Deno.removeSync(bus, { recursive: true }) };
+    Deno.symlinkSync(bus, `${directory.path}/link`);
+    await succeed("pub", "-d", "red", bus, "color");
+    const { stdout } = await ollie(["doctor", `${directory.path}/link`]);
+    assert.equal(stdout.includes(`the system removes files in ${parent} without notice`), isCleaned, stdout);
+    assert.equal(/^note +place /m.test(stdout), isCleaned, stdout);
+  }
+});
+
+Deno.test("the script removes nothing when one of its arguments is wrong", async () => {
+  using directory = temporaryDirectory();
+  const cwd = directory.path;
+  await shell(`${parseExamples("docs/guides/backup.md")[0].code}mkdir unmounted; ollie pub -d red ./copy color`, {
+    cwd,
+  });
+  for (const args of ["unmounted copy", "copy ."]) assert.equal((await shell(`./backup-bus ${args}`, { cwd })).code, 1);
+  assert.equal(await succeed("events", "-f", "text", `${cwd}/copy`), "color red\n");
+});
+
+Deno.test("a backup of a busy bus has whole events, and each of them is a job that is done or still to do", async () => {
+  using directory = temporaryDirectory();
+  const cwd = directory.path;
+  await shell(parseExamples("docs/guides/backup.md")[0].code, { cwd });
+  let published = 0;
+  let saved = 0;
+  {
+    await using bus = new DirectoryBus(`${cwd}/bus`);
+    const jobs = bus.work("g", "n", { history: 1_000_000 });
+    await jobs.ready;
+    const working = (async () => {
+      for await (const job of jobs) await job.ack();
+    })();
+    let isBusy = true;
+    const publishing = (async () => {
+      for (; isBusy; published++) {
+        await bus.publish("n", `${published}`, { headers: { n: `${published}` }, deduplicationId: `${published}` });
+      }
+    })();
+    // Later runs update the copy of the first one.
+    for (let run = 0; run < 3 || saved === 0; run++) {
+      saved = published;
+      const { code, stderr } = await shell("./backup-bus bus copy", { cwd });
+      assert.equal(code, 0, stderr);
+    }
+    isBusy = false;
+    await publishing;
+    await jobs.return();
+    await working;
+  }
+
+  await using copy = new DirectoryBus(`${cwd}/copy`);
+  const readEvents = () => Array.fromAsync(copy.subscribe("n", { from: "start", until: "now" }));
+  assert((await readEvents()).length >= saved);
+  // A publisher that repeats everything finds no key without its event.
+  await Promise.all(Array.from({ length: published }, (_, n) => {
+    return copy.publish("n", `${n}`, { headers: { n: `${n}` }, deduplicationId: `${n}` });
+  }));
+  const events = await readEvents();
+  assert.equal(new Set(events.map((event) => event.text())).size, published);
+  for (const event of events) assert.equal(event.headers?.n, event.text());
+  const work = await ollie(["work", "-g", "g", "-j", "4", "--drain", `${cwd}/copy`, "--", "true"]);
+  assert.equal(work.code, 0, work.stderr);
+  assert.equal((await copy.groups.list())[0].done, events.length);
+  assert.match((await ollie(["doctor", `${cwd}/copy`])).stdout, /^ok +index +it is sound/m);
+});

@@ -1,0 +1,64 @@
+/** docs/guides/home-server.md, as it is written, on a machine with systemd and the `.deb`. */
+import assert from "node:assert/strict";
+import { until } from "../../support/deadline.ts";
+import { installOllie } from "../../support/ollie.ts";
+import { parseExamples } from "../../support/page.ts";
+import { bootCopy } from "../packages/machine_copy.ts";
+import { Podman } from "../packages/podman.ts";
+
+const BUS = "/var/lib/ollie/home";
+
+Deno.test("the guide to a home server sets up a hub, a worker, retention and a backup", async (test) => {
+  await using podman = new Podman();
+  const run = await bootCopy(podman, "deb");
+  const awaitOutput = async (script: string, expected: string) => {
+    let output = "";
+    const isReached = async () => (output = await run(`{ ${script}\n} || true`)) === expected;
+    await until(script, isReached).catch(async () => {
+      assert.fail(`${script} prints ${JSON.stringify(output)}\n${await run("journalctl -o cat -u 'ollie-*'")}`);
+    });
+  };
+  await run("dpkg --no-triggers --install /mnt/ollie.deb");
+  // Where Deno cannot download its base, the executable has an older one. So run the program of the other tests.
+  installOllie(`${podman.path}/program`, "/opt/ollie");
+  await run("cp -r /mnt/program /opt/ollie; chmod -R a+rX /opt/ollie; cp /opt/ollie/ollie /usr/bin/ollie");
+
+  const isSetUp = await test.step("its commands print what it says", async () => {
+    const [script] = parseExamples("docs/guides/backup.md");
+    await run(script.code);
+    for (const { code, mark, prints = "" } of parseExamples("docs/guides/home-server.md")) {
+      if (mark === "soon") await awaitOutput(code, prints.trim());
+      else assert.equal(await run(code), prints.trim(), code);
+    }
+  });
+
+  if (!isSetUp) return;
+
+  await test.step("the restored bus has its schedule, and has not repeated a job", async () => {
+    assert.equal(await run(`ollie later --json ${BUS} | jq -r .cron`), "0 3 * * *");
+    await run(`ollie pub -d second ${BUS} alert.window`);
+    await awaitOutput(`ollie jobs list -g alert --json ${BUS} | jq -r .state`, "done\ndone");
+    await awaitOutput("journalctl -u ollie-work@home -o cat | grep ^alert. | cut -d: -f1", "alert.door\nalert.window");
+  });
+
+  await test.step("readings of sensors do not push the alerts out", async () => {
+    await run(`seq 1500 | ollie pub --lines --no-sync ${BUS} sensor.kitchen`);
+    await until("the retention", async () => Number(await run(`ls ${BUS}/events | grep -c _sensor`)) <= 1050);
+    assert.equal(await run(`ls ${BUS}/events | grep -c _alert`), "2");
+  });
+
+  await test.step("systemctl stop lets a command finish", async () => {
+    // The command ends only once systemd is stopping its unit.
+    const wait = `until journalctl -u ollie-work@home | grep -q finishing; do sleep 0.1; done; touch ${BUS}/go`;
+    await run(`cat > /etc/ollie/home.handlers/slow <<'END'
+#!/bin/sh
+# ollie: -g slow -e slow --retries 0
+echo begun; until [ -e ${BUS}/go ]; do sleep 0.1; done; echo finished
+END
+chmod 755 /etc/ollie/home.handlers/slow; ollie pub -d '' ${BUS} slow`);
+    await awaitOutput(`ollie jobs logs -g slow ${BUS}`, "begun");
+    await run(`(${wait}) & systemctl stop ollie-work@home; wait`);
+    assert.equal(await run(`ollie jobs logs -g slow ${BUS}`), "begun\nfinished");
+    assert.equal(await run("systemctl show --value --property Result ollie-work@home"), "success");
+  });
+});
