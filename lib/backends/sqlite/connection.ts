@@ -1,23 +1,38 @@
 /**
  * An open database. It reads and commits on the event loop, through one connection.
  *
- * A commit of events only appends to the log. The checks around it run now and then: that the files are still in place,
- * and that a reserve holds enough disk space. On a full disk, even a removal needs space in the write-ahead log (WAL),
+ * A commit of events only appends to the log, and is answered only if the files are still in place after it. Now and
+ * then, it also checks that a reserve holds enough disk space. On a full disk, even a removal needs space in the write-ahead log (WAL),
  * and a checkpoint needs space in the file.
  *
  * @module
  */
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
-import type { ErrorCode } from "../../platform/errors/bus_error.ts";
-import { lstatIfExists } from "../../platform/files/paths.ts";
-import { isSameInode, openRegularFile } from "../../platform/files/regular_file.ts";
+import { openRegularFile } from "../../platform/files/regular_file.ts";
 import { createSystemError, hasCode, isSystemError, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
-import { type FileInfo, isMainThread, onExit, type OpenFile, system } from "../../platform/runtime/system.ts";
-import { DurableSqlite, MAX_KEPT_WAL_BYTES, resizeReserve } from "../../platform/sqlite/durable_sqlite.ts";
+import { isLastingThread, onExit, type OpenFile, system } from "../../platform/runtime/system.ts";
+import {
+  checkFilesInPlace,
+  confirmCommit,
+  createUnknownOutcomeError,
+  type DatabaseFiles,
+  DurableSqlite,
+  MAX_KEPT_WAL_BYTES,
+  registerFiles,
+  ReplacedFilesError,
+  resizeReserve,
+} from "../../platform/sqlite/durable_sqlite.ts";
 import { FileLock } from "../../platform/sqlite/file_lock.ts";
 import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
-import { isCorrupt, isFailedSync, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
+import {
+  isCorrupt,
+  isFailedSync,
+  isOutOfSpaceError,
+  retryWhileLocked,
+  runIfUnused,
+  Sqlite,
+} from "../../platform/sqlite/sqlite.ts";
 import type { Row } from "../store/event_table.ts";
 import { releaseKeys } from "../store/ledger.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
@@ -40,7 +55,7 @@ const HEADROOM_BYTES = { publish: 1024 * 1024, work: 512 * 1024, remove: 0 } as 
 
 type ChangeKind = keyof typeof HEADROOM_BYTES;
 
-/** Time in milliseconds, and bytes of changes, after which a commit checks the files and the reserve again. */
+/** Time in milliseconds, and bytes of changes, after which a commit begins with a {@linkcode Check} again. */
 const CHECK_INTERVAL = { ms: 100, bytes: 256 * 1024 } as const;
 
 /** Number of retries of a removal on a full disk. Its checkpoint fails while a refused publisher runs another one. */
@@ -52,14 +67,8 @@ const DISK_FULL_WINDOW_MS = 5000;
 /** Maximum time for which emptying the WAL waits for the transactions of other connections, in milliseconds. */
 const CHECKPOINT_TIMEOUT_MS = 100;
 
-/** The error for an open database whose files were removed, replaced or overwritten. A commit would be lost. */
-export class ReplacedFilesError extends Error {
-  override name = "ReplacedFilesError";
-
-  constructor() {
-    super("its files were removed or replaced while they were open; start this program again");
-  }
-}
+const FAILED_SYNC_REASON =
+  "the disk has failed to sync, so the event may or may not be stored; check the disk and its space";
 
 /** The files of a connection that may write. */
 interface WriteAccess {
@@ -103,12 +112,12 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   readonly #appender: Appender;
   /** The files for writing, or the reason why this process may only read. */
   readonly #writeAccess: WriteAccess | Error;
-  readonly #file: FileInfo;
-  readonly #wal: FileInfo;
+  readonly #files: DatabaseFiles;
   readonly #resources: DisposableStack;
-  /** The changes that SQLite has rolled back after a failed sync. The next process may recover them from the WAL. */
-  readonly #unsyncedChanges = new WeakSet<Change<ChangeKind>>();
-  #stamps: StampChecker | undefined;
+  /** The events that a failed commit may have stored, with the error to report if no retry stores them. */
+  readonly #unknownOutcomes = new WeakMap<Change<ChangeKind>, unknown>();
+  /** Detects an overwritten file. It needs a descriptor, which the end of a Worker would close. */
+  readonly #stamps: StampChecker | undefined;
   /** The error that has shown the file to be damaged. */
   #damage: Error | undefined;
   #isWalOversized = false;
@@ -127,10 +136,9 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     this.path = path;
     // On an overlay file system, this gives the WAL its final inode.
     tryOrUndefined(() => openRegularFile(`${path}-wal`, { write: true }).close());
-    this.#file = system.lstatSync(path);
     // SQLite names no reason if it cannot open a file.
-    this.#wal = resources.use(openRegularFile(`${path}-wal`)).statSync();
-    if (isMainThread()) this.detectOverwrites();
+    this.#files = { file: system.lstatSync(path), wal: resources.use(openRegularFile(`${path}-wal`)).statSync() };
+    this.#stamps = isLastingThread() ? new StampChecker(path) : undefined;
     if (!(this.#stamps?.verify() ?? verifyIfUnused(path))) {
       throw new Error(
         "the file was replaced, but the log of the old one is left; " +
@@ -146,7 +154,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     this.sql = access instanceof Error ? this.readOnlySql : access.sql;
     this.sql.exec("PRAGMA cache_size = -8000; PRAGMA temp_store = MEMORY");
     this.commitSignal = new CommitSignal(path, access instanceof Error ? undefined : access.signalFiles);
-    if (!(access instanceof Error)) this.#joinWriters(access, recovers);
+    if (!(access instanceof Error)) this.#joinWriters(access, recovers, resources);
     const table = this.table = new DatabaseTable(this.sql);
     this.#appender = new Appender(table);
     // A program may exit without closing its bus.
@@ -154,7 +162,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     this.#resources = resources.move();
   }
 
-  #joinWriters(access: WriteAccess, recovers: boolean): void {
+  #joinWriters(access: WriteAccess, recovers: boolean, resources: DisposableStack): void {
     const { sql, lock } = access;
     if (!this.readOnlySql.usesWal) {
       // A copy by VACUUM INTO has another journal mode.
@@ -162,20 +170,13 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
       // Reading joins the new WAL. Otherwise `sql` would be its last connection, and remove it.
       checkSchema(this.readOnlySql);
     }
+    resources.use(registerFiles(this.path, this.#files));
     // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.
-    if (recovers && this.#wal.size > 0 && lock.tryLock("exclusive")) emptyWal(access, "publish");
+    if (recovers && this.#files.wal.size > 0 && lock.tryLock("exclusive")) emptyWal(access, "publish");
     if (!lock.tryLock("shared")) throw createSystemError("Busy");
   }
 
   // Checks.
-
-  /**
-   * Makes {@linkcode checkFiles} read the file, too. The thread must last as long as its process: the end of a Worker
-   * would close the file, and so release the locks of all threads.
-   */
-  detectOverwrites(): void {
-    this.#stamps ??= new StampChecker(this.path);
-  }
 
   /** Why this connection may not write; otherwise `undefined`. */
   get writeError(): Error | undefined {
@@ -204,11 +205,14 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
    */
   checkFiles(): { readonly walBytes: number } {
     if (this.#resources.disposed) throw new Error("the bus was closed");
-    const [file, wal] = [lstatIfExists(this.path), lstatIfExists(`${this.path}-wal`)];
-    const isInPlace = file?.size && isSameInode(file, this.#file) && wal && isSameInode(wal, this.#wal);
-    if (isInPlace && this.#stamps?.verify() !== false) return { walBytes: wal.size };
-    this.#lastCheck = undefined;
-    throw new ReplacedFilesError();
+    try {
+      const { wal } = checkFilesInPlace(this.path, this.#files);
+      if (this.#stamps?.verify() === false) throw new ReplacedFilesError(false);
+      return { walBytes: wal.size };
+    } catch (error) {
+      this.#lastCheck = undefined;
+      throw error;
+    }
   }
 
   /** Checks the files, and that no damage has stopped the writes. */
@@ -261,9 +265,11 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
       } catch (error) {
         this.#lastCheck = undefined;
         this.stopWritesIfCorrupt(error);
-        if (isFailedSync(error)) kinds.publish?.forEach((change) => this.#unsyncedChanges.add(change));
+        // SQLite rolls back after a failed sync, but the next process may recover the commit from the WAL.
+        const failure = isFailedSync(error) ? createUnknownOutcomeError(FAILED_SYNC_REASON, error) : error;
+        if (hasCode(failure, "unknown-outcome")) kinds.publish?.forEach((it) => this.#unknownOutcomes.set(it, failure));
         if (!isOutOfSpaceError(error) || retries === (kind === "remove" ? REMOVAL_RETRIES : 1)) {
-          if (changes.some((change) => this.#unsyncedChanges.has(change))) throw toUnknownOutcome(error);
+          for (const change of changes) if (this.#unknownOutcomes.has(change)) throw this.#unknownOutcomes.get(change);
           this.checkFiles();
           throw error;
         }
@@ -301,6 +307,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
       }
       return appended;
     }, sync);
+    confirmCommit(() => this.checkFiles());
     if (publish !== undefined) this.commitSignal.send();
     if (movesEnd) this.onCommit?.(appended);
     if (isCheckDue && sql.recycleWal(() => this.checkFiles())) {
@@ -344,19 +351,20 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   /** Closes the connection, after the events that wait. Other changes fail. The last one empties the WAL. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#lastAppend?.catch(() => {});
-    this.#release();
+    const stamps = this.#stamps;
+    if (this.#release() && stamps !== undefined) tryOrUndefined(() => runIfUnused(this.path, () => stamps.closeFile()));
   }
 
-  #release(): void {
-    if (this.#resources.disposed) return;
+  /** Returns whether this was the last connection that may write, and its files are sound. */
+  #release(): boolean {
+    if (this.#resources.disposed) return false;
     const access = this.#writeAccess;
     using _resources = this.#resources;
-    if (access instanceof Error || !tryOrUndefined(() => access.lock.tryLock("exclusive"))) return;
+    if (access instanceof Error || !tryOrUndefined(() => access.lock.tryLock("exclusive"))) return false;
     // After a failure, the WAL stays for the next process.
-    if (this.#damage === undefined) tryOrUndefined(() => this.checkFiles().walBytes > 0 && emptyWal(access, "publish"));
-    // Closing the file releases the locks of this process. Without them, `sql` would count as the last connection.
-    access.sql.close();
-    this.#stamps?.closeFile();
+    const files = this.#damage === undefined ? tryOrUndefined(() => this.checkFiles()) : undefined;
+    if (files?.walBytes) tryOrUndefined(() => emptyWal(access, "publish"));
+    return files !== undefined;
   }
 }
 
@@ -392,10 +400,4 @@ function emptyWal({ sql, reserve }: WriteAccess, kind: ChangeKind): "empty" | "b
     }
   }
   return "failed";
-}
-
-function toUnknownOutcome(cause: unknown): Error {
-  const message = "the disk has failed to sync, so the event may or may not be stored; check the disk and its space";
-  // The caller wraps it in a `BusError`, which names the database and keeps this code.
-  return Object.assign(new Error(message, { cause }), { code: "unknown-outcome" satisfies ErrorCode });
 }

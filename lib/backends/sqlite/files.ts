@@ -44,12 +44,15 @@ import {
 } from "../../platform/files/writer.ts";
 import { createSystemError, errorMessage, errorReason, isSystemError } from "../../platform/runtime/errors.ts";
 import { type FileInfo, hasPermission, system } from "../../platform/runtime/system.ts";
-import { CorruptDatabaseError, isCorrupt, isLocked, isOutOfSpaceError, Sqlite } from "../../platform/sqlite/sqlite.ts";
+import {
+  CorruptDatabaseError,
+  isCorrupt,
+  isIoError,
+  isLocked,
+  isOutOfSpaceError,
+  Sqlite,
+} from "../../platform/sqlite/sqlite.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
-
-/** The header string, and the offset of the application id. See https://sqlite.org/fileformat.html, section 1.3. */
-const MAGIC = "SQLite format 3\0";
-const APPLICATION_ID_OFFSET = 68;
 
 /** Maximum time for which a process that creates or checks a file gives it a second name, in milliseconds. */
 const TEMPORARY_LINK_MS = 3000;
@@ -76,8 +79,10 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
   checkMount(path);
   // SQLite would take an empty file for a new database, and delete its WAL.
   if (file.size === 0) throw new Error("the file is empty; restore it from a backup, or remove it to begin a new bus");
-  // Without this file no connection is open, so closing a descriptor of the database releases no lock.
-  if (lstatIfExists(`${path}-shm`) === undefined) checkHeader(path);
+  if (!hasSideFiles) {
+    checkApplication(path);
+    checkWriter(path, file);
+  }
   checkJournal(path, file);
   for (const suffix of ["-wal", "-shm"]) {
     createLockFile(path + suffix, copyPermissions(file));
@@ -175,20 +180,31 @@ function checkMount(path: string): void {
   );
 }
 
-/** Checks a database before it gets side files. Those of a user who may only read it would lock out its owner. */
-function checkHeader(path: string): void {
-  using file = openRegularFile(path);
-  const header = new Uint8Array(APPLICATION_ID_OFFSET + 4);
-  file.readSync(header);
-  if (!new TextDecoder().decode(header).startsWith(MAGIC)) throw new CorruptDatabaseError("file is not a database");
-  if (new DataView(header.buffer).getUint32(APPLICATION_ID_OFFSET) !== APPLICATION_ID) {
-    throw new Error(FOREIGN_DATABASE_MESSAGE);
-  }
+/** Refuses the file of another program before it gets side files. `checkSchema` refuses one that has a WAL anyway. */
+function checkApplication(path: string): void {
+  using resources = new DisposableStack();
+  const sql = resources.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
+  // In this mode, a connection that can only read fails at a database with a WAL, and creates no file.
+  sql.exec("PRAGMA busy_timeout = 0; PRAGMA locking_mode = EXCLUSIVE");
   try {
-    openRegularFile(path, { write: true }).close();
+    if (sql.readPragma("application_id") !== APPLICATION_ID) throw new Error(FOREIGN_DATABASE_MESSAGE);
+  } catch (error) {
+    if (!isIoError(error) && !isLocked(error)) throw error;
+  }
+}
+
+/** Checks that this user can create the side files. Those of a user who may only read would lock out the owner. */
+function checkWriter(path: string, database: FileInfo): void {
+  const probe = generateTemporaryPath(path);
+  try {
+    createFile(probe, "", copyPermissions(database)).close();
+    using file = openRegularFile(probe, { write: true });
+    if (!isOwnedByWriter(file.statSync(), database)) throw createSystemError("PermissionDenied", "permission denied");
   } catch (cause) {
     const reason = `the files beside it are missing, and only a writer can create them (${errorReason(cause)})`;
     throw new Error(`${reason}; let its owner run ollie stat on it, or use a copy`, { cause });
+  } finally {
+    removeQuietly(probe);
   }
 }
 
@@ -196,12 +212,15 @@ function checkHeader(path: string): void {
 function checkSideFile(path: string, database: FileInfo, kind: "isFile" | "isDirectory"): void {
   const info = system.lstatSync(path);
   if (!info[kind]) throw new Error(`a link or another kind of file is in the place of ${path}; remove it`);
-  const databaseMode = database.mode ?? 0;
-  const isOwnedByWriter = info.uid === database.uid || info.uid === 0 || (databaseMode & OTHERS_WRITE) !== 0 ||
-    ((databaseMode & GROUP_WRITE) !== 0 && info.gid === database.gid);
-  if (!isOwnedByWriter) {
+  if (!isOwnedByWriter(info, database)) {
     throw new Error(`the user ${info.uid}, who may not write the database, owns ${path}; change its owner`);
   }
+}
+
+function isOwnedByWriter({ uid, gid }: FileInfo, database: FileInfo): boolean {
+  const mode = database.mode ?? 0;
+  return uid === database.uid || uid === 0 || (mode & OTHERS_WRITE) !== 0 ||
+    ((mode & GROUP_WRITE) !== 0 && gid === database.gid);
 }
 
 /** Checks that a database has the tables of this version of Ollie. It may have others, such as a user's own views. */

@@ -23,6 +23,7 @@ import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { toError, warn } from "../../platform/runtime/errors.ts";
 import { system } from "../../platform/runtime/system.ts";
+import { ReplacedFilesError } from "../../platform/sqlite/durable_sqlite.ts";
 import { catchRefusal, CHANGE_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import { systemClock, type Timer } from "../../platform/time/clock.ts";
@@ -35,7 +36,7 @@ import type { GroupCursor, GroupHost } from "../store/work/group_host.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { TableHost } from "../store/work/table_host.ts";
 import { Workers } from "../store/work/workers.ts";
-import { DatabaseConnection, ReplacedFilesError } from "./connection.ts";
+import { DatabaseConnection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
 import { createRetentionTarget } from "./prune.ts";
 import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
@@ -220,7 +221,6 @@ export class SqliteBus extends AbstractBus {
    */
   async serve(onFailure?: (error: BusError) => void): Promise<void> {
     const connection = await this.#connect();
-    connection.detectOverwrites();
     // On a full disk, the server must still start and prune.
     if (connection.writeError === undefined) await this.#store([]).catch(warn);
     this.#checkTimer ??= setInterval(() => {

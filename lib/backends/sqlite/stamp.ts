@@ -15,8 +15,7 @@ import { openRegularFile } from "../../platform/files/regular_file.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { type OpenFile, system } from "../../platform/runtime/system.ts";
 import { FRAME_HEADER, readAt, readUint32, WAL_HEADER } from "../../platform/sqlite/durable_sqlite.ts";
-import { FileLock } from "../../platform/sqlite/file_lock.ts";
-import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { runIfUnused, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { PAGE_BYTES } from "./schema.ts";
 
 /** The page of the first table. Its only row is at the end of the page. */
@@ -60,19 +59,23 @@ export function writeStamp(sql: Sqlite, inodes: Inodes): void {
   sql.run("INSERT OR REPLACE INTO stamp VALUES (1, ?)", JSON.stringify(stamp));
 }
 
-/** The open database files. To close one releases the locks of all connections that this process has to it. */
+/**
+ * The descriptors of database files. Each stays open, for the next connection, until {@linkcode runIfUnused} shows that
+ * closing it releases no lock.
+ */
 const descriptors = new Map<string, OpenFile>();
 
 /** Whether a file belongs to its WAL. It leaves no descriptor open, so it checks only a database that is not in use. */
 export function verifyIfUnused(path: string): boolean {
-  using lock = tryOrUndefined(() => new FileLock(`${path}-run/lock`));
-  if (tryOrUndefined(() => lock?.tryLock("exclusive")) === false) return true;
-  const checker = new StampChecker(path);
-  try {
-    return checker.verify();
-  } finally {
-    checker.closeFile();
-  }
+  if (system.lstatSync(`${path}-wal`).size === 0) return true;
+  return runIfUnused(path, () => {
+    const checker = new StampChecker(path);
+    try {
+      return checker.verify();
+    } finally {
+      checker.closeFile();
+    }
+  }) ?? true;
 }
 
 /** Compares one file with its WAL, for as long as a connection is open. */
@@ -152,7 +155,7 @@ export class StampChecker {
     };
   }
 
-  /** Closes the file. Call it only while no connection to the database is open. */
+  /** Closes the file. Call it only in {@linkcode runIfUnused}. */
   closeFile(): void {
     descriptors.get(this.#descriptorKey)?.close();
     descriptors.delete(this.#descriptorKey);

@@ -15,6 +15,7 @@ import { sleep } from "../../platform/async/timers.ts";
 import { type Caller, caller } from "../../platform/files/trust.ts";
 import { cacheProxyVariables, type ProxyVariables } from "../../platform/network/proxy.ts";
 import { delegateSocketCalls } from "../../platform/network/socket_calls.ts";
+import { declareLastingThread } from "../../platform/runtime/system.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import { type LogFormat, setLogFormat } from "../output/log.ts";
 
@@ -83,6 +84,7 @@ export interface Supervisor<Ready> {
 export function serveSandboxed<Settings, Ready = void>(
   serve: (settings: Settings, supervisor: Supervisor<Ready>) => Promise<void>,
 ): void {
+  declareLastingThread();
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
     const [port] = event.ports;

@@ -95,8 +95,16 @@ export function loadNodeFs(): typeof NodeFs {
   return nodeFs ??= globalThis.process.getBuiltinModule("node:fs");
 }
 
-/** Whether this thread lasts as long as its process, unlike a Worker. */
-export function isMainThread(): boolean {
+let isLastingWorker = false;
+
+/** Declares that this Worker ends only with its process. */
+export function declareLastingThread(): void {
+  isLastingWorker = true;
+}
+
+/** Whether this thread lasts as long as its process. The end of any other closes the files that it has opened. */
+export function isLastingThread(): boolean {
+  if (isLastingWorker) return true;
   if (isDeno) return !("postMessage" in globalThis);
   return globalThis.process.getBuiltinModule("node:worker_threads").isMainThread;
 }

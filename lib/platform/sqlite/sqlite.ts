@@ -1,9 +1,11 @@
 /**
  * A connection to a SQLite database, and the kinds of its errors.
  *
- * No code may close a descriptor of an open database or of its shared memory, except through SQLite. That would release
- * all locks that this process has on the file.
+ * No code may close a descriptor of a database or of its shared memory, except through SQLite or in
+ * {@linkcode runIfUnused}. That would release the locks that any thread of this process has on the file. The next program
+ * to close the database would then take itself for the last one, and remove a write-ahead log (WAL) that is in use.
  *
+ * @see https://sqlite.org/howtocorrupt.html#posix_close_bug
  * @module
  */
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
@@ -271,4 +273,32 @@ export class Sqlite {
     if (statement === undefined) this.#statements.set(sql, statement = this.#connection.prepare(sql));
     return statement;
   }
+}
+
+/**
+ * Calls a function while no connection of any thread or process has a database in WAL mode open, and none of this
+ * process can open it. The function may therefore close a descriptor of the file. No file changes but the shared memory.
+ *
+ * @returns `undefined` if the database is in use, or this process may not write it
+ */
+export function runIfUnused<Result>(path: string, action: () => Result): Result | undefined {
+  using connections = new DisposableStack();
+  // The last connection to close would apply the WAL and remove it, unless it can only read.
+  const last = connections.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
+  const owner = tryOrUndefined(() => connections.adopt(new Sqlite(path), (sql) => sql.close()));
+  connections.defer(() => {
+    // The end of the transaction takes the shared lock anew, after the function has released it.
+    owner?.tryExec("PRAGMA locking_mode = NORMAL; ROLLBACK");
+    last.tryExec(`PRAGMA busy_timeout = ${LOCK_TIMEOUT_MS}; PRAGMA schema_version`);
+  });
+  if (owner === undefined) return undefined;
+  try {
+    const version = owner.readPragma("user_version");
+    // A write takes the exclusive lock. Unlike BEGIN EXCLUSIVE, it fails on a connection that can only read.
+    owner.exec(`PRAGMA locking_mode = EXCLUSIVE; BEGIN; PRAGMA user_version = ${version}`);
+  } catch (error) {
+    if (isCorrupt(error)) throw error;
+    return undefined;
+  }
+  return action();
 }

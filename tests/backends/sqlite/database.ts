@@ -46,8 +46,3 @@ export async function readTexts(bus: Bus, options: SubscribeOptions = {}): Promi
 export async function publishMany(bus: Bus, count: number, bytes: number): Promise<void> {
   await Promise.all(Array.from({ length: count }, () => bus.publish("many", "x".repeat(bytes))));
 }
-
-/** Waits for the time within which a bus may overlook that its files were replaced. No event marks its end. */
-export function waitForFileCheck(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, 105));
-}

@@ -5,7 +5,7 @@ import { prune, type SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { until } from "../../support/deadline.ts";
 import { take, takeJob, takeTexts } from "../../support/reading.ts";
-import { readTexts, runSql, testOnDatabase as test, waitForFileCheck } from "./database.ts";
+import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
 
 const OLD = "2020-05-08T12:34:56.123456789Z";
 
@@ -88,15 +88,6 @@ test("a cursor that is ahead of a restored backup gets a gap, and skips no new e
   await bus.publish("a", "2");
   assert.deepEqual(await readTexts(bus, { cursor }), ["GAP", "1", "2"]);
 });
-
-for (const ending of ["", "-wal"]) {
-  test(`a bus acknowledges nothing from 100 ms after FILE${ending} is removed`, async (bus, path) => {
-    await bus.publish("a", "1");
-    Deno.removeSync(path + ending);
-    await waitForFileCheck();
-    await assert.rejects(bus.publish("a", "2"), /its files were removed or replaced/);
-  });
-}
 
 /** Ways to spoil a closed database, by the error that follows. */
 const SPOILED: readonly (readonly [what: string, error: RegExp, spoil: (path: string) => void])[] = [

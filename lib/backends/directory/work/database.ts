@@ -5,15 +5,35 @@
  * @module
  */
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
+import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { describeNetworkFileSystem, isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
-import { findExistingPath, ignoreNotFound } from "../../../platform/files/paths.ts";
+import { findExistingPath } from "../../../platform/files/paths.ts";
 import { isSameInode, openRegularFile } from "../../../platform/files/regular_file.ts";
-import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../platform/files/writer.ts";
-import { errorReason, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import {
+  createFile,
+  createLockFile,
+  generateTemporaryPath,
+  inheritPermissions,
+  syncParent,
+} from "../../../platform/files/writer.ts";
+import {
+  errorMessage,
+  errorReason,
+  hasCode,
+  isOutOfDescriptors,
+  tryOrUndefined,
+} from "../../../platform/runtime/errors.ts";
 import type { FileInfo, OpenFile } from "../../../platform/runtime/system.ts";
-import { DurableSqlite, resizeReserve } from "../../../platform/sqlite/durable_sqlite.ts";
+import {
+  checkFilesInPlace,
+  confirmCommit,
+  DurableSqlite,
+  registerFiles,
+  ReplacedFilesError,
+  resizeReserve,
+} from "../../../platform/sqlite/durable_sqlite.ts";
 import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
 import {
   CorruptDatabaseError,
@@ -26,7 +46,13 @@ import {
 import { LEDGER_SCHEMA } from "../../store/ledger.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
 import { JOB_SCHEMA } from "../../store/work/job_store.ts";
-import { checkConnection, checkDatabaseFiles, claimDatabase, resolveDatabasePath } from "../database_file.ts";
+import {
+  checkConnection,
+  checkDatabaseFiles,
+  claimDatabase,
+  MAX_DATABASE_PATH_BYTES,
+  resolveDatabasePath,
+} from "../database_file.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 
 const DATABASE_FILE = "groups.db";
@@ -133,11 +159,15 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   readonly sql: DurableSqlite;
   readonly #path: string;
   readonly #file: FileInfo;
+  /** The WAL, once the tables exist. */
+  #wal: FileInfo | undefined;
+  #registration: Disposable | undefined;
   readonly #reserve: DiskReserve;
   readonly #queue = new CommitQueue<"publish" | "work">(async (changes) => {
     const sync = changes.some(({ sync }) => sync);
     const commit = () => this.sql.commit(() => changes.forEach(({ apply }) => apply()), sync);
     await this.#retry(commit, changes.every(({ kind }) => kind === "work"));
+    confirmCommit(() => this.#checkFiles());
     this.sql.recycleWal();
     this.#reserve.fill();
   });
@@ -169,9 +199,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     const path = resolveDatabasePath(`${busPath}/work`, DATABASE_FILE);
     if (create && checkDatabaseFiles(path)[0] === undefined) {
       using _lock = await openLockFile(`${busPath}/work/lock`, LOCK_WARNING_DELAY_MS);
-      // A user who can read the database can lock it, and can read the output of jobs.
-      const permissions = inheritPermissions(workDirectory, "writers' file");
-      if (checkDatabaseFiles(path)[0] === undefined) writeFileAtomically(path, "", permissions, "replace").close();
+      if (checkDatabaseFiles(path)[0] === undefined) createEmptyDatabase(path, workDirectory);
     }
     const file = checkDatabaseFiles(path)[0] ?? Deno.lstatSync(path);
     if (!claimDatabase(path)) {
@@ -203,12 +231,23 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     if (sql.readSchema() !== SCHEMA.toSorted().join()) {
       throw new CorruptDatabaseError("the database in work/ has other tables than Ollie writes");
     }
+    this.#wal = Deno.lstatSync(`${this.#path}-wal`);
+    this.#registration = registerFiles(this.#path, { file: this.#file, wal: this.#wal });
   }
 
-  /** Whether the database's file has been removed or replaced. */
+  #checkFiles(): void {
+    if (this.#wal !== undefined) checkFilesInPlace(this.#path, { file: this.#file, wal: this.#wal });
+  }
+
+  /** Whether the database's file or its WAL has been removed or replaced. */
   get isRemoved(): boolean {
-    const file = ignoreNotFound(() => Deno.lstatSync(this.#path));
-    return file === undefined || !isSameInode(file, this.#file);
+    try {
+      this.#checkFiles();
+      return false;
+    } catch (error) {
+      if (error instanceof ReplacedFilesError) return true;
+      throw error;
+    }
   }
 
   get isLowOnSpace(): boolean {
@@ -244,10 +283,12 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   [Symbol.dispose](): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#registration?.[Symbol.dispose]();
     let readOnlyConnection: Sqlite | undefined;
     try {
       // The last connection removes these files, unless it can only read.
-      if (!this.isRemoved) (readOnlyConnection = new Sqlite(this.#path, { readOnly: true })).readSchema();
+      const isInPlace = isSameInode(Deno.lstatSync(this.#path), this.#file);
+      if (isInPlace) (readOnlyConnection = new Sqlite(this.#path, { readOnly: true })).readSchema();
     } catch {
       // The next process creates them again.
     }
@@ -303,14 +344,25 @@ class DiskReserve {
   }
 }
 
-/** Finds out why SQLite cannot open a file, since it names no reason. */
+/** Creates the file, and closes it before it has its name. Another thread may lock it from then on. */
+function createEmptyDatabase(path: string, workDirectory: FileInfo): void {
+  const temporary = generateTemporaryPath(path);
+  // A user who can read the database can lock it, and can read the output of jobs.
+  createFile(temporary, "", inheritPermissions(workDirectory, "writers' file")).close();
+  Deno.renameSync(temporary, path);
+  syncParent(path);
+}
+
+/** Finds out why SQLite cannot open a file, since it names no reason. To open and close the file could release locks. */
 function explainOpenError(error: unknown, busPath: string, path: string, { uid }: FileInfo): unknown {
+  if (!hasCode(error, "ERR_SQLITE_ERROR") || measureUtf8(path) > MAX_DATABASE_PATH_BYTES) return error;
   try {
-    openRegularFile(path).close();
-    return error;
+    // This fails if the process has too many open files.
+    Deno.openSync(`${busPath}/events`).close();
   } catch (cause) {
-    if (!(cause instanceof Deno.errors.PermissionDenied)) return cause;
-    const remedy = `run this as that user, or see ollie doctor ${busPath}`;
-    return new Error(`the database in work/ belongs to the user ${uid}; ${remedy}`, { cause });
+    if (isOutOfDescriptors(cause)) return cause;
   }
+  const remedy = `run this as that user, or see ollie doctor ${busPath}`;
+  const cause = new Deno.errors.PermissionDenied(errorMessage(error));
+  return new Error(`the database in work/ belongs to the user ${uid}; ${remedy}`, { cause });
 }

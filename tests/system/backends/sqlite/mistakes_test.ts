@@ -3,13 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import { SqliteBus } from "../../../../lib/backends/sqlite/mod.ts";
-import {
-  publishMany,
-  readTexts,
-  temporaryDatabase,
-  testOnDatabase,
-  waitForFileCheck,
-} from "../../../backends/sqlite/database.ts";
+import { publishMany, readTexts, temporaryDatabase, testOnDatabase } from "../../../backends/sqlite/database.ts";
 import { within } from "../../../support/deadline.ts";
 import { ollie, shell, startListening, succeed } from "../../../support/ollie.ts";
 
@@ -84,12 +78,58 @@ for (const [method, backUp] of Object.entries(BACKUPS)) {
     await using bus = new SqliteBus(path);
     await bus.publish("a", "newest");
     await runScript(directory, "cp backup.db bus.db");
-    await waitForFileCheck();
     await assert.rejects(bus.publish("a", "refused"), /removed or replaced/);
     await bus.close();
     await runScript(directory, "cmp backup.db bus.db");
   });
 }
+
+/** Publishes twice from each of some threads, which open the database at once. Returns their errors. */
+async function publishInThreads(path: string, count: number, whileOpen = async () => {}): Promise<string[]> {
+  const source = `import { parentPort } from "node:worker_threads";
+    import { SqliteBus } from "${import.meta.resolve("../../../../lib/backends/sqlite/mod.ts")}";
+    const bus = new SqliteBus("${path}");
+    parentPort.on("message", async (action) => {
+      const done = action === "publish" ? bus.publish("a", "") : bus.close();
+      parentPort.postMessage(await done.then(() => "", (error) => error.message));
+    });
+    parentPort.postMessage("");`;
+  const url = new URL(`data:text/javascript,${encodeURIComponent(source)}`);
+  const threads = Array.from({ length: count }, () => new Worker(url));
+  const receiveAll = async (): Promise<string[]> =>
+    (await Promise.all(threads.map((it) => once(it, "message")))).flat();
+  const perform = (action: "publish" | "close") => {
+    for (const thread of threads) thread.postMessage(action);
+    return receiveAll();
+  };
+  await receiveAll();
+  const errors = await perform("publish");
+  await whileOpen();
+  errors.push(...await perform("publish"), ...await perform("close"));
+  await Promise.all(threads.map((thread) => thread.terminate()));
+  return errors.filter(Boolean);
+}
+
+Deno.test("threads that open a database at once keep its locks", async () => {
+  using database = temporaryDatabase();
+  const query = async () => void await runScript(database.directory, "sqlite3 bus.db 'select * from events'");
+  // The rounds begin without a file, without side files, and with a log that a killed hub has left.
+  for (const prepare of [async () => {}, query, () => publishAndKillHub(database.address, "")]) {
+    await prepare();
+    assert.deepEqual(await publishInThreads(database.path, 4, query), []);
+  }
+  assert.equal(await succeed("events", database.address), "\n".repeat(25));
+});
+
+Deno.test("a thread refuses a backup beside the log of a killed hub", async () => {
+  using database = temporaryDatabase();
+  const { directory, address, path } = database;
+  await runScript(directory, `ollie pub -d old ${address} a; ${BACKUPS["vacuum into"]}`);
+  await publishAndKillHub(address, "newest");
+  const before = await runScript(directory, "cp backup.db bus.db; cksum bus.db bus.db-wal");
+  assert.match((await publishInThreads(path, 1))[0], /the file was replaced/);
+  assert.equal(await runScript(directory, "cksum bus.db bus.db-wal"), before);
+});
 
 Deno.test("a log that was moved away still has its events beside a copy of its file", async () => {
   using database = temporaryDatabase();

@@ -1,0 +1,101 @@
+/** No commit is acknowledged once its write-ahead log has lost its name, and Ollie gives no program a reason to remove it. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { Worker } from "node:worker_threads";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { takeJob } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
+
+/** Whether this process has a lock on a file. Without one, the next `sqlite3` to exit removes the log. */
+function isLockedByThisProcess(path: string): boolean {
+  const { ino } = Deno.statSync(path);
+  return new RegExp(`POSIX .* ${Deno.pid} \\w+:\\w+:${ino} `).test(Deno.readTextFileSync("/proc/locks"));
+}
+
+/** Publishes an event from a new thread, which then ends. */
+async function publishInThread(path: string): Promise<void> {
+  const source = `import { SqliteBus } from "${import.meta.resolve("../../../lib/backends/sqlite/mod.ts")}";
+    const bus = new SqliteBus("${path}"); await bus.publish("a", "thread"); await bus.close();`;
+  await once(new Worker(new URL(`data:text/javascript,${encodeURIComponent(source)}`)), "exit");
+}
+
+test("a bus acknowledges no event after its file is removed", async (bus, path) => {
+  await bus.publish("a", "1");
+  Deno.removeSync(path);
+  await assert.rejects(bus.publish("a", "2"), /its files were removed or replaced/);
+});
+
+test("a bus acknowledges no event after its log is removed, and names the likely cause", async (bus, path) => {
+  await bus.publish("a", "1");
+  Deno.removeSync(`${path}-wal`);
+  await assert.rejects(bus.publish("a", "2"), /log was removed.*better-sqlite3.*node:sqlite/);
+});
+
+test("a bus acknowledges no job after its log is removed", async (bus, path) => {
+  await bus.publish("a", "1");
+  const job = await takeJob(bus.work("g", "a", { from: "start" }));
+  Deno.removeSync(`${path}-wal`);
+  await assert.rejects(job.ack(), /log was removed/);
+  await assert.rejects(bus.close(), /log was removed/);
+});
+
+test("a second bus refuses the database while the first one has a lost log open", async (bus, path) => {
+  await bus.publish("a", "1");
+  runSql(path, "PRAGMA wal_checkpoint(TRUNCATE)").close();
+  for (const suffix of ["-wal", "-shm"]) Deno.removeSync(path + suffix);
+  await using second = new SqliteBus(path);
+  await assert.rejects(second.publish("a", "2"), /log was removed/);
+  await bus.close();
+  await second.publish("a", "3");
+  assert.deepEqual(await readTexts(second), ["1", "3"]);
+});
+
+Deno.test("a directory keeps each delayed event that it acknowledges after the log of work/ is removed", async () => {
+  using directory = temporaryDirectory();
+  const [path, due] = [`${directory.path}/work/groups.db`, "2999-01-01T00:00:00Z"];
+  await using bus = new DirectoryBus(directory.path);
+  const first = await bus.publish("a", "1", { due });
+  runSql(path, "PRAGMA wal_checkpoint(TRUNCATE)").close();
+  for (const suffix of ["-wal", "-shm"]) Deno.removeSync(path + suffix);
+  const second = await bus.publish("a", "2", { due });
+  await bus.close();
+  assert.deepEqual(new Set((await bus.later.list()).map(({ id }) => id)), new Set([first.id, second.id]));
+});
+
+test("a bus that closes leaves the lock of the program's own connection", async (bus, path) => {
+  await bus.publish("a", "1");
+  using _own = runSql(path, "SELECT * FROM events");
+  await bus.close();
+  assert(isLockedByThisProcess(path));
+});
+
+test("a bus in a thread leaves the lock of the program's own connection", async (bus, path) => {
+  await bus.publish("a", "1");
+  await bus.close();
+  using _own = runSql(path, "CREATE VIEW own AS SELECT * FROM events");
+  await publishInThread(path);
+  assert(isLockedByThisProcess(path));
+  assert.deepEqual(await readTexts(bus), ["1", "thread"]);
+});
+
+test("a bus that refuses the database of the program leaves its lock", async (bus, path) => {
+  using _own = runSql(path, "CREATE TABLE own (id); BEGIN; SELECT * FROM own");
+  await assert.rejects(bus.publish("a", "1"), /another program/);
+  assert(isLockedByThisProcess(path));
+});
+
+test("the last bus to close leaves no descriptor open, and the side files in place", async (bus, path) => {
+  await bus.publish("a", "1");
+  await bus.close();
+  const files = Array.from(Deno.readDirSync("/proc/self/fd"), ({ name }) => {
+    try {
+      return Deno.readLinkSync(`/proc/self/fd/${name}`);
+    } catch {
+      return "";
+    }
+  });
+  assert.deepEqual(files.filter((file) => file.startsWith(path)), []);
+  assert.deepEqual(["-wal", "-shm"].map((suffix) => Deno.statSync(path + suffix).isFile), [true, true]);
+});
