@@ -2,8 +2,9 @@
  * The events of a bus as rows in SQLite. The table gives each event a sequence number, and serves queries. It is the
  * index of a directory, and the whole store of a database.
  *
- * - A removed event stays as a tombstone until a later one of its topic is removed. A subscription meets it in its
- *   place, and reports a gap. Each removal takes a number, too, which shows whether it came before a subscription.
+ * - A removed event stays as a tombstone until a later one of its topic is removed. So a tombstone also stands for the
+ *   earlier events of its topic, by arrival and by date, and a read must look for tombstones beyond its end. Each
+ *   removal takes a number, too, which shows whether it came before a subscription.
  * - An expired event leaves no tombstone, since no subscriber can miss it. It still counts as the newest of its topic,
  *   and so stays stored while it hides another event. A directory's index can therefore be rebuilt from the files.
  * - Each process that writes begins an epoch. After a restored backup or a power cut, sequence numbers are reused, but
@@ -32,7 +33,8 @@ const IS_SAMPLE = "NOT late AND seq % 31 = 0";
 /**
  * The tables. Each store adds the index `by_key`. An ordinary event writes only that and `log`, at their ends.
  *
- * - `state.last` is the last number that was assigned without a row. `summaries.ts` explains `summarized` and `late`.
+ * - `state.last` is the last number that a removal has taken, or that has no row. `summaries.ts` explains `summarized`
+ *   and `late`.
  * - `log.bytes` is the length of the payload, and `log.size` the result of {@linkcode measureStoredEvent}.
  * - `log.removed` is 0 for a stored event. The topic 0 stands for all topics.
  * - `topics.skewed` is the last number that was assigned while the topic had an event dated in the future, which then
@@ -240,6 +242,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   #writeCache: WriteCache | undefined;
   #hasEpoch = false;
   #lastSeq = 0;
+  /** The number of the last tombstone, as it was after a removal. To find it reads each tombstone. */
+  #lastTombstone = { removalSeq: 0, seq: 0 };
 
   constructor(database: Database, ids: IdFormat) {
     this.database = database;
@@ -302,11 +306,13 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const last = change(before);
     if (last === before) return;
     if (!this.#hasEpoch) this.database.run("INSERT OR IGNORE INTO epochs VALUES (?, ?)", before + 1, this.#epoch);
-    if (last > this.readEnd().upTo) {
-      this.database.run("INSERT INTO state VALUES (1, ?1, 0) ON CONFLICT DO UPDATE SET last = ?1", last);
-      this.#getWriteCache().end = undefined;
-    }
+    if (last > this.readEnd().upTo) this.#recordLastSeq(last);
     this.#summaries.extend(before, last);
+  }
+
+  #recordLastSeq(seq: number): void {
+    this.database.run("INSERT INTO state VALUES (1, ?1, 0) ON CONFLICT DO UPDATE SET last = ?1", seq);
+    this.#getWriteCache().end = undefined;
   }
 
   /** Adds events with new numbers, in their order. */
@@ -355,22 +361,27 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const stored = new Set<number>(JSON.parse(json));
     const rows = candidates.filter(({ seq }) => stored.delete(seq)).sort((a, b) => a.seq - b.seq);
     this.#summaries.remove(rows);
-    const lastSeqs = new Map<number, number>();
-    for (const { seq, topicId, expires } of rows) if (!hasPassed(expires)) lastSeqs.set(topicId, seq);
-    const last = formatList(lastSeqs.values());
+    // A read by arrival and a read by date must each find a tombstone after the events that it has missed.
+    const lastByTopic = new Map<number, { readonly seq: number; readonly byDate: Row }>();
+    for (const row of rows.filter(({ expires }) => !hasPassed(expires))) {
+      const { byDate = row } = lastByTopic.get(row.topicId) ?? {};
+      lastByTopic.set(row.topicId, { seq: row.seq, byDate: isKeyAfter(byDate.key, row.key) ? byDate : row });
+    }
+    const pairs = Array.from(lastByTopic.values(), ({ seq, byDate }) => [seq, byDate.seq]);
+    const tombstones = new Set(pairs.flat());
     this.database.run(
       `DELETE FROM log WHERE seq IN (SELECT value FROM json_each(?) UNION ALL
-         SELECT older.seq FROM json_each(?) CROSS JOIN log AS own ON own.seq = value
-         CROSS JOIN log AS older INDEXED BY tombstones ON older.topic = own.topic AND older.seq < own.seq
-         WHERE older.removed > 0)`,
-      formatList(rows.filter(({ seq, topicId }) => seq !== lastSeqs.get(topicId)).map(({ seq }) => seq)),
-      last,
+         SELECT older.seq FROM json_each(?) CROSS JOIN log AS own ON own.seq = value ->> 1
+         CROSS JOIN log AS older INDEXED BY tombstones ON older.topic = own.topic
+         WHERE older.removed > 0 AND older.seq < value ->> 0 AND older.key <= own.key)`,
+      formatList(rows.filter(({ seq }) => !tombstones.has(seq)).map(({ seq }) => seq)),
+      JSON.stringify(pairs),
     );
     this.database.run(
       `UPDATE OR FAIL log SET removed = ?, priority = 0, expires = NULL, producer = NULL, metadata = NULL, payload = NULL
        WHERE seq IN (SELECT value FROM json_each(?))`,
       removalSeq,
-      last,
+      formatList(tombstones),
     );
     return rows.map(({ size }) => size);
   }
@@ -383,7 +394,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   protected addTombstone(seq: number, key: string, topic: string | undefined): void {
     const [id] = topic === undefined ? [0] : this.#internTopics([{ topic }]);
     this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0", id);
-    this.#getWriteCache().end = undefined;
+    this.#recordLastSeq(seq);
     // Any row may count as late.
     const insert = "INSERT INTO log (seq, key, topic, bytes, size, removed, late) VALUES (?1, ?2, ?3, 0, 0, ?1, true)";
     this.database.run(insert, seq, key, id);
@@ -400,7 +411,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     this.database.run(`DELETE FROM topics WHERE id IN (${unused})`, formatList(ids), upTo);
     this.database.run(`UPDATE log SET topic = 0 WHERE removed > 0 AND topic IN (${unused})`, formatList(ids), upTo);
     const merged = "FROM log INDEXED BY tombstones WHERE topic = 0 AND removed > 0";
-    this.database.run(`DELETE ${merged} AND seq < (SELECT max(seq) ${merged})`);
+    this.database.run(`UPDATE log SET removed = (SELECT max(removed) ${merged}) WHERE seq IN (SELECT seq ${merged})`);
+    this.database.run(`DELETE ${merged} AND seq < (SELECT max(seq) ${merged}) AND key < (SELECT max(key) ${merged})`);
     this.#writeCache = undefined;
   }
 
@@ -569,7 +581,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       : "SELECT json_group_array(DISTINCT topic) AS ids FROM log INDEXED BY retained WHERE retained AND removed = 0";
     const topics = this.#findTopics(filters, scope === "all" ? MAX_SEQ - 1 : undefined) ??
       new Set<number>(JSON.parse(this.database.get<{ ids: string }>(listAll)?.ids ?? "[]"));
-    if (scope === "all") return yield* this.#findNewest(topics, { upTo });
+    if (scope === "all") return yield* this.findNewest(topics, { upTo });
     const rows: Row[] = [];
     for (const topic of topics) {
       const row = this.#findNewestRetained(topic, upTo);
@@ -579,7 +591,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return rows;
   }
 
-  *#findNewest(topics: ReadonlySet<number>, query: EndQuery): Generator<undefined, Row[]> {
+  /** Returns the newest stored event of each of some topics, even if expired. */
+  *findNewest(topics: ReadonlySet<number>, query: EndQuery): Generator<undefined, Row[]> {
     const newest = yield* this.#findEnds(topics, "beforeKey", MAX_KEY, query);
     if (!this.#hasLateEvents) return [...newest.values()];
     const rows: Row[] = [];
@@ -638,13 +651,22 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return ends;
   }
 
-  /** Returns the events, among some expired ones, whose removal would bring back an event that they have replaced. */
-  *findHiding(expired: readonly Row[]): Generator<undefined, Row[]> {
-    const topics = new Set(expired.map(({ topicId }) => topicId));
-    const unexpired = yield* this.#findEnds(topics, "beforeKey", MAX_KEY, { upTo: MAX_SEQ, expiredBy: Date.now() });
-    const newest = yield* this.#findNewest(new Set(unexpired.keys()), { upTo: MAX_SEQ });
-    const seqs = new Set(newest.map(({ seq }) => seq));
-    return expired.filter((row) => seqs.has(row.seq) || this.isEffectiveRetained(row));
+  /** Returns the events, among some, that are the newest of their topics, and hide another one that has not expired. */
+  *findHiding(rows: readonly Row[]): Generator<undefined, Row[]> {
+    const query = { upTo: MAX_SEQ, expiredBy: Date.now() };
+    const last = yield* this.#findEnds(new Set(rows.map(({ topicId }) => topicId)), "beforeKey", MAX_KEY, query);
+    const first = yield* this.#findEnds(new Set(last.keys()), "afterKey", "", query);
+    const newest = yield* this.findNewest(new Set(last.keys()), { upTo: MAX_SEQ });
+    const hiding = newest.filter(({ topicId, seq }) => [first, last].some((ends) => ends.get(topicId)?.seq !== seq));
+    const seqs = new Set(hiding.map(({ seq }) => seq));
+    return rows.filter(({ seq }) => seqs.has(seq));
+  }
+
+  /** Returns the newest event of each topic in which it may not be the last by date. */
+  *findNewestOfSkewedTopics(): Generator<undefined, Row[]> {
+    if (!this.#hasLateEvents) return [];
+    const topics = this.database.allArrays<[number]>("SELECT id FROM topics WHERE skewed NOT NULL").flat();
+    return yield* this.findNewest(new Set(topics), { upTo: MAX_SEQ });
   }
 
   /** Counts the stored events by topic, without the expired ones. */
@@ -657,7 +679,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
         counts.set(id, { events: all.events - events, bytes: all.bytes - bytes });
       }
       const firstRows = runToEnd(this.#findEnds(ids, "afterKey", "", query));
-      const topics = runToEnd(this.#findNewest(ids, query)).map(({ topicId, topic = "", id }): TopicCount => {
+      const topics = runToEnd(this.findNewest(ids, query)).map(({ topicId, topic = "", id }): TopicCount => {
         const { events = 0, bytes = 0 } = counts.get(topicId) ?? {};
         const first = this.ids.parseTime(firstRows.get(topicId)?.id ?? id);
         return { topic, events, bytes, first, last: this.ids.parseTime(id) };
@@ -731,10 +753,25 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.database.get(sql, row.topicId, row.seq, Date.now()) !== undefined;
   }
 
-  /** Returns the tombstones of the events that were stored at a number, and have been removed since. */
+  /** Returns the tombstones that removals after a number have left, in their order. */
   findRemovedSince(seq: number): Row[] {
-    const sql = `SELECT ${COLUMNS} FROM log INDEXED BY tombstones WHERE removed > 0 AND removed > ? AND +seq <= ?`;
-    return this.#readRows(sql, seq, seq);
+    if (this.#readLastRemovalSeq() <= seq) return [];
+    const sql = `SELECT ${COLUMNS} FROM log INDEXED BY tombstones WHERE removed > 0 AND removed > ? + 0 ORDER BY +seq`;
+    return this.#readRows(sql, seq);
+  }
+
+  /** Returns the number of the last tombstone; 0 if there is none. */
+  findLastTombstoneSeq(): number {
+    const removalSeq = this.#readLastRemovalSeq();
+    if (removalSeq !== this.#lastTombstone.removalSeq) {
+      const sql = "SELECT max(+seq) AS number FROM log INDEXED BY tombstones WHERE removed > 0";
+      this.#lastTombstone = { removalSeq, seq: this.database.getNumber(sql) ?? 0 };
+    }
+    return this.#lastTombstone.seq;
+  }
+
+  #readLastRemovalSeq(): number {
+    return this.database.getNumber("SELECT last AS number FROM state") ?? 0;
   }
 
   #readRows(sql: string, ...values: SQLInputValue[]): Row[] {

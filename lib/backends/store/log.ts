@@ -2,6 +2,9 @@
  * A table of events as a log: its rows, in the order of their sequence numbers. An event is loaded when the subscriber
  * asks for it.
  *
+ * The tombstone of a removed event may lie anywhere after it, also beyond the end of a read. So a live subscription reads
+ * on to the last tombstone before it takes events from memory, and any other reports the tombstones beyond its end.
+ *
  * @module
  */
 import type { Position } from "../../core/bus/position/position.ts";
@@ -217,13 +220,18 @@ export class TableLog implements Log<Offset> {
 
   /** Reads stored events by date, as the shell pair does. If the table is replaced, the scan after this repeats all. */
   async *#readByDate(head: Offset, selection: ReplayRange): AsyncGenerator<Page<undefined>> {
-    const { filters } = this.#query;
+    const { filters, isLive } = this.#query;
     for (let key = selection.floor?.time ?? ""; key < this.#endKey;) {
       const page = await this.#reader.read(this.#query, (table) => {
         const upTo = locatePosition(table, head)?.seq ?? 0;
         const query = { filters, upTo, removedAfter: upTo, limit: ROWS_PER_PAGE, withContent: true };
         const rows = table.readPage("afterKey", key, query);
-        return { rows: dropBelowFloor(table, selection, rows), lastKey: rows[ROWS_PER_PAGE - 1]?.key };
+        const lastKey = rows[ROWS_PER_PAGE - 1]?.key ?? MAX_KEY;
+        // The scan of a live subscription finds the tombstones with later numbers.
+        const isBeyondEnd = (row: Row) => row.seq > upTo ? !isLive : row.key > lastKey;
+        const isLast = lastKey >= this.#endKey && upTo > 0;
+        const beyondEnd = isLast ? table.findRemovedSince(upTo).filter(isBeyondEnd) : [];
+        return { rows: [...dropBelowFloor(table, selection, rows), ...beyondEnd], lastKey };
       });
       yield this.#toUnpositionedPage(page?.rows ?? []);
       key = page?.lastKey ?? MAX_KEY;
@@ -233,13 +241,22 @@ export class TableLog implements Log<Offset> {
 
   async *scan(after: Offset, end: Offset): AsyncGenerator<Page<Offset>> {
     for (;;) {
-      const page = await this.#reader.read(this.#query, (table) => {
+      const page = await this.#reader.read(this.#query, async (table) => {
         if (locatePosition(table, end) !== end) end = this.#reader.head;
         const found = locatePosition(table, after);
         if (found !== after) return this.#createLostOffsetPage(found);
         const { seq, selection } = after;
-        if (selection?.isLatest && seq < selection.upTo) return this.#readLatest(table, after, selection.upTo);
-        return seq < end.seq ? this.#readRange(table, after, end) : undefined;
+        const isLatest = selection?.isLatest && seq < selection.upTo;
+        if (!isLatest && seq >= end.seq) return undefined;
+        const page = isLatest
+          ? await this.#readLatest(table, after, selection.upTo)
+          : this.#readRange(table, after, end);
+        // Look after the page has been read, to cover each removal that it can show.
+        const tombstoneSeq = table.findLastTombstoneSeq();
+        if (tombstoneSeq <= seq) return page;
+        if (tombstoneSeq > end.seq && this.#query.isLive) end = { epoch: table.head().epoch, seq: tombstoneSeq };
+        const isBeyondEnd = page.reached.seq >= end.seq && tombstoneSeq > end.seq;
+        return markBeforeTombstone(isBeyondEnd ? this.#addLaterTombstones(table, page) : page, tombstoneSeq);
       });
       if (page === undefined) return;
       yield page;
@@ -268,12 +285,19 @@ export class TableLog implements Log<Offset> {
   async #readLatest(table: EventTable, after: Offset, upTo: number): Promise<Page<Offset>> {
     const stored = await this.#findLatest(table, upTo, "all");
     const newest = new Map(stored.map(({ topic, key }) => [topic, key]));
-    const removed = table.findRemovedSince(upTo).filter(({ topic, key }) => key > (newest.get(topic) ?? ""));
+    const removed = table.findRemovedSince(upTo)
+      .filter(({ seq, topic, key }) => seq <= upTo && key > (newest.get(topic) ?? ""));
     const rows = [...stored, ...removed].filter(({ seq }) => seq > after.seq).sort((a, b) => a.seq - b.seq);
     return {
       entries: rows.map((row) => this.#toEntry(row, { ...after, seq: row.seq })),
       reached: { ...after, seq: upTo },
     };
+  }
+
+  /** Adds the tombstones after the last page of a read to it. They do not move the position. */
+  #addLaterTombstones(table: EventTable, { entries, reached }: Page<Offset>): Page<Offset> {
+    const later = table.findRemovedSince(reached.seq).filter(({ seq }) => seq > reached.seq);
+    return { entries: [...entries, ...later.map((row) => this.#toEntry(row, reached))], reached };
   }
 
   /**
@@ -301,6 +325,12 @@ export class TableLog implements Log<Offset> {
   #toEntry<After>(row: Row, offset: After): Entry<After> {
     return { offset, content: new RowReference(row, this.#ids) };
   }
+}
+
+/** Sets {@linkcode Offset.isBeforeTombstone} in the offsets of a page. */
+function markBeforeTombstone({ entries, reached }: Page<Offset>, tombstoneSeq: number): Page<Offset> {
+  const mark = (offset: Offset) => ({ ...offset, isBeforeTombstone: offset.seq < tombstoneSeq });
+  return { entries: entries.map(({ offset, content }) => ({ offset: mark(offset), content })), reached: mark(reached) };
 }
 
 /** Returns the next rows that any process has added, for the tails; `undefined` if there are none. */
@@ -356,14 +386,19 @@ export interface ReplayRange {
 /** A parsed position. */
 export interface Offset extends TableHead {
   readonly selection?: ReplayRange;
+  /**
+   * Whether the subscriber may have passed removed events whose tombstone is still ahead. Its position then ends with
+   * `.0`. It must not equal that of a reader which has the events ahead in memory, or a hub would hand it over to those.
+   */
+  readonly isBeforeTombstone?: boolean;
 }
 
 const POSITION_PATTERN =
   /^([0-9a-z]{1,12})\.(\d{1,15})(?:\.(\d{1,15})(?:\.(latest)|\.(\d{1,15})\.([\dT:,-]{23,29}))?)?$/;
 
 /** Formats a position. */
-export function formatPosition({ epoch, seq, selection }: Offset): Position {
-  if (selection === undefined || seq >= selection.upTo) return `${epoch}.${seq}`;
+export function formatPosition({ epoch, seq, selection, isBeforeTombstone }: Offset): Position {
+  if (selection === undefined || seq >= selection.upTo) return `${epoch}.${seq}${isBeforeTombstone ? ".0" : ""}`;
   const { upTo, isLatest, floor } = selection;
   return `${epoch}.${seq}.${upTo}${isLatest ? ".latest" : floor === undefined ? "" : `.${floor.seq}.${floor.time}`}`;
 }
@@ -382,7 +417,7 @@ export function parsePosition(text: string, { store, example }: IdFormat): Offse
         `such an id looks like ${example}`,
     );
   }
-  if (upTo === undefined) return { epoch, seq: Number(seq) };
+  if (upTo === undefined || upTo === "0") return { epoch, seq: Number(seq), isBeforeTombstone: upTo === "0" };
   const floor = time === undefined ? undefined : { time, seq: Number(floorSeq) };
   return { epoch, seq: Number(seq), selection: { upTo: Number(upTo), isLatest: latest !== undefined, floor } };
 }

@@ -45,9 +45,9 @@ in tmp/ over an hour ago.
 A subscriber that has not yet received a removed event gets a gap error, also if it resumes later with --cursor. Events
 that a work group has not finished stay, unless you give --force. ollie jobs BUS shows them.
 
-The retained event of a topic (ollie pub --retain) is removed only by a byte limit, after the other events. An expired
-event stays stored while it hides an older value of its topic. Events dated in the future never cause the removal of
-other events.
+The retained event of a topic (ollie pub --retain) is removed only by a byte limit, after the other events. The latest
+event of a topic stays while an older one does, also if it has expired. Events dated in the future never cause the
+removal of other events.
 
 For the byte limits, the size of an event is that of its payload, topic and headers, plus 256 bytes. On most disks, each
 event of a directory takes 4 KB or more. So if payloads are small, give --keep as well as --max-bytes.`,
@@ -107,7 +107,8 @@ async function pruneBus(address: string, backendFlags: BackendFlags, options: Pr
   return await (database === undefined ? (bus as NatsBus).prune(options) : pruneDatabase(database, options));
 }
 
-function formatSummary({ events, bytes, orphans, ahead, unfinished, retained }: Pruned, dryRun: boolean): string {
+function formatSummary(pruned: Pruned, dryRun: boolean): string {
+  const { events, bytes, orphans, ahead, unfinished, retained, latest } = pruned;
   const orphanClause = orphans === 0 ? "" : `, and ${pluralize(orphans, "file")} left in tmp/`;
   const formatKept = (count: number, kind: string) =>
     count === 0 ? "" : `; ${pluralize(count, "event")} ${kind} ${count === 1 ? "stays" : "stay"}`;
@@ -115,7 +116,8 @@ function formatSummary({ events, bytes, orphans, ahead, unfinished, retained }: 
   return `${dryRun ? "would remove" : "removed"} ${pluralize(events, "event")} (${size})${orphanClause}` +
     formatKept(ahead, "dated in the future") +
     formatKept(unfinished, "that work groups have not finished") +
-    formatKept(retained, "published with --retain");
+    formatKept(retained, "published with --retain") +
+    formatKept(latest, "with the latest value of a topic that keeps older ones");
 }
 
 function pluralize(count: number, noun: string): string {

@@ -15,6 +15,7 @@ import type { Position } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/headers.ts";
+import { warn } from "../../platform/runtime/errors.ts";
 
 /** The request of a client. */
 export interface ResumableRequest extends Pick<SubscribeOptions, "from" | "until"> {
@@ -66,12 +67,22 @@ class SubscriptionWithEnd implements ResumableSubscription {
   /** Id of the first event after the end. */
   #stopId: string | undefined;
   #hasStopped = false;
+  /** Whether the gap for an event before the end may follow later events, which must then be read and dropped. */
+  readonly #hasTombstones: boolean;
 
   constructor(bus: Bus, { filters, from, until, end }: ResumableRequest, callbacks: Callbacks) {
+    this.#hasTombstones = bus.capabilities.tombstones;
     const hasPosition = typeof from === "object" && "after" in from;
     // A client without a position begins anew, unless it has had retained events.
     this.end = hasPosition || from === "retained" ? end : undefined;
-    this.#events = bus.subscribe(filters, { from, until, resumable: true, ...callbacks });
+    const { onUnreadable = warn } = callbacks;
+    this.#events = bus.subscribe(filters, {
+      from,
+      until,
+      resumable: true,
+      ...callbacks,
+      onUnreadable: (error) => this.#hasStopped || onUnreadable(error),
+    });
     // Search once the subscription is ready, to cover every stored event that it can return.
     this.ready = this.#events.ready.then(async () => {
       if (hasPosition && end !== undefined) await this.#findStopId(bus, filters);
@@ -108,9 +119,12 @@ class SubscriptionWithEnd implements ResumableSubscription {
 
   async next(): Promise<IteratorResult<BusEvent, undefined>> {
     await this.ready;
-    const next = await this.#events.next();
-    if (!next.done && next.value.id === this.#stopId) this.#hasStopped = true;
-    return this.#hasStopped ? await this.return() : next;
+    for (;;) {
+      const next = await this.#events.next();
+      if (!next.done && next.value.id === this.#stopId) this.#hasStopped = true;
+      if (!this.#hasStopped) return next;
+      if (next.done || !this.#hasTombstones) return await this.return();
+    }
   }
 
   return(): Promise<IteratorResult<BusEvent, undefined>> {

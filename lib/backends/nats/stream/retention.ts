@@ -86,7 +86,7 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
   const { force, dryRun, signal, onProgress } = options;
   const createError = (reason: string) =>
     new BusError("unsupported", `cannot prune the stream ${JSON.stringify(name)}: ${reason}`);
-  const emptyResult = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
+  const emptyResult = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0, latest: 0 };
   const [rule, ...others] = listRules(options);
   if (rule === undefined) return emptyResult;
   if (others.length > 0) throw createError("NATS cannot express several rules; prune once for each filter");

@@ -1,6 +1,9 @@
 /**
  * Chooses the events of a table that are beyond the limits of their rules. A directory and a database remove them.
  *
+ * The latest event of a topic is removed after all its others, whatever keeps them. Otherwise a value that it has
+ * replaced would be the latest again.
+ *
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
@@ -59,6 +62,8 @@ export interface Pruned {
   readonly unfinished: number;
   /** Number of events beyond the limits that stay, since they are the retained ones of their topics. */
   readonly retained: number;
+  /** Number of events beyond the limits that stay, since they are the latest of a topic in which an older one stays. */
+  readonly latest: number;
 }
 
 /** Options of one run. */
@@ -94,7 +99,7 @@ export interface PruneRun {
 /** One run over one bus. */
 export abstract class Pruner implements PruneRun {
   /** The counts so far. */
-  readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
+  readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0, latest: 0 };
   readonly rules: RuleRun[] = [];
   hasUnread = false;
   protected readonly options: RunOptions;
@@ -162,6 +167,7 @@ export abstract class Pruner implements PruneRun {
     const now = Date.now();
     for (let rows: Row[] = []; (rows = table.readExpired(now, this.maxBatchRows, rows.at(-1))).length > 0;) {
       const hiding = new Set(await this.#runSteps(table.findHiding(rows)));
+      for (const row of rows) if (table.isEffectiveRetained(row)) hiding.add(row);
       const batch = rows.filter((row) => !hiding.has(row));
       if (batch.length > 0) await this.removeBatch(batch, table, undefined);
       for (const row of hiding) this.#exempt.set(row.seq, { row, size: 0 });
@@ -215,14 +221,16 @@ export abstract class Pruner implements PruneRun {
   *#markExcess(events: RuleEvents, order: "date" | "arrival", left: Map<Quota, Counts>): Generator<undefined, void> {
     const { maxBytes = Infinity } = events.rule;
     const isOver = (quota: Quota) => events.exceeds(left.get(quota) ?? { events: 0, size: 0 });
-    // An expired event stays for as long as the event that it hides.
+    // An expired event, and the latest of a topic, stay for as long as the event that they hide.
     const heldTopics = new Set<number>();
     for (const rows of events.read(order === "date" ? "" : 0, isOver)) {
       for (const row of rows) {
         const quota = events.findQuota(row);
         if (quota === undefined || !isOver(quota) || (order === "date" && row.key > events.futureKey)) continue;
         const exempt = this.#exempt.get(row.seq);
-        const isHeld = maxBytes < Infinity && (exempt ? heldTopics.has(row.topicId) : events.goesLast(row));
+        const isHiding = heldTopics.has(row.topicId) &&
+          (exempt !== undefined || (yield* events.findLatestOfRetained(row))?.seq === row.seq);
+        const isHeld = isHiding || (maxBytes < Infinity && !exempt && events.goesLast(row));
         if (isHeld) heldTopics.add(row.topicId);
         subtractRow(left.get(quota), { size: isHeld ? 0 : row.size - (exempt?.size ?? 0) }, exempt ? 0 : 1);
         if (order === "date") quota.lastKey = row.key;
@@ -233,8 +241,12 @@ export abstract class Pruner implements PruneRun {
     for (const [quota, { size }] of left) quota.excessBytes = Math.max(quota.excessBytes, size - maxBytes);
   }
 
-  /** Yields the events that are beyond a limit, by date, with `undefined` after each page. */
-  *#selectBeyondLimits(table: EventTable, events: RuleEvents): Generator<Row | undefined> {
+  /**
+   * Yields the events that are beyond a limit, by date, with `undefined` after each page.
+   *
+   * @param keptTopics receives the topic of each event that stays, although a later one may be beyond a limit
+   */
+  *#selectBeyondLimits(table: EventTable, events: RuleEvents, keptTopics: Set<number>): Generator<Row | undefined> {
     const { rule: { olderThanMs }, futureKey } = events;
     const isExcess = (row: Row) => row.key <= (events.findQuota(row)?.lastKey ?? "");
     // The keys up to this one have been read.
@@ -250,6 +262,7 @@ export abstract class Pruner implements PruneRun {
           if (storedMs > olderThanMs) lastOldSeq = Math.max(lastOldSeq, row.seq);
           // A write far in the future is from a clock that was wrong. Then the date decides.
           if (isExcess(row) || Math.abs(ageMs) > olderThanMs) yield row;
+          else keptTopics.add(row.topicId);
         }
         yield undefined;
         if (rows.some(({ key }) => key >= readKey)) break;
@@ -264,7 +277,10 @@ export abstract class Pruner implements PruneRun {
       for (const row of rows) {
         const isExcess = row.seq <= Math.max(events.findQuota(row)?.lastSeq ?? 0, lastOldSeq);
         if (isExcess || (olderThanMs !== undefined && readAge(table, row).ageMs > olderThanMs)) yield row;
-        else this.removed.ahead++;
+        else {
+          keptTopics.add(row.topicId);
+          this.removed.ahead++;
+        }
       }
       yield undefined;
     }
@@ -286,41 +302,72 @@ export abstract class Pruner implements PruneRun {
     const expectedRemovals = isTotalKnown
       ? quotas.reduce((sum, { present }) => sum + present.events - (rule.keep ?? 0), this.removed.events)
       : undefined;
+    await this.#removeBeyondLimits(table, events, expectedRemovals);
+    const furthest = quotas.reduce<Quota | undefined>((a, b) => a && a.removed > b.removed ? a : b, undefined);
+    const total = furthest?.present.events ?? 0;
+    this.rules.push({ rule, total, remaining: total - (furthest?.removed ?? 0) });
+  }
+
+  /** @param total number of all events that the run will have removed after this rule, if that is known */
+  async #removeBeyondLimits(table: EventTable, events: RuleEvents, total: number | undefined): Promise<void> {
     const batch: Row[] = [];
-    const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, expectedRemovals) : undefined;
+    const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, total) : undefined;
+    const remove = (row: Row) => {
+      batch.push(row);
+      const quota = events.findQuota(row);
+      if (quota !== undefined && quota.removed < quota.present.events) quota.removed++;
+    };
+    // To look the latest event up for each topic would be slow. Events come by date, so it can hide one that stays only
+    // in these topics. There, each event waits until a later one shows that it is not the latest.
+    const keptTopics = new Set<number>();
+    const waiting = new Map<number, Row>();
+    // After an event that was dated in the future, the latest one need not come last. It waits for the end.
+    const skewed = new Set((await this.#runSteps(table.findNewestOfSkewedTopics())).map(({ seq }) => seq));
+    const lastRows: Row[] = [];
     let isUnfinished: ((row: Row) => boolean) | undefined;
     const lastReadSeq = this.#findLastReadSeq(table);
-    for (const row of this.#selectBeyondLimits(table, events)) {
+
+    for (const row of this.#selectBeyondLimits(table, events, keptTopics)) {
       if (batch.length >= this.maxBatchRows) await flush();
       if (row === undefined) {
         await this.reportStep();
         continue;
       }
+      const earlier = waiting.get(row.topicId);
+      if (earlier !== undefined && waiting.delete(row.topicId)) remove(earlier);
       if (this.#exempt.has(row.seq)) continue;
-      const quota = events.findQuota(row);
-      const goesLast = events.goesLast(row);
-      const isSpared = goesLast && (quota === undefined || quota.excessBytes <= 0);
-      if (goesLast && quota !== undefined) quota.excessBytes -= row.size;
+      const isSpared = events.goesLast(row) && !await this.#runSteps(events.claimExcessBytes(row));
       const isRetained = table.isEffectiveRetained(row);
       // The newest retained event can be removed only after the earlier ones, or one of those would take its place.
       const isHiding = () => isRetained && !this.options.dryRun && table.hasOtherRetained(row);
       if (!isSpared && isHiding()) await flush();
       if (isSpared || isHiding()) {
         if (isRetained) this.removed.retained++;
+        keptTopics.add(row.topicId);
         continue;
       }
       isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table);
-      if (isUnfinished(row)) this.removed.unfinished++;
-      else if (row.seq > lastReadSeq) this.hasUnread = true;
-      else {
-        batch.push(row);
-        if (quota !== undefined && quota.removed < quota.present.events) quota.removed++;
-      }
+      if (isUnfinished(row)) {
+        this.removed.unfinished++;
+        keptTopics.add(row.topicId);
+      } else if (row.seq > lastReadSeq) {
+        this.hasUnread = true;
+        keptTopics.add(row.topicId);
+      } else if (skewed.has(row.seq)) lastRows.push(row);
+      else if (keptTopics.has(row.topicId)) waiting.set(row.topicId, row);
+      else remove(row);
     }
     await flush();
-    const furthest = quotas.reduce<Quota | undefined>((a, b) => a && a.removed > b.removed ? a : b, undefined);
-    const total = furthest?.present.events ?? 0;
-    this.rules.push({ rule, total, remaining: total - (furthest?.removed ?? 0) });
+
+    for (const rows of [[...waiting.values()], lastRows].filter(({ length }) => length > 0)) {
+      const hiding = new Set(await this.#runSteps(table.findHiding(rows)));
+      this.removed.latest += hiding.size;
+      for (const row of rows.filter((row) => !hiding.has(row))) {
+        remove(row);
+        if (batch.length >= this.maxBatchRows) await flush();
+      }
+      await flush();
+    }
   }
 
   /** Returns the last number that each reader has received. A reader with an index of its own does not count. */

@@ -124,6 +124,8 @@ export class RuleEvents {
   #topics: Set<number> | undefined;
   /** With `keepLatest`, the number of the last event of each of the rule's topics. */
   readonly #latest = new Set<number>();
+  /** The latest event of each topic with a retained event, by the topic's id. Few runs need them. */
+  #latestOfRetained: Map<number, Row> | undefined;
 
   /**
    * @param earlierRules the rules that precede this one. Create the object in a snapshot, and call {@linkcode count}
@@ -174,6 +176,25 @@ export class RuleEvents {
   /** Whether an event is the state of its topic, which only a limit of bytes removes, after all other events. */
   goesLast(row: Row): boolean {
     return this.#latest.has(row.seq) || (row.bytes > 0 && this.#table.isEffectiveRetained(row));
+  }
+
+  /** Returns the latest event of the topic of a retained event. It stays for as long as that event does. */
+  *findLatestOfRetained({ topicId }: Row): Generator<undefined, Row | undefined> {
+    if (this.#latestOfRetained === undefined) {
+      const retained = yield* this.#table.findLatest(this.rule.filters, this.#end.upTo, "retained");
+      const latest = yield* this.#table.findNewest(new Set(retained.map((row) => row.topicId)), this.#end);
+      this.#latestOfRetained = new Map(latest.map((row) => [row.topicId, row]));
+    }
+    return this.#latestOfRetained.get(topicId);
+  }
+
+  /** Whether the limit of bytes needs the space of an event that goes last. If so, counts that space as freed. */
+  *claimExcessBytes(row: Row): Generator<undefined, boolean> {
+    const quota = this.findQuota(row);
+    if (quota === undefined || quota.excessBytes <= 0) return false;
+    const latest = this.rule.keepLatest ? row : (yield* this.findLatestOfRetained(row)) ?? row;
+    quota.excessBytes -= row.size + (latest.seq === row.seq ? 0 : latest.size);
+    return true;
   }
 
   /** Returns the quota that an event counts against; `undefined` if it has none, or belongs to another rule. */

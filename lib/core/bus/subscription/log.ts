@@ -50,7 +50,8 @@ export interface Log<Offset> extends OffsetOrder<Offset> {
 
   /**
    * Reads the entries between two offsets. It may return entries that the query does not want. It reports a gap for
-   * removed events, and also if the store has lost `after`. In that case it may continue at an earlier offset.
+   * removed events, and also if the store has lost `after`. In that case it may continue at an earlier offset. If
+   * the record of a removal lies beyond `end`, it reads on to there for a live query, and reports it for any other.
    *
    * @param hadEvents whether the tail has seen events for the query there. If none is left, they were removed
    */

@@ -38,7 +38,8 @@ Deno.test("prune removes an event dated in the future when a later arrival has b
 });
 
 Deno.test("prune keeps an event dated in the future when old events are copied in after it", async () => {
-  assert.deepEqual(await pruneAfter([[AHEAD[0]], PRESENT], { olderThanMs: 3_600_000 }), [AHEAD[0]]);
+  // The latest event stays with it.
+  assert.deepEqual(await pruneAfter([[AHEAD[0]], PRESENT], { olderThanMs: 3_600_000 }), [PRESENT[2], AHEAD[0]]);
 });
 
 Deno.test("prune goes by the date or the write of an event when the other is in the future", async () => {

@@ -42,7 +42,8 @@ Deno.test("prune removes the oldest events beyond each limit, and beyond several
       const past = new Date(Date.now() - 1000);
       for (const name of all) Deno.utimeSync(`${directory.path}/events/${name}`, past, past);
     }
-    const expected = { events: 5 - stay, bytes: size * (5 - stay), orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
+    const kept = { ahead: 0, unfinished: 0, retained: 0, latest: 0 };
+    const expected = { events: 5 - stay, bytes: size * (5 - stay), orphans: 0, ...kept };
     assert.deepEqual(await prune(directory.path, { ...limits, dryRun: true }), expected, JSON.stringify(limits));
     assert.deepEqual(listNames(directory.path), all);
     assert.deepEqual(await prune(directory.path, limits), expected, JSON.stringify(limits));

@@ -15,9 +15,9 @@ Deno.test("prune keeps only the retained events, and a new index finds them", as
   using directory = temporaryDirectory();
   {
     await using bus = new DirectoryBus(directory.path);
+    await bus.publish("lamp", "other");
     for (const payload of ["old", "keep"]) await bus.publish("lamp", payload, RETAIN);
     for (const payload of ["on", ""]) await bus.publish("cleared", payload, RETAIN);
-    await bus.publish("lamp", "other");
   }
   const { events, retained } = await prune(directory.path, { keep: 0 });
   assert.deepEqual({ events, retained }, { events: 4, retained: 1 });

@@ -1,0 +1,23 @@
+/** Runs a test on a directory and on a database, with the `prune` of each. */
+import { DirectoryBus, prune as pruneDirectory, type PruneOptions } from "../../../lib/backends/directory/mod.ts";
+import { prune as pruneDatabase, SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import type { Pruned } from "../../../lib/backends/store/retention/pruning.ts";
+import type { Bus } from "../../../mod.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+const STORES = [["a directory", DirectoryBus, pruneDirectory], ["a database", SqliteBus, pruneDatabase]] as const;
+
+/** Registers a test for each store, which gets a new bus that does not sync. */
+export function testOnLocalStores(
+  name: string,
+  run: (bus: Bus, prune: (options: PruneOptions) => Promise<Pruned>) => Promise<void>,
+): void {
+  for (const [store, StoreBus, prune] of STORES) {
+    Deno.test(`${store}: ${name}`, async () => {
+      using directory = temporaryDirectory();
+      const path = `${directory.path}/bus`;
+      await using bus = new StoreBus(path, { sync: false });
+      await run(bus, (options) => prune(path, options));
+    });
+  }
+}
