@@ -192,7 +192,10 @@ export class BusModel {
     return this.log.findLastIndex((event) => event.id === id);
   }
 
-  /** Removes all but the newest events, and the expired ones, as far as no state and no job needs them. */
+  /**
+   * Removes all but the newest events, and the expired ones, as far as no state and no job needs them. The latest event
+   * of a topic stays while another one does.
+   */
   prune(keep: number, keepLatest: boolean): void {
     this.#removeExpired();
     const unfinished = [...this.groups.values()].flatMap((group) => group.list("waiting", "dead"));
@@ -201,6 +204,7 @@ export class BusModel {
     for (const event of byDate.slice(0, Math.max(0, byDate.length - keep))) {
       if (this.capabilities.tombstones) {
         if (latest.includes(event) || unfinished.includes(event) || this.#holdsRetainedState(event)) continue;
+        if (this.#hidesOther(event, this.stored)) continue;
       } else if (unfinished.includes(event)) break;
       event.isRemoved = true;
     }
@@ -224,7 +228,7 @@ export class BusModel {
 
   /** Whether an event is the last of its topic among some, and one of the others there has not expired. */
   #hidesOther(event: ModelEvent, events: ModelEvent[]): boolean {
-    const ofTopic = this.sortByDate(events).filter(({ draft }) => draft.topic === event.draft.topic);
+    const ofTopic = this.sortByDate(events.filter(({ draft }) => draft.topic === event.draft.topic));
     return ofTopic.pop() === event && !ofTopic.every(isExpired);
   }
 
@@ -233,6 +237,7 @@ export class BusModel {
    * another.
    */
   #holdsRetainedState(event: ModelEvent): boolean {
+    if (!isRetained(event)) return false;
     if (event.draft.payload !== "" && !isExpired(event)) return this.#listRetained().includes(event);
     return this.#hidesOther(event, this.stored.filter(isRetained));
   }
@@ -323,6 +328,27 @@ export class CursorModel {
     assert(!capabilities.tombstones || removed.includes(log[last]), `a false gap: ${message}`);
     return removed.filter(({ draft }) => topics?.includes(draft.topic) ?? true);
   }
+}
+
+/**
+ * Checks a read during which events were removed. The bus may have read some of those before, so each event that the
+ * subscriber is owed must either have come, or be in a gap.
+ *
+ * @param removed the events that were removed during the read
+ * @returns the owed events that have come
+ */
+export function checkOvertakenRead(
+  owed: readonly ModelEvent[],
+  removed: readonly ModelEvent[],
+  receivedIds: ReadonlySet<string>,
+  gaps: readonly GapError[],
+): ModelEvent[] {
+  for (const { until, message } of gaps) assert(removed.some(({ id }) => id === until.id), `a false gap: ${message}`);
+  for (const { id, isRemoved, draft } of owed.filter(({ id }) => !receivedIds.has(id))) {
+    const isReported = gaps.some(({ topics }) => topics?.includes(draft.topic) ?? true);
+    assert(isRemoved && isReported, `${id} of ${draft.topic} was skipped without a gap`);
+  }
+  return owed.filter(({ id }) => receivedIds.has(id));
 }
 
 /** The methods with which a worker answers a job. */

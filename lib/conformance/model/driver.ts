@@ -10,6 +10,7 @@ import type { Access, Store } from "../backend.ts";
 import { awaitReady, REJECT_ON_LOSS, take, takeJob } from "../support/reading.ts";
 import {
   BusModel,
+  checkOvertakenRead,
   CursorModel,
   type Draft,
   GroupModel,
@@ -101,6 +102,8 @@ class Driver implements AsyncDisposable {
         return this.#work(values);
       case "prune":
         return this.#prune(values);
+      case "overtake":
+        return this.#overtake(values);
       case "cancel":
         return this.#cancel(values);
       case "restart":
@@ -256,9 +259,36 @@ class Driver implements AsyncDisposable {
     const ids = this.#model.sortByDate(this.#model.stored).map(({ id }) => id);
     if ("subscribe" in source || ids.length <= step.keep) return;
     const keepLatest = step.keepLatest && this.#model.capabilities.tombstones;
+    const latest = await this.#listStoredIds("latest");
     await source.remove(ids, ids.length - step.keep, { keepLatest });
+    for (const id of await this.#listStoredIds("latest")) assert(latest.includes(id), `${id} is the latest again`);
     this.#model.prune(step.keep, keepLatest);
     assert.deepEqual(await this.#listStoredIds(), this.#model.stored.map(({ id }) => id));
+  }
+
+  async #overtake({ backlog, before, during, keep, isLive, resumable }: Steps["overtake"]): Promise<void> {
+    if ("subscribe" in this.#subject.source) return;
+    const model = this.#model;
+    const { client, bus } = this.#session;
+    await this.#publishAtOnce([...Array<Draft>(backlog).fill({ topic: "backlog", payload: "" }), ...before]);
+    const query: Query = { filters: [">"], from: "start", resumable: resumable || client !== bus };
+    const owed = model.replay(query);
+    const firstLive = model.log.length;
+    const gaps: GapError[] = [];
+    const onGap = (gap: GapError) => gaps.push(gap);
+    await using events = client.subscribe(">", { ...query, until: isLive ? undefined : "now", onGap });
+    const received = await take(events, 1);
+
+    await this.#publishAtOnce(during);
+    const { stored } = model;
+    await this.#prune({ keep, keepLatest: false });
+    await this.#publish({ topic: TOPICS[0], payload: "last" });
+
+    if (isLive) owed.push(...model.log.slice(firstLive));
+    else received.push(...await take(events, Infinity));
+    while (isLive && received.at(-1)?.id !== owed.at(-1)?.id) received.push(...await take(events, 1));
+    const removed = stored.filter(({ isRemoved }) => isRemoved);
+    this.#compareEvents(received, checkOvertakenRead(owed, removed, new Set(received.map(({ id }) => id)), gaps));
   }
 
   async #restart(): Promise<void> {
@@ -296,9 +326,9 @@ class Driver implements AsyncDisposable {
     return times[number % times.length];
   }
 
-  async #listStoredIds(): Promise<string[]> {
+  async #listStoredIds(from: "start" | "latest" = "start"): Promise<string[]> {
     await using events = this.#session.bus.subscribe(">", {
-      from: "start",
+      from,
       until: "now",
       resumable: true,
       includeExpired: true,

@@ -32,6 +32,8 @@ export interface Steps {
   resume: { name: string; plan: QueryPlan; acks: boolean[]; toEnd: boolean };
   work: { name: string; filters: readonly string[]; from: "start" | "now"; order: WorkOrder; answers: Answer[] };
   prune: { keep: number; keepLatest: boolean };
+  /** Publishes `before`, begins a read of all events, and publishes `during` and prunes while that is half done. */
+  overtake: { backlog: number; before: Draft[]; during: Draft[]; keep: number; isLive: boolean; resumable: boolean };
   /** Cancels a schedule, which it picks by number. */
   cancel: number;
   restart: null;
@@ -107,6 +109,21 @@ const plan = fc.record<QueryPlan>({
   resumable: fc.boolean(),
 });
 
+const burst = fc.array(generateDraft(40).map((draft) => ({ ...draft, time: undefined })), { maxLength: 5 });
+const fewTopics = fc.array(fc.record({ topic: fc.constantFrom(TOPICS[0], TOPICS[1]), payload: fc.constant("1") }), {
+  minLength: 2,
+  maxLength: 5,
+});
+const overtake = fc.record({
+  // A bus reads ahead of its subscriber. The longer backlog has more events than that.
+  backlog: fc.constantFrom(0, 260),
+  before: fewTopics,
+  during: fewTopics,
+  keep: fc.nat(2),
+  isLive: fc.boolean(),
+  resumable: fc.boolean(),
+});
+
 function weighStep<Kind extends keyof Steps>(weight: number, kind: Kind, values: fc.Arbitrary<Steps[Kind]>) {
   return { weight, arbitrary: fc.tuple(fc.constant(kind), values) };
 }
@@ -116,7 +133,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   weighStep(3, "publish", generateDraft(3)),
   weighStep(3, "publish", keyedSchedule),
   weighStep(1, "cancel", fc.nat(3)),
-  weighStep(1, "burst", fc.array(generateDraft(40).map((draft) => ({ ...draft, time: undefined })), { maxLength: 5 })),
+  weighStep(1, "burst", burst),
   weighStep(6, "read", plan),
   weighStep(1, "follow", plan),
   weighStep(
@@ -126,6 +143,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   ),
   weighStep(1, "work", fc.record({ name, filters, from: fc.constantFrom("start", "now"), order, answers })),
   weighStep(2, "prune", fc.record({ keep: fc.nat(6), keepLatest: fc.boolean() })),
+  weighStep(1, "overtake", overtake),
   weighStep(1, "restart", fc.constant(null)),
 );
 
