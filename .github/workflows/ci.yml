@@ -1,4 +1,4 @@
-# What a change must pass.
+# The gate that a change must pass. The workflows `nightly` and `release` call this one for all tests.
 name: ci
 
 on:
@@ -6,6 +6,11 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      all:
+        description: Whether to run all tests, or only the gate
+        type: boolean
+        required: true
 
 permissions:
   contents: read
@@ -22,7 +27,10 @@ jobs:
         with:
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
+      - if: ${{ !inputs.all }}
+        run: .ci/run
+      - if: inputs.all
+        run: .ci/run all
 
   # The tests need the shell, the signals and the /proc of Linux. On other systems, this job only tries the executable.
   elsewhere:

@@ -16,6 +16,8 @@ jobs:
     permissions:
       contents: read
     uses: ./.github/workflows/ci.yml
+    with:
+      all: true
 
   build:
     permissions:

@@ -6,7 +6,7 @@ import { TARGETS } from "../../../tools/release/targets.ts";
 import { within } from "../../support/deadline.ts";
 import { exists } from "../../support/temporary.ts";
 
-const NAMES = ["ci.yml", "release.yml"];
+const NAMES = Array.from(Deno.readDirSync(new URL(".github/workflows", ROOT)), ({ name }) => name);
 
 function read(path: string): string {
   return Deno.readTextFileSync(new URL(path, ROOT));
@@ -26,6 +26,13 @@ Deno.test("the workflows name the project's own tasks, programs and version of D
       assert(exists(new URL(path, ROOT).pathname), `${name}: ${path}`);
     }
     for (const version of find(text, /deno-version: (\S+)/g)) assert.equal(version, newest, name);
+  }
+});
+
+Deno.test("the nightly workflow and the release run all tests", () => {
+  assert.match(read(".github/workflows/ci.yml"), /if: inputs\.all\s+run: \.ci\/run all\n/);
+  for (const name of ["nightly.yml", "release.yml"]) {
+    assert.match(read(`.github/workflows/${name}`), /uses: \S+\/ci\.yml\s+with:\s+all: true\n/, name);
   }
 });
 
