@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Bus } from "../core/bus/bus.ts";
 import { HubBus, serveHub } from "../servers/hub/mod.ts";
 import { ACCESSES, type Backend, connectThrough, direct, testOn } from "./backend.ts";
-import { awaitReady } from "./support/reading.ts";
+import { awaitReady, takeTexts } from "./support/reading.ts";
 
 const FAR_FUTURE = "2999-12-24T18:00:00.000000000Z";
 
@@ -73,9 +73,31 @@ async function checkRead(bus: Bus): Promise<void> {
   }
 }
 
+/** Schedules events with one key on two topics. */
+async function checkKeyTopics(bus: Bus): Promise<void> {
+  for (const topic of ["a", "b", "a"]) await bus.publish(topic, "", { due: FAR_FUTURE, deduplicationId: "k" });
+  assert.deepEqual((await bus.later?.list())?.map(({ topic }) => topic).sort(), ["a", "b"]);
+}
+
+/** Uses a key again after its event was cancelled, and after it was published. */
+async function checkFreedKey(bus: Bus): Promise<void> {
+  await using events = await awaitReady(bus.subscribe("n"));
+  const { id } = await bus.publish("n", "cancelled", { due: FAR_FUTURE, deduplicationId: "k" });
+  await bus.later?.cancel(id);
+  for (const payload of ["first", "second"]) {
+    await bus.publish("n", payload, { due: new Date(Date.now() + 30).toISOString(), deduplicationId: "k" });
+    assert.deepEqual(await takeTexts(events, 1), [payload]);
+  }
+  if (!bus.capabilities.deduplication) return;
+  await bus.publish("n", "at once", { deduplicationId: "k" });
+  assert.deepEqual(await takeTexts(events, 1), ["at once"]);
+}
+
 /** Tests the delayed events of a backend. */
 export function testDelayedEvents(backend: Backend): void {
   testOn(backend, "the bus and its servers publish an event when it is due", checkBus);
   testOn(backend, "delayed events are listed in the order in which they are due", checkOrder);
   testOn(backend, "a delayed or recurring event can be read until it is cancelled", checkRead);
+  testOn(backend, "a key replaces only the delayed event of its own topic", checkKeyTopics);
+  testOn(backend, "the key of a delayed event is free once that is cancelled or published", checkFreedKey);
 }

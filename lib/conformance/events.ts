@@ -248,6 +248,18 @@ function testCapabilities(backend: Backend): void {
     assert.equal((await take(events, 1))[0].text(), "last");
   });
 
+  testOn(backend, "a bus with deduplication takes the first event with a key on each topic", async (bus) => {
+    await bus.ping();
+    if (!bus.capabilities.deduplication) return;
+    await using events = await awaitReady(bus.subscribe(["a", "b"]));
+    const publish = (topic: string, payload: string) => bus.publish(topic, payload, { deduplicationId: "k" });
+    const [a, b] = [await publish("a", "a1"), await publish("b", "b1")];
+    assert.deepEqual(await publish("a", "a2"), { ...a, duplicate: true });
+    assert.deepEqual(await publish("b", "b2"), { ...b, duplicate: true });
+    await bus.publish("a", "last");
+    assert.deepEqual(await takeTexts(events, 3), ["a1", "b1", "last"]);
+  });
+
   testOn(backend, "a bus with producers keeps the results from the oldest awaited event on", async (bus) => {
     await bus.ping();
     if (!bus.capabilities.producers) return;

@@ -210,6 +210,15 @@ const CASES: Readonly<Record<string, Case>> = {
     const [copy] = await take(events, 1);
     assert.equal(copy.originalTime ?? copy.time, ORIGINAL_TIME);
   },
+  "a late event, live and after the position of a newer one": async (bus, topic) => {
+    await using events = await awaitReady(bus.subscribe(topic, { resumable: true }));
+    await bus.publish(topic, "new");
+    assert.deepEqual(await takeTexts(events, 1), ["new"]);
+    const after = events.position ?? assert.fail("no position");
+    await bus.publish(topic, "late", { time: ORIGINAL_TIME });
+    assert.deepEqual(await takeTexts(events, 1), ["late"]);
+    assert.equal(await readAllTexts(bus, topic, { from: { after }, until: "now" }), "late");
+  },
   "equal copies with three idempotency keys": async (bus, topic) => {
     const publish = (id: number) => bus.publish(topic, "1", { time: ORIGINAL_TIME, deduplicationId: `${topic}/${id}` });
     const published = await Promise.all([1, 2, 3].map(publish));
