@@ -80,6 +80,31 @@ Deno.test("a client that reconnects resumes all live filters with one request, a
   assert.deepEqual(await (await hub.next()).accept("p5"), { topic: ["n", "m.*", "new"], after: "p5" });
 });
 
+Deno.test("a client that reconnects after a gap resumes at the position after the gap", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  recorder.subscribe("n");
+  const first = await hub.next();
+  await first.accept("p0");
+  first.events(1);
+  first.send({ type: "__gap", payload: { after: "1", at: "3", time: getTime(3), position: "p3", reason: "removed" } });
+  await recorder.until("missed: removed");
+  first.close();
+  assert.deepEqual(await (await hub.next()).accept("p3"), { topic: ["n"], after: "p3" });
+});
+
+Deno.test("a client that the hub closes for reading too slowly resumes after its last event", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  recorder.subscribe("n");
+  const first = await hub.next();
+  await first.accept("p0");
+  first.events(1);
+  await recorder.until("n 1");
+  first.close(1013, "events came faster than they were read");
+  assert.deepEqual(await (await hub.next()).accept("p1"), { topic: ["n"], after: "p1" });
+});
+
 Deno.test("a client that has received no event resumes where it subscribed", async () => {
   for (
     const [at, beginning, missed] of [

@@ -1,10 +1,11 @@
 /** How the replays of a connection take turns, and join the live events. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
 import type { LogQuery } from "../../../../lib/core/bus/subscription/log.ts";
 import { LogSubscriptions } from "../../../../lib/core/bus/subscription/log_subscription.ts";
 import { type TailListener, Tails } from "../../../../lib/core/bus/subscription/tail.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
+import { RecentEvents } from "../../../../lib/servers/hub/delivery/fan_out.ts";
 import { Hub, HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { BusEvent, MemoryBus, type SubscribeOptions, type Subscription } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
@@ -169,8 +170,8 @@ Deno.test("a replay does not join at the position of an event that it has yet to
   assert.equal((await peer.hear()).payload, 0);
 });
 
-/** A directory bus whose hub reads only when the test lets it. */
-class HeldHubBus extends DirectoryBus {
+/** A directory bus whose hub, too, reads only when the test lets it. */
+class HeldHubBus extends SteppedBus {
   readonly held = Promise.withResolvers<void>();
 
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
@@ -187,6 +188,7 @@ Deno.test("a replay that has overtaken the hub joins when the hub catches up, an
   const hub = stack.adopt(new Hub(bus), (hub) => hub.close());
   await hub.ready;
   await bus.publish("n", "0");
+  bus.release();
   const socket = new ManualSocket();
   hub.addConnection(socket);
   const listTypes = () => socket.frames.map((frame) => JSON.parse(frame).type);
@@ -195,6 +197,40 @@ Deno.test("a replay that has overtaken the hub joins when the hub catches up, an
   bus.held.resolve();
   await until("the join", () => listTypes().includes("__live"));
   assert.deepEqual(listTypes().filter((type) => type === "n"), ["n"]);
+});
+
+Deno.test("a replay does not join across an event that was removed before the hub read it", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { path } = stack.use(temporaryDirectory());
+  const bus = stack.use(new HeldHubBus(path));
+  await bus.publish("stored", "");
+  const hub = stack.adopt(new Hub(bus, { log() {} }), (hub) => hub.close());
+  await hub.ready;
+  const [live, replay] = [new ManualSocket(), new ManualSocket()];
+  const listTypes = ({ frames }: ManualSocket) => frames.map((frame) => JSON.parse(frame).type);
+  for (const socket of [live, replay]) hub.addConnection(socket);
+  hub.receive(live, '{"type":"__subscribe","payload":{"topic":"kept"}}');
+  hub.receive(replay, '{"type":"__subscribe","payload":{"topic":">","replay":"all"},"ref":1}');
+  await until("the replay", () => listTypes(replay).includes("__position"));
+  for (const topic of ["removed", "kept"]) await bus.publish(topic, "");
+  await prune(path, { filter: "removed", keep: 0 });
+  // The hub passes the gap, and only then does the replay reach the hub's position before it.
+  bus.held.resolve();
+  await until("the event after the gap", () => listTypes(live).includes("kept"));
+  bus.release();
+  await until("the join", () => listTypes(replay).includes("__live"));
+  assert.deepEqual(listTypes(replay), ["__position", "stored", "__gap", "kept", "__subscribed", "__live"]);
+});
+
+Deno.test("a hub forgets its recent events when the log moves backwards", () => {
+  const recent = new RecentEvents(100_000);
+  const event = new BusEvent({ id: "1", time: new Date().toISOString(), topic: "n", payload: new Uint8Array() });
+  const listPositions = (after: string) => recent.listAfter(after, 0)?.map(({ position }) => position);
+  recent.reset("p0");
+  for (const position of ["p1", "p2", "p3"]) recent.add(event, position);
+  assert.deepEqual(listPositions("p1"), ["p2", "p3"]);
+  recent.add(event, "p2");
+  assert.deepEqual(["p1", "p2", "p3"].map(listPositions), [undefined, [], undefined]);
 });
 
 /** A log with one event, of another topic. Its tail learns of that event only when the test lets it. */
