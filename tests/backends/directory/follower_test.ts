@@ -103,6 +103,16 @@ Deno.test("a follower keeps the order when a listing shows an event and misses t
   await scene.expect(A, ...names);
 });
 
+Deno.test("a follower watches its directory before it lists it", async () => {
+  await using scene = new FollowerScene();
+  using listing = blockListings();
+  const starting = scene.start();
+  await within(listing.begun, "the listing");
+  assert(scene.watch.isOpen);
+  listing[Symbol.dispose]();
+  await starting;
+});
+
 Deno.test("an event that the first listing shows is old, also if a watch event reports it", async () => {
   await using scene = new FollowerScene();
   scene.write(A);

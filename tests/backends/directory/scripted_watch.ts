@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import type { Subscription } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Replaces one of Deno's functions. Disposing restores it. */
@@ -10,9 +11,7 @@ export function replace<Name extends "watchFs" | "readDir" | "lstatSync" | "open
   name: Name,
   substitute: typeof Deno[Name],
 ): Disposable {
-  const original = Deno[name];
-  Deno[name] = substitute;
-  return { [Symbol.dispose]: () => void (Deno[name] = original) };
+  return replaceMethod(Deno, name, substitute);
 }
 
 /** Waits for one turn of the event loop, in which the watcher takes each watch event that is queued. */
@@ -39,6 +38,11 @@ export class ScriptedWatch implements Disposable {
       const close = () => this.end();
       return Object.assign(stream, { close, [Symbol.dispose]: close });
     });
+  }
+
+  /** Whether the directory is watched. */
+  get isOpen(): boolean {
+    return this.#queue !== undefined;
   }
 
   /** Queues a watch event: files with these names have been renamed into the directory. */
