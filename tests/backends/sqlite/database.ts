@@ -33,10 +33,10 @@ export function runSql(path: string, sql: string): DatabaseSync {
 }
 
 /** Returns the payloads of the stored events in their order, with `GAP` for each gap. */
-export async function readTexts(bus: Bus, options: SubscribeOptions = {}): Promise<string[]> {
+export async function readTexts(bus: Bus, options: SubscribeOptions = {}, filter = ">"): Promise<string[]> {
   const texts: string[] = [];
   const onGap = () => texts.push("GAP");
-  for await (const event of bus.subscribe(">", { from: "start", until: "now", onGap, ...options })) {
+  for await (const event of bus.subscribe(filter, { from: "start", until: "now", onGap, ...options })) {
     texts.push(event.text());
   }
   return texts;

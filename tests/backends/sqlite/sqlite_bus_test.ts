@@ -52,6 +52,29 @@ test("subscribers read while a publisher waits for the lock of another program",
   assert.deepEqual(await readTexts(bus), ["1", "2"]);
 });
 
+test("a cursor gets a gap only for removed events that it wants and has not received", async (bus, path) => {
+  const resume = () => readTexts(bus, { cursor: `${path}.cursor` }, "a");
+  await bus.publish("a", "received");
+  assert.deepEqual(await resume(), ["received"]);
+  for (const [topic, expected] of [["b", ["kept"]], ["a", ["GAP", "kept"]]] as const) {
+    await bus.publish(topic, "removed");
+    await bus.publish("a", "kept");
+    await prune(path, { keep: 1 });
+    assert.deepEqual([await resume(), await resume()], [expected, []]);
+  }
+});
+
+test("a subscriber that falls behind by more than its queue holds receives each event once", async (bus) => {
+  await using events = bus.subscribe("a");
+  await events.ready;
+  // The first event shows that the subscriber is live. Its queue then holds 4 MiB of the others.
+  for (const count of [1, 6, 1]) {
+    const ids = [];
+    while (ids.length < count) ids.push((await bus.publish("a", new Uint8Array(1024 * 1024), { sync: false })).id);
+    assert.deepEqual((await take(events, count)).map(({ id }) => id), ids);
+  }
+});
+
 test("prune keeps the events that a group has not finished", async (bus, path) => {
   for (const payload of "123") await bus.publish("a", payload);
   await using jobs = bus.work("g");
