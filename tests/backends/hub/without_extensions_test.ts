@@ -142,6 +142,9 @@ Deno.test("a bus at a bare server rejects all that needs an extension, and sends
     "stored events or end times": bus.subscribe("n", { until: "now" }).ready,
     "headers": bus.publish("n", "1", { headers: { a: "b" } }),
     "delayed events": bus.publish("n", "1", { due: "2099-01-01T00:00:00Z" }),
+    "recurring events": bus.publish("n", "1", { cron: "@yearly", timeZone: "UTC" }),
+    "deduplication": bus.publish("n", "1", { deduplicationId: "k" }),
+    "links": bus.publish("n", "1", { via: ["0".repeat(32)] }),
     "binary": bus.publish("n", Uint8Array.of(255)),
     "identity": bus.identity(),
     "work groups": bus.work("group").next(),
@@ -151,6 +154,20 @@ Deno.test("a bus at a bare server rejects all that needs an extension, and sends
   );
   await within(Promise.all(rejections), "the errors");
   assert.deepEqual(server.received, []);
+});
+
+Deno.test("a bus at a bare server rejects a cursor", async () => {
+  await using server = new BareServer();
+  await using bus = new HubBus(server.url);
+  const cursor = { load: () => undefined, save() {} };
+  await assert.rejects(bus.subscribe("n", { cursor }).ready, { code: "unsupported" });
+  await assert.rejects(bus.subscribe("n", { cursor, from: "now" }).ready, /cannot begin a cursor/);
+});
+
+Deno.test("a Spoke at a bare server rejects a presence", async () => {
+  await using server = new BareServer();
+  await using spoke = new Spoke(server.url);
+  await assert.rejects(spoke.presence("room").ready, /it has no presence/);
 });
 
 Deno.test("ollie sub prints the events that ollie pub sends through a bare server", async () => {

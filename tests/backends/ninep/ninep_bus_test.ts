@@ -221,6 +221,23 @@ Deno.test("a subscription asks a 9P server for a period, and ends with it", asyn
   assert.deepEqual(await read({ from: { since: time }, until: { before: "2001-01-01" } }), []);
 });
 
+Deno.test("a subscription resumes after the server was restarted, and returns each event once", async () => {
+  using directory = temporaryDirectory();
+  await using stored = new DirectoryBus(`${directory.path}/bus`, { sync: false });
+  const listen = `unix:${directory.path}/socket`;
+  await using first = await serveNinep(stored, { listen });
+  await using bus = new NinepBus(listen);
+  await using events = bus.subscribe("n", REJECT_ON_LOSS);
+  await events.ready;
+  await stored.publish("n", "before");
+  assert.deepEqual(await takeTexts(events, 1), ["before"]);
+  await first.close();
+  await stored.publish("n", "outage");
+  await using _second = await serveNinep(stored, { listen });
+  await stored.publish("n", "after");
+  assert.deepEqual(await takeTexts(events, 2), ["outage", "after"]);
+});
+
 Deno.test("a subscription from now until now returns no events of an outage", async () => {
   /** Withholds the end of a period, so that the connection closes before it. */
   class EndlessBus extends DirectoryBus {

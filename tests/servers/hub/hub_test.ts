@@ -75,6 +75,21 @@ Deno.test("the hub calls back when a client connects, subscribes, disconnects or
   assert.deepEqual([connections, subscriptions, queuedBytes, slowConsumers], [0, 0, 0, 1]);
 });
 
+Deno.test("by default, the hub closes a client for which more than 1 MiB is queued", async () => {
+  await using scene = await memoryHub();
+  const socket = new HeldSocket();
+  scene.hub.addConnection(socket);
+  socket.subscribe("n");
+  const publish = (count: number) =>
+    scene.bus.publishBatch(Array(count).fill({ topic: "n", payload: "x".repeat(100_000) }));
+  await publish(10);
+  await until("a queue of nearly 1 MiB", () => scene.hub.stats.queuedBytes >= 900_000 || socket.ended !== undefined);
+  assert.equal(socket.ended?.[0], undefined);
+  await publish(2);
+  await until("the end of the connection", () => socket.ended !== undefined);
+  assert.equal(socket.ended?.[0], 1013);
+});
+
 Deno.test("a hub without a log reports the errors of its callbacks on the console, and continues", async () => {
   using errors = captureConsole("error");
   await using scene = await memoryHub({

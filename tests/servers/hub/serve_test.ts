@@ -4,6 +4,8 @@ import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { BusError, MemoryBus, openBus } from "../../../mod.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { fetchStatus } from "../auth/access_requests.ts";
+import { LocalHub } from "./local_hub.ts";
 
 Deno.test("a served hub delivers events until it is closed, and leaves the bus open", async () => {
   await using bus = new MemoryBus();
@@ -72,4 +74,30 @@ Deno.test("serveHub rejects if it cannot subscribe to the bus", async () => {
   using directory = temporaryDirectory();
   await using bus = await openBus(`unix:${directory.path}/nothing`);
   await assert.rejects(serveHub(bus, { port: 0 }), { name: "BusError", message: /^cannot connect to unix:/ });
+});
+
+Deno.test("a hub takes only its own and the allowed origins and hosts, for HTTP and WebSocket alike", async () => {
+  await using hub = await LocalHub.start("mem:", { allowedOrigins: ["https://app.example"] });
+  const host = `127.0.0.1:${hub.port}`;
+  const upgrade = {
+    Connection: "Upgrade",
+    Upgrade: "websocket",
+    "Sec-WebSocket-Version": "13",
+    "Sec-WebSocket-Key": btoa("sixteen bytes..."),
+  };
+  for (
+    const [headers, isAllowed] of [
+      [{ Host: host, Origin: `http://${host}` }, true],
+      [{ Host: host, Origin: "https://app.example" }, true],
+      [{ Host: host, Origin: "https://evil.example" }, false],
+      [{ Host: "app.example" }, true],
+      [{ Host: "evil.example", Origin: "http://evil.example" }, false],
+    ] as const
+  ) {
+    const statuses = [
+      await fetchStatus(hub.port, headers, "GET /metrics"),
+      await fetchStatus(hub.port, { ...headers, ...upgrade }, "GET /"),
+    ];
+    assert.deepEqual(statuses, isAllowed ? [200, 101] : [403, 403], JSON.stringify(headers));
+  }
 });

@@ -4,6 +4,8 @@ import mqtt from "mqtt-packet";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { serveMqtt, Tokens } from "../../../lib/servers/mqtt/mod.ts";
 import { BusError, MemoryBus, reply } from "../../../mod.ts";
+import { nameAt } from "../../backends/directory/bus_files.ts";
+import { moveEvent, moveOversizedEvent } from "../../backends/directory/move_event.ts";
 import { within } from "../../support/deadline.ts";
 import { take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -71,6 +73,17 @@ Deno.test("a new subscriber first receives the last retained event of each topic
   await client.client.subscribeAsync("light/a", { qos: 1, rh: 2 });
   await client.client.subscribeAsync("light/b", { qos: 1 });
   assert.deepEqual(await client.take(1), ["light/b off"]);
+});
+
+Deno.test("the server logs an oversized event, and sends the next one", async () => {
+  const logged: string[] = [];
+  await using served = await serveDirectory({ log: (line) => logged.push(line) });
+  await using client = await TestClient.connect(served.url);
+  await client.client.subscribeAsync("n");
+  moveOversizedEvent(served.path, nameAt(1));
+  moveEvent(served.path, nameAt(2), "next");
+  assert.deepEqual(await client.take(1), ["n next"]);
+  assert.deepEqual(logged.map((line) => line.includes(nameAt(1))), [true], logged.join());
 });
 
 Deno.test("the server sends a PUBACK once the event is on the bus, or with the reason why it is not", async () => {

@@ -6,6 +6,8 @@ import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { serveNtfy, Tokens } from "../../../lib/servers/ntfy/mod.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
+import { nameAt } from "../../backends/directory/bus_files.ts";
+import { moveEvent, moveOversizedEvent } from "../../backends/directory/move_event.ts";
 import { within } from "../../support/deadline.ts";
 import { Lines } from "../../support/ollie.ts";
 import { take } from "../../support/reading.ts";
@@ -74,6 +76,15 @@ Deno.test("a stream begins with an open message, then has what is published", as
   assert.deepEqual(await next(), { event: "open", topic: "a" });
   await served.bus.publish("a", "x".repeat(5000));
   assert.deepEqual(await next(), { event: "message", topic: "a", message: `${"x".repeat(4096)}…` });
+});
+
+Deno.test("the server of ntfy logs an oversized event, and sends the next one", async () => {
+  const logged: string[] = [];
+  await using served = serveDirectory({ log: (line) => logged.push(line) });
+  moveOversizedEvent(served.path, nameAt(1));
+  moveEvent(served.path, nameAt(2), "next");
+  assert.equal(await (await fetch(`${served.url}/n/raw?poll=1`)).text(), "next\n");
+  assert.deepEqual(logged.map((line) => line.includes(nameAt(1))), [true], logged.join());
 });
 
 Deno.test("the server refuses wrong and unsupported requests with a reason as JSON", async () => {

@@ -8,11 +8,12 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 /** Serves a directory on a free port. */
 export function serveDirectory(
   options: ServeNtfyOptions = {},
-): AsyncDisposable & { readonly bus: Bus; readonly url: string } {
+): AsyncDisposable & { readonly bus: Bus; readonly path: string; readonly url: string } {
   const held = new AsyncDisposableStack();
-  const bus = held.use(new DirectoryBus(held.use(temporaryDirectory()).path));
+  const { path } = held.use(temporaryDirectory());
+  const bus = held.use(new DirectoryBus(path));
   const { url } = held.use(serveNtfy(bus, { port: 0, ...options }));
-  return { bus, url, [Symbol.asyncDispose]: () => held.disposeAsync() };
+  return { bus, path, url, [Symbol.asyncDispose]: () => held.disposeAsync() };
 }
 
 /** The messages on lines of JSON, without their ids and times. */
