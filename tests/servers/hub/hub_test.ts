@@ -76,7 +76,7 @@ Deno.test("the hub calls back when a client connects, subscribes, disconnects or
 });
 
 Deno.test("by default, the hub closes a client for which more than 1 MiB is queued", async () => {
-  await using scene = await memoryHub();
+  await using scene = await memoryHub({ log() {} });
   const socket = new HeldSocket();
   scene.hub.addConnection(socket);
   socket.subscribe("n");
@@ -138,6 +138,21 @@ Deno.test("a socket holds at most 64 KiB or one frame, and sends every event in 
     }
     await publishing;
     assert.deepEqual(socket.envelopes.map(({ payload }) => parseInt(payload)), sizes.map((_, i) => i));
+  }
+});
+
+Deno.test("the hub joins the waiting envelopes in one frame only for a client that speaks its protocol", async () => {
+  for (const [protocol, linesPerFrame] of [["ollie.batch.v1", [1, 3]], ["", [1, 1, 1, 1]]] as const) {
+    await using scene = await memoryHub();
+    const socket = new HeldSocket(protocol);
+    scene.hub.addConnection(socket);
+    socket.subscribe("n");
+    // The first event fills the socket, so the others wait.
+    for (const payload of ["x".repeat(100_000), "1", "2", "3"]) await scene.bus.publish("n", payload);
+    await until("the queued events", () => scene.hub.stats.delivered === 4);
+    socket.drain();
+    await until("the events", () => socket.envelopes.length === 4);
+    assert.deepEqual(socket.handed.map((frame) => frame.split("\n").length), linesPerFrame);
   }
 });
 
