@@ -81,6 +81,7 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
   if (file.size === 0) throw new Error("the file is empty; restore it from a backup, or remove it to begin a new bus");
   if (!hasSideFiles) {
     checkApplication(path);
+    if (lstatIfExists(`${path}-wal`) !== undefined) checkSideFile(`${path}-wal`, file, "isFile");
     checkWriter(path, file);
   }
   checkJournal(path, file);

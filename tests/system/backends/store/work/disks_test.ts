@@ -33,7 +33,8 @@ for (const when of ["before", "after"]) {
     assert.deepEqual([handled.size, waiting, dead, done], [count, 0, 1, count - 1]);
     await Promise.all([bus.close(), other.close()]);
     fillRest(disk.path);
-    assert.equal((await prune(disk.path, { keep: 0 })).events, count - 1);
+    // The event of the dead job stays, and with it the latest of its topic.
+    assert.equal((await prune(disk.path, { keep: 0 })).events, count - 2);
   });
 }
 
