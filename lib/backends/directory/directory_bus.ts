@@ -32,6 +32,7 @@ import { isExpired } from "../../core/event/headers.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { type BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
+import { PinnedPath, resolveTrustedPath } from "../../platform/files/pinned_path.ts";
 import { resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { Clock } from "../../platform/time/clock.ts";
@@ -113,7 +114,7 @@ export class DirectoryBus extends AbstractBus {
   readonly #events: SharedEventCache;
   readonly #host: DirectoryHost;
   readonly #workers: Workers;
-  readonly #path: string;
+  readonly #bus: PinnedPath;
   readonly #sync: boolean | undefined;
   readonly #onProgress: DirectoryBusOptions["onProgress"];
   readonly #subscriptions = new LogSubscriptions();
@@ -132,21 +133,22 @@ export class DirectoryBus extends AbstractBus {
   /**
    * Creates no files yet. The first published event creates them.
    *
-   * @param path the directory, which may be missing
+   * @param path the directory, which may be missing. A later change of a link in the path, or of the working directory,
+   * has no effect
    * @throws {BusError} On Windows.
    */
   constructor(path: string, options: DirectoryBusOptions = {}) {
     super();
     checkDirectorySupport(path);
-    this.#path = path;
+    const bus = this.#bus = new PinnedPath(path);
     this.#sync = options.sync;
     this.#onProgress = options.onProgress;
-    this.#reader = this.#createReader(async () => await tryOpenSharedIndex(path) ?? createMemoryIndex(path));
-    this.#fallbackReader = this.#createReader(() => Promise.resolve(createMemoryIndex(path)));
-    this.#files = new EventFiles(path, (...read) => this.#reader.follower.index?.cachePayload(...read));
+    this.#reader = this.#createReader(async () => await tryOpenSharedIndex(bus) ?? createMemoryIndex(bus));
+    this.#fallbackReader = this.#createReader(() => Promise.resolve(createMemoryIndex(bus)));
+    this.#files = new EventFiles(bus, (...read) => this.#reader.follower.index?.cachePayload(...read));
     this.#events = new SharedEventCache((row) => this.#files.read(row.id, row));
-    this.catalog = new DirectoryCatalog(path, this.#files, this.#queryIndex, this.#reader.follower);
-    this.#publisher = new CompletePublisher(path, {
+    this.catalog = new DirectoryCatalog(bus, this.#files, this.#queryIndex, this.#reader.follower);
+    this.#publisher = new CompletePublisher(bus, {
       clock: options.clock,
       sync: options.sync,
       onRenamed: (event, stored) => this.#reportOwnEvent(event, stored),
@@ -207,7 +209,7 @@ export class DirectoryBus extends AbstractBus {
     const subscription = super.subscribe(filter, options);
     const { cursor } = options;
     // A failure reaches next(), too.
-    if (typeof cursor === "string") subscription.ready.then(() => recordCursor(this.#path, cursor), () => {});
+    if (typeof cursor === "string") subscription.ready.then(() => recordCursor(this.#bus.path, cursor), () => {});
     return subscription;
   }
 
@@ -277,18 +279,18 @@ export class DirectoryBus extends AbstractBus {
 
   /** Returns a reader whose positions outlast this process. Without the shared index, it has one beside the cursor. */
   #openCursorReader(cursor: string, query: LogQuery): DirectoryReader {
-    const directory = `${resolveTrustedSymlink(cursor)}.index`;
+    const directory = `${resolveTrustedPath(resolveTrustedSymlink(cursor))}.index`;
     const isPrivate = ignoreNotFound(() => Deno.lstatSync(directory)) !== undefined;
     if (!isPrivate && this.#reader.follower.index?.database.directory !== undefined) return this.#reader;
     const reader = this.#createReader(async () =>
-      (isPrivate ? undefined : await openSharedIndex(this.#path)) ?? await openPrivateIndex(this.#path, directory)
+      (isPrivate ? undefined : await openSharedIndex(this.#bus)) ?? await openPrivateIndex(this.#bus, directory)
     );
     this.#privateReaders.set(query, reader);
     return reader;
   }
 
   #createReader(open: () => Promise<EventIndex>): DirectoryReader {
-    return new DirectoryReader(this.#path, { open, onProgress: this.#onProgress });
+    return new DirectoryReader(this.#bus, { open, onProgress: this.#onProgress });
   }
 
   readonly #queryIndex: QueryIndex = async (query) => {
@@ -313,22 +315,22 @@ export class DirectoryBus extends AbstractBus {
    */
   // deno-lint-ignore require-await -- so that an error becomes a rejection
   override async identity(): Promise<string> {
-    return this.#identity ??= readOrCreateIdentity(this.#path);
+    return this.#identity ??= readOrCreateIdentity(this.#bus);
   }
 
   /** Checks that `events/` is there. It may be missing until a ping has found it, since the first event creates it. */
   // deno-lint-ignore require-await -- so that an error becomes a rejection
   override async ping(): Promise<void> {
     try {
-      checkSubdirectory(this.#path, "events");
+      checkSubdirectory(this.#bus.path, "events");
       this.#hasExisted = true;
     } catch (error) {
       const isMissing = error instanceof Deno.errors.NotFound;
       if (isMissing && !this.#hasExisted) return;
       const reason = isMissing
         ? "its directory is gone; restore it, or publish an event"
-        : errorReason(error, this.#path);
-      throw wrapError(error, `cannot use ${this.#path}: ${reason}`);
+        : errorReason(error, this.#bus.path);
+      throw wrapError(error, `cannot use ${this.#bus.name}: ${reason}`);
     }
   }
 
@@ -359,15 +361,15 @@ type QueryIndex = <Result>(query: (index: EventIndex | undefined) => Result) => 
 
 /** Lists and finds the events of one directory. */
 class DirectoryCatalog extends TableCatalog {
-  readonly #busPath: string;
+  readonly #bus: PinnedPath;
   readonly #files: EventFiles;
   readonly #queryIndex: QueryIndex;
   readonly #follower: DirectoryFollower;
 
   /** @param follower holds the index while the bus is open */
-  constructor(busPath: string, files: EventFiles, queryIndex: QueryIndex, follower: DirectoryFollower) {
+  constructor(bus: PinnedPath, files: EventFiles, queryIndex: QueryIndex, follower: DirectoryFollower) {
     super();
-    this.#busPath = busPath;
+    this.#bus = bus;
     this.#files = files;
     this.#queryIndex = queryIndex;
     this.#follower = follower;
@@ -418,7 +420,7 @@ class DirectoryCatalog extends TableCatalog {
     // A client may send a name that is too long for a file.
     if (parsed === undefined || name.length > MAX_NAME_BYTES) return undefined;
     try {
-      const { isFile, size } = ignoreNotFound(() => Deno.lstatSync(`${this.#busPath}/events/${name}`)) ?? {};
+      const { isFile, size } = ignoreNotFound(() => Deno.lstatSync(`${this.#bus.path}/events/${name}`)) ?? {};
       return isFile ? { id: name, name, ...parsed, bytes: size ?? 0 } : undefined;
     } catch (error) {
       throw this.wrapError(error);
@@ -426,6 +428,6 @@ class DirectoryCatalog extends TableCatalog {
   }
 
   protected wrapError(error: unknown): BusError {
-    return wrapError(error, `cannot list the events in ${this.#busPath}: ${errorReason(error, this.#busPath)}`);
+    return wrapError(error, `cannot list the events in ${this.#bus.name}: ${errorReason(error, this.#bus.path)}`);
   }
 }

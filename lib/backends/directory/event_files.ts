@@ -14,6 +14,7 @@ import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
 import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
+import type { PinnedPath } from "../../platform/files/pinned_path.ts";
 import {
   FileTooLargeError,
   isSharedDirectory,
@@ -49,15 +50,15 @@ type ReadListener = (name: string, payload: Uint8Array, file: FileInfo) => void;
 
 /** The event files of one directory. */
 export class EventFiles {
-  readonly #busPath: string;
+  readonly #bus: PinnedPath;
   readonly #onRead: ReadListener | undefined;
   #cachedIsShared = false;
   /** When to check the permissions again, on the clock of `performance.now()`. */
   #nextPermissionCheckAt = 0;
   #isBusSynced = false;
 
-  constructor(busPath: string, onRead?: ReadListener) {
-    this.#busPath = busPath;
+  constructor(bus: PinnedPath, onRead?: ReadListener) {
+    this.#bus = bus;
     this.#onRead = onRead;
   }
 
@@ -71,7 +72,7 @@ export class EventFiles {
     // The publisher may have created the bus a moment ago.
     const directories = this.#isBusSynced ? ["events"] : ["events", ".", ".."];
     try {
-      await Promise.all(directories.map((directory) => syncIfReadable(`${this.#busPath}/${directory}`)));
+      await Promise.all(directories.map((directory) => syncIfReadable(`${this.#bus.path}/${directory}`)));
       this.#isBusSynced = true;
     } catch (error) {
       // Publishers cannot sync on such a file system either.
@@ -91,7 +92,7 @@ export class EventFiles {
    * @throws {BusError} If this process has too many open files. Another call may succeed.
    */
   read(name: string, row?: RowContent): BusEvent | "gone" | "none" {
-    const path = `${this.#busPath}/events/${name}`;
+    const path = `${this.#bus.path}/events/${name}`;
     const parsed = parseName(name);
     if (parsed === undefined) return "none";
     const head = { id: name, time: parsed.time, topic: parsed.topic };
@@ -103,12 +104,12 @@ export class EventFiles {
       const payload = (row && this.#readCached(name, row)) ?? readRegularFile(path, isShared, MAX_PAYLOAD_BYTES);
       return new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
     } catch (error) {
-      if (error instanceof FileTooLargeError) throw new OversizedEventError(this.#busPath, head, error.bytes);
+      if (error instanceof FileTooLargeError) throw new OversizedEventError(this.#bus.name, head, error.bytes);
       // Deno replaces invalid UTF-8 in a name, and then cannot find the file by it.
       if (error instanceof Deno.errors.NotFound) return name.includes("\ufffd") ? "none" : "gone";
       if (error instanceof NotRegularFileError && error.isDirectory) return "none";
-      const reason = errorReason(error, this.#busPath);
-      const message = `cannot read the event ${JSON.stringify(name)} in ${this.#busPath}: ${reason}`;
+      const reason = errorReason(error, this.#bus.path);
+      const message = `cannot read the event ${JSON.stringify(name)} in ${this.#bus.name}: ${reason}`;
       if (isOutOfDescriptors(error)) throw wrapError(error, message);
       throw new UnreadableEventError(message, { cause: error, event: head });
     }
@@ -116,7 +117,7 @@ export class EventFiles {
 
   /** Reads a payload through the cache. `lstat` costs a fraction of `open`. */
   #readCached(name: string, row: RowContent): Uint8Array | undefined {
-    const path = `${this.#busPath}/events/${name}`;
+    const path = `${this.#bus.path}/events/${name}`;
     const file = Deno.lstatSync(path);
     if (!file.isFile || file.size > MAX_PAYLOAD_BYTES) return undefined;
     if (row.payload && row.stamp === fingerprintFile(file)) return row.payload;
@@ -129,7 +130,7 @@ export class EventFiles {
   readHead(name: string): BusEvent | "gone" | "none" {
     const parsed = parseName(name);
     if (parsed === undefined) return "none";
-    const info = ignoreNotFound(() => Deno.lstatSync(`${this.#busPath}/events/${name}`));
+    const info = ignoreNotFound(() => Deno.lstatSync(`${this.#bus.path}/events/${name}`));
     if (info === undefined) return name.includes("\ufffd") ? "none" : "gone";
     return info.isDirectory ? "none" : new BusEvent({ id: name, ...parsed, payload: NO_BYTES });
   }
@@ -138,7 +139,7 @@ export class EventFiles {
   #isShared(): boolean {
     const now = performance.now();
     if (now >= this.#nextPermissionCheckAt) {
-      this.#cachedIsShared = isSharedDirectory(checkSubdirectory(this.#busPath, "events"));
+      this.#cachedIsShared = isSharedDirectory(checkSubdirectory(this.#bus.path, "events"));
       this.#nextPermissionCheckAt = now + PERMISSION_CHECK_INTERVAL_MS;
     }
     return this.#cachedIsShared;
@@ -150,7 +151,7 @@ export class EventFiles {
    */
   readVia(name: string): readonly string[] | undefined {
     if (!mayBeCopiedByLink(name)) return undefined;
-    const path = `${this.#busPath}/via/${name}`;
+    const path = `${this.#bus.path}/via/${name}`;
     const text = ignoreNotFound(() => {
       try {
         return readRegularTextFile(path, MAX_VIA_BYTES);
@@ -166,11 +167,11 @@ export class EventFiles {
   /** Returns the headers of an event. A file that is missing, damaged or not plain must not hide the event. */
   readHeaders(name: string): EventHeaders | undefined {
     if (!mayHaveHeaders(name)) return undefined;
-    const path = `${this.#busPath}/headers/${name}`;
+    const path = `${this.#bus.path}/headers/${name}`;
     try {
       // Most linked events have no headers.
       if (ignoreNotFound(() => Deno.lstatSync(path)) === undefined) return undefined;
-      checkSubdirectory(this.#busPath, "headers");
+      checkSubdirectory(this.#bus.path, "headers");
       const headers: unknown = JSON.parse(
         new TextDecoder().decode(readRegularFile(path, this.#isShared(), MAX_HEADERS_BYTES)),
       );
@@ -199,9 +200,9 @@ const CHUNK_BYTES = 256 * 1024;
  * @returns the chunks; the caller may keep and change them
  * @throws {UnreadableEventError} If the file is missing or cannot be read.
  */
-export function* readPayloadChunks(busPath: string, id: string): Generator<Uint8Array> {
+export function* readPayloadChunks(bus: PinnedPath, id: string): Generator<Uint8Array> {
   try {
-    using file = openRegularFile(`${busPath}/events/${id}`);
+    using file = openRegularFile(`${bus.path}/events/${id}`);
     for (;;) {
       const chunk = new Uint8Array(CHUNK_BYTES);
       const bytes = file.readSync(chunk);
@@ -209,7 +210,7 @@ export function* readPayloadChunks(busPath: string, id: string): Generator<Uint8
       yield chunk.subarray(0, bytes);
     }
   } catch (error) {
-    const message = `cannot read the event ${JSON.stringify(id)} in ${busPath}: ${errorReason(error, busPath)}`;
+    const message = `cannot read the event ${JSON.stringify(id)} in ${bus.name}: ${errorReason(error, bus.path)}`;
     throw new UnreadableEventError(message, { cause: error });
   }
 }

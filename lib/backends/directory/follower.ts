@@ -28,6 +28,7 @@ import { sleep } from "../../platform/async/timers.ts";
 import { type BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
+import type { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { isSameInode } from "../../platform/files/regular_file.ts";
 import { errorReason, isOutOfDescriptors, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
@@ -86,7 +87,7 @@ export class DirectoryFollower {
   stallReason: string | undefined;
   /** Without a listener, new rows are not read. */
   listener: TailListener<Offset> | undefined;
-  readonly #busPath: string;
+  readonly #bus: PinnedPath;
   readonly #options: FollowerOptions;
   readonly #updates = new SingleFlight();
   /** Is aborted by a pause, and replaced by the next update. */
@@ -101,8 +102,8 @@ export class DirectoryFollower {
   /** The events of the last batch that this process has published, until the next update. */
   #ownEvents = new Map<string, BusEvent>();
 
-  constructor(busPath: string, options: FollowerOptions) {
-    this.#busPath = busPath;
+  constructor(bus: PinnedPath, options: FollowerOptions) {
+    this.#bus = bus;
     this.#options = options;
   }
 
@@ -169,7 +170,7 @@ export class DirectoryFollower {
     else if (stallReason === undefined && !(error instanceof Deno.errors.NotFound)) throw this.#toBusError(error);
     this.#watcher?.close();
     if (stallReason !== undefined && stallReason !== this.stallReason) {
-      warn({ message: `new events in ${this.#busPath} wait: ${stallReason}` });
+      warn({ message: `new events in ${this.#bus.name} wait: ${stallReason}` });
     }
     this.stallReason = stallReason;
   }
@@ -232,7 +233,7 @@ export class DirectoryFollower {
     for (let listingMs = index.readTotals().events * LISTING_MS_PER_EVENT;;) {
       await pauseAfterListing("watched", listingMs, signal);
       if (signal.aborted) return;
-      const { stamp } = readFreshness(this.#busPath);
+      const { stamp } = readFreshness(this.#bus.path);
       if (stamp !== "" && stamp === listedStamp) continue;
       const startedAt = performance.now();
       await rescanDirectory(index, { signal });
@@ -262,7 +263,7 @@ export class DirectoryFollower {
 
   async #catchUp(signal: AbortSignal): Promise<void> {
     this.#ownEvents.clear();
-    const directory = ignoreNotFound(() => checkSubdirectory(this.#busPath, "events"));
+    const directory = ignoreNotFound(() => checkSubdirectory(this.#bus.path, "events"));
     if (directory === undefined) return await this.#unwatch();
     const index = this.index ?? await this.#openIndex(directory);
     const watcher = this.#watcher;
@@ -280,7 +281,7 @@ export class DirectoryFollower {
   async #confirmWatch(index: EventIndex, watcher: DirectoryWatcher, signal: AbortSignal): Promise<void> {
     if (isIndexFresh(index)) return void watcher.removedNames.splice(0);
     // The barrier vouches only for the changes before it, so the state to record is read first.
-    const freshness = readFreshness(this.#busPath);
+    const freshness = readFreshness(this.#bus.path);
     const isCertain = await watcher.awaitBarrier();
     await watcher.drain();
     if (watcher.signal.aborted) return;
@@ -298,9 +299,9 @@ export class DirectoryFollower {
     signal.throwIfAborted();
     // If the system provides no watch, frequent polls replace it, and each tries again.
     const watcher = this.#watcher = this.#isLive && !this.#isOnNetwork
-      ? tryOrUndefined(() => new DirectoryWatcher(`${this.#busPath}/events`, directory, index.database.directory))
+      ? tryOrUndefined(() => new DirectoryWatcher(`${this.#bus.path}/events`, directory, index.database.directory))
       : undefined;
-    const { stamp } = readFreshness(this.#busPath);
+    const { stamp } = readFreshness(this.#bus.path);
     await refreshIndex(index, { signal, onProgress: this.#options.onProgress });
     if (watcher === undefined) return;
     const onError = (error: unknown) => {
@@ -334,7 +335,7 @@ export class DirectoryFollower {
   }
 
   async #openIndex(directory: FileInfo): Promise<EventIndex> {
-    this.#isOnNetwork = isOnNetworkFileSystem(this.#busPath, directory);
+    this.#isOnNetwork = isOnNetworkFileSystem(this.#bus.path, directory);
     const index = await this.#options.open();
     try {
       this.head = index.head();
@@ -365,7 +366,7 @@ export class DirectoryFollower {
 
   #toBusError(error: unknown): BusError {
     const remedy = error instanceof UntrustedFileError ? "; remove it" : "";
-    return wrapError(error, `cannot subscribe to ${this.#busPath}: ${errorReason(error, this.#busPath)}${remedy}`);
+    return wrapError(error, `cannot subscribe to ${this.#bus.name}: ${errorReason(error, this.#bus.path)}${remedy}`);
   }
 }
 

@@ -7,6 +7,7 @@
 import { generateIdentity, isIdentity } from "../../core/bus/identity.ts";
 import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
+import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { FileTooLargeError, readRegularTextFile } from "../../platform/files/regular_file.ts";
 import { createCheckedDirectories } from "../../platform/files/trust.ts";
 import { inheritPermissions, writeFileAtomically } from "../../platform/files/writer.ts";
@@ -18,10 +19,11 @@ const MAX_IDENTITY_FILE_BYTES = 1000;
 /**
  * Returns the identity of a directory.
  *
- * @param busPath the directory, which is created if it is missing
+ * @param directory the directory, which is created if it is missing
  * @throws {BusError} If the file does not hold an identity, or cannot be written.
  */
-export function readOrCreateIdentity(busPath: string): string {
+export function readOrCreateIdentity(directory: string | PinnedPath): string {
+  const { name, path: busPath } = PinnedPath.from(directory);
   const path = `${busPath}/id`;
   try {
     const text = ignoreNotFound(() => readIdentityFile(path)) ?? createIdentityFile(busPath, path);
@@ -32,7 +34,7 @@ export function readOrCreateIdentity(busPath: string): string {
     const remedy = error instanceof SyntaxError ? "; remove it to get a new identity" : "";
     throw wrapError(
       error,
-      `cannot read the identity of ${busPath} from ${path}: ${errorReason(error, busPath)}${remedy}`,
+      `cannot read the identity of ${name} from ${name}/id: ${errorReason(error, busPath)}${remedy}`,
     );
   }
 }

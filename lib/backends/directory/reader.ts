@@ -8,6 +8,7 @@ import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { type TailListener, Tails } from "../../core/bus/subscription/tail.ts";
 import { INITIAL_RETRY_DELAY_MS, sleep } from "../../platform/async/timers.ts";
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
+import type { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import type { TableHead } from "../store/event_table.ts";
@@ -28,9 +29,9 @@ export class DirectoryReader implements TableReader {
   #activeIndexQueries = 0;
   #failTail: ((error: unknown) => void) | undefined;
 
-  constructor(busPath: string, options: Omit<FollowerOptions, "onError">) {
-    this.name = busPath;
-    this.follower = new DirectoryFollower(busPath, { ...options, onError: (error) => this.#failTail?.(error) });
+  constructor(bus: PinnedPath, options: Omit<FollowerOptions, "onError">) {
+    this.name = bus.name;
+    this.follower = new DirectoryFollower(bus, { ...options, onError: (error) => this.#failTail?.(error) });
   }
 
   /**

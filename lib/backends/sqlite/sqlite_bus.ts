@@ -21,6 +21,7 @@ import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.t
 import type { BusEvent } from "../../core/event/event.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
+import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { toError, warn } from "../../platform/runtime/errors.ts";
 import { system } from "../../platform/runtime/system.ts";
 import { ReplacedFilesError } from "../../platform/sqlite/durable_sqlite.ts";
@@ -75,7 +76,7 @@ export class SqliteBus extends AbstractBus {
   readonly groups: WorkGroups;
   /** The delayed events. A process publishes them while it subscribes to the bus or serves it. */
   readonly later: DelayedEvents;
-  readonly #path: string;
+  readonly #file: PinnedPath;
   readonly #name: string;
   readonly #sync: boolean;
   readonly #catalog: DatabaseCatalog;
@@ -97,7 +98,7 @@ export class SqliteBus extends AbstractBus {
     super();
     const name = this.#name = `sqlite:${path}`;
     const connect = () => this.#connect();
-    this.#path = path;
+    this.#file = new PinnedPath(path);
     this.#sync = sync;
     this.catalog = this.#catalog = new DatabaseCatalog(name, connect);
     this.later = this.#schedules = new Schedules({
@@ -121,7 +122,7 @@ export class SqliteBus extends AbstractBus {
   }
 
   #connect(): Promise<DatabaseConnection> {
-    return this.#connection ??= DatabaseConnection.open(this.#path, "bus").catch((error) => {
+    return this.#connection ??= DatabaseConnection.open(this.#file.path, "bus").catch((error) => {
       this.#connection = undefined;
       throw toBusError(`open ${this.#name}`, error);
     });

@@ -8,6 +8,7 @@ import type { BusEvent, EventHead } from "../../core/event/event.ts";
 import { encodeEventJson } from "../../core/event/json.ts";
 import { formatEventText } from "../../core/event/text.ts";
 import { toPrintableBytes } from "../../platform/encoding/printable.ts";
+import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { UsageError } from "../errors.ts";
 import { importModule } from "../modules.ts";
 import { findClosestMatch, formatList } from "../options/args.ts";
@@ -66,7 +67,7 @@ export async function createEventWriter(
   const formatEvent: Formatter = isRaw
     ? ({ payload }) => [sanitize(payload), ...getTerminator(payload)]
     : await createFormatter(format, { nul, terminator, sanitize });
-  const directory = isRaw && !escapesControls ? path : undefined;
+  const directory = isRaw && !escapesControls && path !== undefined ? new PinnedPath(path) : undefined;
   return {
     supportsOversized: directory !== undefined,
     async write(event) {

@@ -4,6 +4,7 @@
  */
 import { openSharedIndex } from "../../../lib/backends/directory/index/open.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { PinnedPath } from "../../../lib/platform/files/pinned_path.ts";
 import { until } from "../../support/deadline.ts";
 import { make, nameAt } from "./bus_files.ts";
 import { replace } from "./scripted_watch.ts";
@@ -20,7 +21,7 @@ await using events = bus.subscribe(">", { onUnreadable: ({ message }) => console
 await using jobs = bus.work("g", "n");
 await Promise.all([events.ready, jobs.ready]);
 const next = Promise.all([events.next(), jobs.next()]);
-const index = await openSharedIndex(path);
+const index = await openSharedIndex(new PinnedPath(path));
 
 const files: Deno.FsFile[] = [];
 try {

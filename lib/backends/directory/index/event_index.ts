@@ -11,6 +11,7 @@
  */
 import type { EventParts } from "../../../core/event/event.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
@@ -58,14 +59,15 @@ export interface Freshness {
 
 /** The index of one directory. Each of its own changes is a transaction. */
 export class EventIndex extends EventTable<IndexDatabase> {
+  /** The directory, which exists and so has been resolved. */
   readonly busPath: string;
   readonly files: EventFiles;
   readonly #pendingCacheRows: [stamp: number, payload: Uint8Array, key: string][] = [];
 
-  constructor(busPath: string, database: IndexDatabase) {
+  constructor(bus: PinnedPath, database: IndexDatabase) {
     super(database, FILE_NAME_ID_FORMAT);
-    this.busPath = busPath;
-    this.files = new EventFiles(busPath);
+    this.busPath = bus.path;
+    this.files = new EventFiles(bus);
   }
 
   protected override verify(): void {

@@ -5,6 +5,7 @@
  */
 import { isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { NotRegularFileError, openRegularFile } from "../../../platform/files/regular_file.ts";
 import { caller } from "../../../platform/files/trust.ts";
 import { createPrivateDirectory } from "../../../platform/files/writer.ts";
@@ -17,8 +18,8 @@ import { IndexDatabase, SHARED_INDEX_FILE } from "./database.ts";
 import { EventIndex, INDEX_SCHEMA } from "./event_index.ts";
 
 /** Returns a new index that only this process has. */
-export function createMemoryIndex(busPath: string): EventIndex {
-  return new EventIndex(busPath, IndexDatabase.createInMemory(INDEX_SCHEMA));
+export function createMemoryIndex(bus: PinnedPath): EventIndex {
+  return new EventIndex(bus, IndexDatabase.createInMemory(INDEX_SCHEMA));
 }
 
 /**
@@ -26,33 +27,33 @@ export function createMemoryIndex(busPath: string): EventIndex {
  *
  * @param directory the directory of the index, which is created if it is missing
  */
-export async function openPrivateIndex(busPath: string, directory: string): Promise<EventIndex> {
+export async function openPrivateIndex(bus: PinnedPath, directory: string): Promise<EventIndex> {
   // Another user could forge a journal there, with which SQLite would remove any file.
   if (!createPrivateDirectory(directory, caller.uid)) {
     throw new Error(`${directory} is a link, or another user's; use the cursor as that user, or name another one`);
   }
-  return new EventIndex(busPath, await IndexDatabase.open(directory, "events.db", INDEX_SCHEMA));
+  return new EventIndex(bus, await IndexDatabase.open(directory, "events.db", INDEX_SCHEMA));
 }
 
 /**
  * Opens the shared index in `DIR/index/`, or creates it.
  *
- * @param busPath the directory of the bus, which has `events/`
+ * @param bus the directory of the bus, which has `events/`
  * @returns `undefined` if this process may not write it, or is on a network file system
  * @throws {UntrustedFileError} If a link is in the place of the index or of its files.
  * @throws {Error} If the index is locked, or the disk is full. Another call may succeed.
  */
-export async function openSharedIndex(busPath: string): Promise<EventIndex | undefined> {
+export async function openSharedIndex(bus: PinnedPath): Promise<EventIndex | undefined> {
   try {
-    const directory = findSharedIndexPath(busPath);
+    const directory = findSharedIndexPath(bus.path);
     if (directory === undefined) return undefined;
     if (ignoreNotFound(() => Deno.lstatSync(directory))?.isDirectory === false) {
       throw new UntrustedFileError(`${directory} is a link, or not a directory`);
     }
-    ensureSubdirectory(busPath, "index");
+    ensureSubdirectory(bus.path, "index");
     // SQLite would open a database that it may only read, and fail later.
     ignoreNotFound(() => openRegularFile(`${directory}/lock`, { write: true }))?.close();
-    return new EventIndex(busPath, await IndexDatabase.open(directory, SHARED_INDEX_FILE, INDEX_SCHEMA));
+    return new EventIndex(bus, await IndexDatabase.open(directory, SHARED_INDEX_FILE, INDEX_SCHEMA));
   } catch (error) {
     if (isLocked(error) || isOutOfSpaceError(error) || isCorrupt(error) || isOutOfDescriptors(error)) throw error;
     if (error instanceof NotRegularFileError) throw new UntrustedFileError(`the lock of its index is not a plain file`);
@@ -62,12 +63,12 @@ export async function openSharedIndex(busPath: string): Promise<EventIndex | und
 }
 
 /** Opens the shared index as {@linkcode openSharedIndex} does, but only warns of a planted link. */
-export async function tryOpenSharedIndex(busPath: string): Promise<EventIndex | undefined> {
+export async function tryOpenSharedIndex(bus: PinnedPath): Promise<EventIndex | undefined> {
   try {
-    return await openSharedIndex(busPath);
+    return await openSharedIndex(bus);
   } catch (error) {
     if (!(error instanceof UntrustedFileError)) throw error;
-    warn({ message: `cannot use the index of ${busPath}: ${error.message}; remove it, and start this program again` });
+    warn({ message: `cannot use the index of ${bus.name}: ${error.message}; remove it, and start this program again` });
     return undefined;
   }
 }

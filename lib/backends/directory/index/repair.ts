@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import { UntrustedFileError } from "../database_file.ts";
@@ -23,15 +24,16 @@ export type IndexState =
  * @param busPath the directory of the bus, which has `events/`
  */
 export async function repairIndex(busPath: string, options: ListingOptions): Promise<IndexState> {
+  const bus = new PinnedPath(busPath);
   let index: EventIndex | undefined;
   try {
-    index = await openSharedIndex(busPath);
+    index = await openSharedIndex(bus);
     if (index === undefined) return { state: "private" };
     let state: "sound" | "rebuilt" = index.database.wasDamaged ? "rebuilt" : "sound";
     if (!passesIntegrityCheck(index)) {
       state = "rebuilt";
       index.database.discard();
-      index = await openSharedIndex(busPath);
+      index = await openSharedIndex(bus);
       if (index === undefined) return { state: "private" };
     }
     const { database } = index;
@@ -48,7 +50,7 @@ export async function repairIndex(busPath: string, options: ListingOptions): Pro
       : isOutOfSpaceError(error)
       ? "if the disk is full, make room with ollie prune"
       : "remove the directory of the index";
-    return { state: "unusable", reason: errorReason(error, busPath), remedy };
+    return { state: "unusable", reason: errorReason(error, bus.path), remedy };
   } finally {
     index?.database.close();
   }

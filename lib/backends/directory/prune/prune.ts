@@ -10,6 +10,7 @@
 import { hasPassed } from "../../../core/event/headers.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { isSameInode } from "../../../platform/files/regular_file.ts";
 import { caller } from "../../../platform/files/trust.ts";
 import { generateTemporaryPath, syncPath, TEMPORARY_FILE_PREFIX, tryLinkFile } from "../../../platform/files/writer.ts";
@@ -80,7 +81,7 @@ const TEMPORARY_NAME_PATTERN = new RegExp(`^${TEMPORARY_FILE_PREFIX}.*-[0-9a-f-]
  * ```
  */
 export async function prune(directory: string, options: PruneOptions): Promise<Pruned> {
-  return (await pruneOnce(directory, listRules(options), options)).removed;
+  return (await pruneOnce(new PinnedPath(directory), listRules(options), options)).removed;
 }
 
 /** Keeps the shared index open between runs. */
@@ -107,16 +108,16 @@ function findFollowedIndex({ index, usedAt = Infinity }: IndexCache = {}): Event
  * @throws {BusError} as {@linkcode prune} does
  */
 export async function pruneOnce(
-  busPath: string,
+  bus: PinnedPath,
   rules: readonly Rule[],
   options: RunOptions,
   indexCache?: IndexCache,
 ): Promise<PruneRun> {
-  await using database = new SharedDatabase(busPath);
+  await using database = new SharedDatabase(bus);
   const pruning = new DirectoryPruning(database, options);
   try {
-    if (ignoreNotFound(() => Deno.statSync(busPath)) === undefined) throw new Error("there is no such directory");
-    if (ignoreNotFound(() => checkSubdirectory(busPath, "events")) === undefined) {
+    if (ignoreNotFound(() => Deno.statSync(bus.path)) === undefined) throw new Error("there is no such directory");
+    if (ignoreNotFound(() => checkSubdirectory(bus.path, "events")) === undefined) {
       throw new Error("it is not a bus, since it has no events/");
     }
     // Remove the orphans first. They may take the space that the index needs.
@@ -124,7 +125,7 @@ export async function pruneOnce(
     await pruning.removeEvents(rules, indexCache);
     await pruning.releaseRows();
   } catch (error) {
-    pruning.fail(busPath, isLocked(error) ? INDEX_LOCKED_MESSAGE : errorReason(error, busPath), error);
+    pruning.fail(bus.name, isLocked(error) ? INDEX_LOCKED_MESSAGE : errorReason(error, bus.path), error);
   }
   return pruning;
 }
@@ -151,7 +152,7 @@ class DirectoryPruning extends Pruner {
   constructor(database: SharedDatabase, options: RunOptions) {
     super(options);
     this.#database = database;
-    this.#busPath = database.busPath;
+    this.#busPath = database.bus.path;
   }
 
   /** Removes the files that killed writers have left, and the sidecar files of events that were removed by hand. */
@@ -194,7 +195,7 @@ class DirectoryPruning extends Pruner {
       if (this.#recordFailureReason !== undefined && !indexCache?.hasWarned) {
         if (indexCache !== undefined) indexCache.hasWarned = true;
         warn({
-          message: `cannot write ${this.#busPath}/pruned: ${this.#recordFailureReason}; ` +
+          message: `cannot write ${this.#database.bus.name}/pruned: ${this.#recordFailureReason}; ` +
             "subscribers without the shared index get no gap error for events that they have not seen",
         });
       }
@@ -223,7 +224,7 @@ class DirectoryPruning extends Pruner {
     };
     for (const attempt of ["first", "with the reserve"]) {
       try {
-        this.#sharedIndex ??= await tryOpenSharedIndex(this.#busPath);
+        this.#sharedIndex ??= await tryOpenSharedIndex(this.#database.bus);
         if (this.#sharedIndex !== undefined) return await updateIndex(this.#sharedIndex);
         break;
       } catch (error) {
@@ -236,7 +237,7 @@ class DirectoryPruning extends Pruner {
         if (this.#sharedIndex !== undefined) break;
       }
     }
-    return await updateIndex(createMemoryIndex(this.#busPath));
+    return await updateIndex(createMemoryIndex(this.#database.bus));
   }
 
   /** The directory of the shared index, if there is one. */
@@ -396,7 +397,7 @@ class DirectoryPruning extends Pruner {
   /** Changes the shared index. Returns whether there was space for that. */
   async #tryUpdateSharedIndex(change: (sharedIndex: EventIndex) => void): Promise<boolean> {
     try {
-      if (this.#needsNewIndex) this.#sharedIndex ??= await tryOpenSharedIndex(this.#busPath);
+      if (this.#needsNewIndex) this.#sharedIndex ??= await tryOpenSharedIndex(this.#database.bus);
       this.#needsNewIndex = false;
       const sharedIndex = this.#sharedIndex;
       if (sharedIndex !== undefined && !this.options.dryRun) {

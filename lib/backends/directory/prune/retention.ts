@@ -4,6 +4,7 @@
  * @module
  */
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import type { PruneRun, RunOptions } from "../../store/retention/pruning.ts";
 import {
   type Retention,
@@ -42,34 +43,36 @@ export function startRetention(directory: string, options: RetentionOptions): Re
 
 class DirectoryTarget implements RetentionTarget {
   readonly name: string;
+  readonly #bus: PinnedPath;
   readonly #indexCache: IndexCache = {};
   /** Keeps the index up to date, if the rules have filters. */
   #follower: DirectoryFollower | undefined;
 
   constructor(busPath: string) {
     this.name = busPath;
+    this.#bus = new PinnedPath(busPath);
   }
 
   exists(): boolean {
-    return isBusDirectory(this.name);
+    return isBusDirectory(this.#bus.path);
   }
 
   readVersion(): number | undefined {
-    const mtimeMs = ignoreNotFound(() => Deno.statSync(`${this.name}/events`))?.mtime?.getTime();
+    const mtimeMs = ignoreNotFound(() => Deno.statSync(`${this.#bus.path}/events`))?.mtime?.getTime();
     return mtimeMs !== undefined && Math.abs(Date.now() - mtimeMs) > MTIME_GRANULARITY_MS ? mtimeMs : undefined;
   }
 
   async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
     if (rules.some(({ filters }) => !filters.includes(">"))) await this.#follow(options.signal);
-    return await pruneOnce(this.name, rules, options, this.#indexCache);
+    return await pruneOnce(this.#bus, rules, options, this.#indexCache);
   }
 
   /** Watches the directory. Otherwise each run for a busy topic would list the events of all other topics. */
   async #follow(signal: AbortSignal | undefined): Promise<void> {
-    if (findSharedIndexPath(this.name) === undefined) return;
+    if (findSharedIndexPath(this.#bus.path) === undefined) return;
     if (this.#follower === undefined) signal?.addEventListener("abort", () => this.#follower?.pause());
-    this.#follower ??= new DirectoryFollower(this.name, {
-      open: async () => await tryOpenSharedIndex(this.name) ?? createMemoryIndex(this.name),
+    this.#follower ??= new DirectoryFollower(this.#bus, {
+      open: async () => await tryOpenSharedIndex(this.#bus) ?? createMemoryIndex(this.#bus),
       // The next run follows again, and reports the error.
       onError: () => this.#follower?.pause(),
     });

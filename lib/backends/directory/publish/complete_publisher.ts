@@ -11,6 +11,7 @@ import { equalsBytes } from "../../../platform/encoding/bytes.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { describeNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { openRegularFile, readRegularFile } from "../../../platform/files/regular_file.ts";
 import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
@@ -35,16 +36,17 @@ export class CompletePublisher extends DirectoryPublisher {
   readonly #staged: StagedEvents;
   readonly #clock: Clock;
 
-  constructor(path: string, options: DirectoryPublisherOptions = {}) {
+  constructor(path: string | PinnedPath, options: DirectoryPublisherOptions = {}) {
     const { clock = systemClock } = options;
-    const database = new SharedDatabase(path);
+    const bus = PinnedPath.from(path);
+    const database = new SharedDatabase(bus);
     const staged = new StagedEvents(database, clock);
-    super(path, options, staged);
+    super(bus, options, staged);
     this.database = database;
     this.#staged = staged;
     this.#clock = clock;
     this.schedules = new Schedules({
-      name: path,
+      name: bus.name,
       clock,
       open: async () => (await database.open())?.sql,
       async openForScheduler() {
@@ -82,8 +84,10 @@ export class CompletePublisher extends DirectoryPublisher {
     const { topic, payload, sync, via, headers, schedule } = event;
     const entry = needsLedger(event) ? event : undefined;
     if (entry !== undefined && this.database.isOnNetwork) {
-      const action = `publish ${JSON.stringify(topic)} with a key or a schedule to ${this.path}`;
-      throw new RefusedEventError(`cannot ${action}: ${describeNetworkFileSystem(this.path)}`, { code: "unsupported" });
+      const action = `publish ${JSON.stringify(topic)} with a key or a schedule to ${this.bus.name}`;
+      throw new RefusedEventError(`cannot ${action}: ${describeNetworkFileSystem(this.bus.name)}`, {
+        code: "unsupported",
+      });
     }
     const names = this.#chooseNames(event);
     const writing = this.write(topic, payload, { sync, via, headers, isChained }, { names, entry });
@@ -117,15 +121,15 @@ export class CompletePublisher extends DirectoryPublisher {
       const otherNames = otherOrigins.map((other) => formatName(timeNs, topic, other));
       const spellings = [name, ...otherNames];
       while (spellings.some((name) => this.writer.isStaged(name))) yield undefined;
-      if (isLikelyFree && !otherNames.some((name) => statEvent(this.path, name))) yield name;
-      const existingNames = spellings.filter((name) => statEvent(this.path, name));
+      if (isLikelyFree && !otherNames.some((name) => statEvent(this.bus.path, name))) yield name;
+      const existingNames = spellings.filter((name) => statEvent(this.bus.path, name));
       if (options.deduplicationId === undefined) {
         const duplicateName = existingNames.find((name) => this.#hasPayload(name, payload));
         if (duplicateName !== undefined) return duplicateName;
       }
       isLikelyFree = existingNames.length === 0;
       let writerState = isLikelyFree
-        ? checkOtherWriter(`${this.path}/tmp/${name}`, performance.now() - startedAt)
+        ? checkOtherWriter(`${this.bus.path}/tmp/${name}`, performance.now() - startedAt)
         : "stuck";
       if (writerState === "killed") {
         writerState = "writing";
@@ -140,7 +144,7 @@ export class CompletePublisher extends DirectoryPublisher {
 
   /** Removes the file of a killed process from `tmp/`, unless the ledger has accepted it. Rejects if the file stays. */
   async #removeAbandoned(name: string): Promise<void> {
-    const path = `${this.path}/tmp/${name}`;
+    const path = `${this.bus.path}/tmp/${name}`;
     if ((await this.#staged.finish()).has(name)) throw new Error(`${path} is staged`);
     // Another process may have taken the name meanwhile.
     if (checkOtherWriter(path, 0) === "killed") ignoreNotFound(() => Deno.removeSync(path));
@@ -156,7 +160,7 @@ export class CompletePublisher extends DirectoryPublisher {
   /** Whether an event has this payload. An event that this process cannot read counts as another one. */
   #hasPayload(name: string, payload: Uint8Array): boolean {
     try {
-      return equalsBytes(payload, readRegularFile(`${this.path}/events/${name}`, true, payload.length));
+      return equalsBytes(payload, readRegularFile(`${this.bus.path}/events/${name}`, true, payload.length));
     } catch (error) {
       if (isOutOfDescriptors(error)) throw error;
       return false;

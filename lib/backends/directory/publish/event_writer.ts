@@ -18,6 +18,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event
 import { Queue } from "../../../platform/async/queue.ts";
 import { BusError, toErrorCode, toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
 import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
+import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import {
   createFile,
   inheritPermissions,
@@ -104,7 +105,7 @@ export function findOrigin({ via, headers }: PublishOptions): Origin {
 
 /** Writes the events of one directory, in the order of the calls. Missing directories are created. */
 export class EventWriter {
-  readonly #busPath: string;
+  readonly #bus: PinnedPath;
   readonly #ledger: BatchLedger | undefined;
   readonly #queue = new Queue<PendingWrite>();
   readonly #nameChecker = new FreeNameChecker();
@@ -116,8 +117,8 @@ export class EventWriter {
   #isBusSynced = false;
 
   /** @param ledger required for events that have an `entry` */
-  constructor(busPath: string, ledger?: BatchLedger) {
-    this.#busPath = busPath;
+  constructor(bus: PinnedPath, ledger?: BatchLedger) {
+    this.#bus = bus;
     this.#ledger = ledger;
   }
 
@@ -144,7 +145,7 @@ export class EventWriter {
     // Yield one microtask, so that the caller's next events join this batch.
     await undefined;
     while (this.#queue.size > 0) {
-      const batch = this.#batch = new Batch(this.#busPath, this.#nameChecker);
+      const batch = this.#batch = new Batch(this.#bus.path, this.#nameChecker);
       const staged = await this.#stage(batch);
       const renamed = await this.#rename(batch, staged);
       this.#batch = undefined;
@@ -213,7 +214,7 @@ export class EventWriter {
         if (breaksChain(event, error)) chainFailure = { error };
         // Any process may still rename a file that the ledger has accepted.
         const isCommitted = decision !== undefined && !(published instanceof Error);
-        const message = `cannot publish to ${this.#busPath}: ${errorReason(error, this.#busPath)}`;
+        const message = `cannot publish to ${this.#bus.name}: ${errorReason(error, this.#bus.path)}`;
         this.#fail(write, isCommitted ? toUnacknowledgedError(new Error(message, { cause: error })) : error);
       }
     }
@@ -254,8 +255,8 @@ export class EventWriter {
     // Another program may have created the bus a moment ago.
     if (!this.#isBusSynced) extraSyncPaths.push(".", "..");
     try {
-      const syncs = extraSyncPaths.map((path) => syncIfReadable(`${this.#busPath}/${path}`));
-      await Promise.all([syncPath(`${this.#busPath}/events`), ...syncs]);
+      const syncs = extraSyncPaths.map((path) => syncIfReadable(`${this.#bus.path}/${path}`));
+      await Promise.all([syncPath(`${this.#bus.path}/events`), ...syncs]);
       this.#isBusSynced = true;
       await previousBatches;
       for (const { published, result } of awaitingSync) result.resolve(published);
@@ -269,9 +270,9 @@ export class EventWriter {
   }
 
   #checkSyncable(): void {
-    if (ignoreNotFound(() => checkSubdirectory(this.#busPath, "events")) === undefined) return;
+    if (ignoreNotFound(() => checkSubdirectory(this.#bus.path, "events")) === undefined) return;
     try {
-      Deno.openSync(`${this.#busPath}/events`).close();
+      Deno.openSync(`${this.#bus.path}/events`).close();
     } catch (error) {
       if (!(error instanceof Deno.errors.PermissionDenied)) throw error;
       const remedy = "see ollie doctor, or use --no-sync if the user may only write there";

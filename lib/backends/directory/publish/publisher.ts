@@ -9,6 +9,7 @@ import type { EventParts } from "../../../core/event/event.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
+import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { type Clock, createIncreasingClock, systemClock } from "../../../platform/time/clock.ts";
 import { formatName, parseNameTime } from "../name.ts";
@@ -29,8 +30,7 @@ export interface DirectoryPublisherOptions {
  * other options of an event, too. A payload must not change until its event is published.
  */
 export class DirectoryPublisher implements Publisher {
-  /** The directory. */
-  protected readonly path: string;
+  protected readonly bus: PinnedPath;
   /** Returns a time that no other event of this publisher has. */
   readonly #nextTimeNs: Clock;
   readonly #sync: boolean;
@@ -38,12 +38,12 @@ export class DirectoryPublisher implements Publisher {
   readonly #onRenamed: DirectoryPublisherOptions["onRenamed"];
   readonly #pendingWrites = new Set<Promise<Published>>();
 
-  constructor(path: string, options: DirectoryPublisherOptions = {}, ledger?: BatchLedger) {
+  constructor(path: string | PinnedPath, options: DirectoryPublisherOptions = {}, ledger?: BatchLedger) {
     const { clock = systemClock, sync = true, onRenamed } = options;
-    this.path = path;
+    this.bus = PinnedPath.from(path);
     this.#nextTimeNs = createIncreasingClock(clock);
     this.#sync = sync;
-    this.writer = new EventWriter(path, ledger);
+    this.writer = new EventWriter(this.bus, ledger);
     this.#onRenamed = onRenamed;
   }
 
@@ -81,7 +81,7 @@ export class DirectoryPublisher implements Publisher {
       if (error instanceof BusError) throw error;
       const isDenied = error instanceof Deno.errors.PermissionDenied;
       const remedy = isDenied ? "; ollie doctor checks the permissions of a bus" : "";
-      throw wrapError(error, `cannot publish to ${this.path}: ${errorReason(error, this.path)}${remedy}`);
+      throw wrapError(error, `cannot publish to ${this.bus.name}: ${errorReason(error, this.bus.path)}${remedy}`);
     } finally {
       this.#pendingWrites.delete(writing);
     }

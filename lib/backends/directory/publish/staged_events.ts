@@ -46,7 +46,7 @@ export class StagedEvents implements BatchLedger {
   }
 
   async decide(writes: readonly StagedWrite[], filesSynced: Promise<void>): Promise<(Decision | undefined)[]> {
-    const { busPath } = this.#database;
+    const { bus } = this.#database;
     const sync = writes.some(({ event }) => event.sync !== false);
     let database: DirectoryDatabase | undefined;
     let decisions: Decision[] = [];
@@ -54,8 +54,8 @@ export class StagedEvents implements BatchLedger {
       const { sql } = database = await this.#database.create();
       const { finished } = this.#renameAll(sql);
       // The rows of earlier batches may go once their renames are on the disk.
-      const eventsSynced = finished.some((row) => sync || row.sync) && syncPath(`${busPath}/events`);
-      const tmpSynced = sync && writes.some(({ file }) => file !== undefined) && syncPath(`${busPath}/tmp`);
+      const eventsSynced = finished.some((row) => sync || row.sync) && syncPath(`${bus.path}/events`);
+      const tmpSynced = sync && writes.some(({ file }) => file !== undefined) && syncPath(`${bus.path}/tmp`);
       await Promise.all([filesSynced, eventsSynced, tmpSynced]);
       const { id, files } = await database.changeLedger(() => {
         for (const { id } of finished) sql.run("DELETE FROM staged WHERE id = ?", id);
@@ -72,7 +72,7 @@ export class StagedEvents implements BatchLedger {
     } catch (error) {
       // The next process may recover a commit whose sync has failed, so its files must stay.
       const mayBeCommitted = decisions.length > 0 && database?.sql.hasFailed === true;
-      const failure = this.#database.toBusError(`publish to ${busPath}`, error);
+      const failure = this.#database.toBusError(`publish to ${bus.name}`, error);
       const result = mayBeCommitted ? toUnacknowledgedError(failure) : failure;
       return writes.map(({ event }) => event.entry && { result, isStaged: mayBeCommitted });
     }
@@ -111,7 +111,7 @@ export class StagedEvents implements BatchLedger {
     const database = await this.#database.open();
     if (database === undefined) return new Set();
     const { hasRenamed, remaining } = this.#renameAll(database.sql);
-    if (hasRenamed) await syncPath(`${this.#database.busPath}/events`);
+    if (hasRenamed) await syncPath(`${this.#database.bus.path}/events`);
     return remaining;
   }
 
@@ -139,7 +139,7 @@ export class StagedEvents implements BatchLedger {
 
   /** Publishes a staged file. Returns `false` if it is gone. Another user may have written the row. */
   #rename(name: string, version: string): boolean {
-    const { busPath } = this.#database;
+    const busPath = this.#database.bus.path;
     const temporary = `${busPath}/tmp/${name}`;
     const info = lstatIfExists(temporary);
     if (!info?.isFile || formatVersion(info) !== version || statEvent(busPath, name)) return false;

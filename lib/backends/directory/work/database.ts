@@ -10,6 +10,7 @@ import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { describeNetworkFileSystem, isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
 import { findExistingPath } from "../../../platform/files/paths.ts";
+import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { isSameInode, openRegularFile } from "../../../platform/files/regular_file.ts";
 import {
   createFile,
@@ -82,21 +83,21 @@ const MAX_WAL_BYTES = 1024 * 1024;
 
 /** The database of a bus, for all its parts. It opens at its first use, and again if its file has been replaced. */
 export class SharedDatabase implements AsyncDisposable {
-  readonly busPath: string;
+  readonly bus: PinnedPath;
   /** The open database, if there is one. */
   current: DirectoryDatabase | undefined;
   /** Opens and closes the database one call at a time. */
   readonly #openCloseQueue = new SingleFlight();
   #isOnNetwork: boolean | undefined;
 
-  constructor(busPath: string) {
-    this.busPath = busPath;
+  constructor(bus: PinnedPath) {
+    this.bus = bus;
   }
 
   /** Whether the directory is on a network file system, or will be once it is created. It then has no database. */
   get isOnNetwork(): boolean {
     return this.#isOnNetwork ??= tryOrUndefined(() => {
-      const path = findExistingPath(this.busPath) || ".";
+      const path = findExistingPath(this.bus.path) || ".";
       return isOnNetworkFileSystem(path, Deno.statSync(path));
     }) ?? false;
   }
@@ -119,23 +120,23 @@ export class SharedDatabase implements AsyncDisposable {
     return this.#openCloseQueue.runExclusive(async () => {
       if (this.current?.isRemoved) this.#close();
       if (this.current !== undefined) return this.current;
-      if (!create) Deno.lstatSync(`${this.busPath}/work/${DATABASE_FILE}`);
+      if (!create) Deno.lstatSync(`${this.bus.path}/work/${DATABASE_FILE}`);
       if (this.isOnNetwork) {
-        throw Object.assign(new Error(describeNetworkFileSystem(this.busPath)), { code: "unsupported" });
+        throw Object.assign(new Error(describeNetworkFileSystem(this.bus.name)), { code: "unsupported" });
       }
-      if (create) { for (const part of ["events", "work"] as const) ensureSubdirectory(this.busPath, part); }
-      return this.current = await DirectoryDatabase.open(this.busPath, create);
+      if (create) { for (const part of ["events", "work"] as const) ensureSubdirectory(this.bus.path, part); }
+      return this.current = await DirectoryDatabase.open(this.bus, create);
     });
   }
 
   /** Returns the reason of an error of the database, with a remedy if there is one. */
   describeError(error: unknown): string {
-    const reason = errorReason(error, this.busPath);
+    const reason = errorReason(error, this.bus.path);
     if (isLocked(error)) return "another process holds the lock of work/; if it is stopped, continue or kill it";
     if (error instanceof Deno.errors.PermissionDenied) return `${reason}; ollie doctor checks the permissions of a bus`;
     if (isOutOfSpaceError(error)) return `${reason}; check the disk, and if it is full, make room with ollie prune`;
     if (!isCorrupt(error)) return reason;
-    return `${reason}; restore ${this.busPath}/work from a backup, or remove it with all groups, keys and schedules`;
+    return `${reason}; restore ${this.bus.name}/work from a backup, or remove it with all groups, keys and schedules`;
   }
 
   /** Returns the error for a caller. `action` completes "cannot". */
@@ -173,7 +174,8 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   });
   #isClosed = false;
 
-  private constructor(busPath: string, path: string, file: FileInfo) {
+  private constructor(bus: PinnedPath, path: string, file: FileInfo) {
+    const busPath = bus.path;
     this.#path = path;
     this.#file = file;
     this.#reserve = new DiskReserve(busPath);
@@ -184,7 +186,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     try {
       this.sql = checkConnection(new DurableSqlite(path, { getFailureMarker, maxWalBytes: MAX_WAL_BYTES }), path);
     } catch (error) {
-      throw explainOpenError(error, busPath, path, file);
+      throw explainOpenError(error, bus, path, file);
     }
   }
 
@@ -194,7 +196,8 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
    * @param create whether to create the database if it is missing; `work/` must then exist
    * @throws {Deno.errors.NotFound} If the database is missing.
    */
-  static async open(busPath: string, create: boolean): Promise<DirectoryDatabase> {
+  static async open(bus: PinnedPath, create: boolean): Promise<DirectoryDatabase> {
+    const busPath = bus.path;
     const workDirectory = checkSubdirectory(busPath, "work");
     const path = resolveDatabasePath(`${busPath}/work`, DATABASE_FILE);
     if (create && checkDatabaseFiles(path)[0] === undefined) {
@@ -205,10 +208,10 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     if (!claimDatabase(path)) {
       throw new Error(
         "the database in work/ is a hard link to that of another bus; stop the programs of both, " +
-          `and run this in ${busPath}: cp -a work work.new && rm -r work && mv work.new work`,
+          `and run this in ${bus.name}: cp -a work work.new && rm -r work && mv work.new work`,
       );
     }
-    const database = new DirectoryDatabase(busPath, path, file);
+    const database = new DirectoryDatabase(bus, path, file);
     try {
       await database.#retry(() => database.#prepare(), true);
       return database;
@@ -354,15 +357,15 @@ function createEmptyDatabase(path: string, workDirectory: FileInfo): void {
 }
 
 /** Finds out why SQLite cannot open a file, since it names no reason. To open and close the file could release locks. */
-function explainOpenError(error: unknown, busPath: string, path: string, { uid }: FileInfo): unknown {
+function explainOpenError(error: unknown, bus: PinnedPath, path: string, { uid }: FileInfo): unknown {
   if (!hasCode(error, "ERR_SQLITE_ERROR") || measureUtf8(path) > MAX_DATABASE_PATH_BYTES) return error;
   try {
     // This fails if the process has too many open files.
-    Deno.openSync(`${busPath}/events`).close();
+    Deno.openSync(`${bus.path}/events`).close();
   } catch (cause) {
     if (isOutOfDescriptors(cause)) return cause;
   }
-  const remedy = `run this as that user, or see ollie doctor ${busPath}`;
+  const remedy = `run this as that user, or see ollie doctor ${bus.name}`;
   const cause = new Deno.errors.PermissionDenied(errorMessage(error));
   return new Error(`the database in work/ belongs to the user ${uid}; ${remedy}`, { cause });
 }

@@ -54,9 +54,13 @@ export class DirectoryHost extends TableHost implements GroupHost {
   constructor(bus: GroupBus) {
     super(FILE_NAME_ID_FORMAT);
     this.#bus = bus;
-    this.name = bus.database.busPath;
+    this.name = bus.database.bus.name;
     this.publish = bus.publish;
     this.subscribe = bus.subscribe;
+  }
+
+  get #path(): string {
+    return this.#bus.database.bus.path;
   }
 
   // The database.
@@ -71,7 +75,9 @@ export class DirectoryHost extends TableHost implements GroupHost {
 
   async create(): Promise<GroupDatabase> {
     const database = await new WriteRetrier(this.name).write(() => this.#bus.database.create());
-    for (const subdirectory of ["events", ...WORK_SUBDIRECTORIES] as const) ensureSubdirectory(this.name, subdirectory);
+    for (const subdirectory of ["events", ...WORK_SUBDIRECTORIES] as const) {
+      ensureSubdirectory(this.#path, subdirectory);
+    }
     return database;
   }
 
@@ -109,7 +115,7 @@ export class DirectoryHost extends TableHost implements GroupHost {
 
   /** Returns the events that may come again, which is any stored event, since the index may be replaced. */
   selectRepeatable(_group: GroupCursor, ids: readonly string[]): string[] {
-    return ids.filter((id) => isEventName(id) && statEvent(this.name, id) !== undefined);
+    return ids.filter((id) => isEventName(id) && statEvent(this.#path, id) !== undefined);
   }
 
   read(_group: string, id: string): BusEvent | undefined {
@@ -118,8 +124,8 @@ export class DirectoryHost extends TableHost implements GroupHost {
   }
 
   protected checkLockDirectory(): string {
-    for (const subdirectory of WORK_SUBDIRECTORIES) checkSubdirectory(this.name, subdirectory);
-    return `${this.name}/work`;
+    for (const subdirectory of WORK_SUBDIRECTORIES) checkSubdirectory(this.#path, subdirectory);
+    return `${this.#path}/work`;
   }
 
   describeError(error: unknown): string {

@@ -8,6 +8,7 @@ import { CA_VARIABLE } from "../../../core/bus/ca_option.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import type { Job } from "../../../core/work/job.ts";
+import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { toCString } from "../../../platform/runtime/libc.ts";
 import type { BackendFlags } from "../../options/args.ts";
 import { BUS_VARIABLE } from "../../options/bus.ts";
@@ -29,11 +30,11 @@ export function buildWorkerEnvironment(address: string, backendFlags: BackendFla
   return [...inherited, toCString(`${BUS_VARIABLE}=${toPublicAddress(address)}`), ...caVariables];
 }
 
-/** Returns an address without secrets, which is also valid in another working directory. */
+/** Returns an address without secrets, which names the same bus in another working directory. */
 function toPublicAddress(address: string): string {
   const { path, database } = locateBus(address);
-  if (database !== undefined) return `sqlite:${toAbsolutePath(database)}`;
-  if (path !== undefined) return toAbsolutePath(path);
+  if (database !== undefined) return `sqlite:${new PinnedPath(database).path}`;
+  if (path !== undefined) return new PinnedPath(path).path;
   const [, socket] = /^unix[:!](.+)$/s.exec(address) ?? [];
   if (socket !== undefined) return `unix:${toAbsolutePath(socket)}`;
   if (findBackend(address).name !== "hub") return address.replace(/(?<=:\/\/).*@/s, "");

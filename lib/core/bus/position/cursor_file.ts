@@ -27,6 +27,7 @@ import {
   writeLocked,
 } from "../../../platform/files/locked_file.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
+import { resolveTrustedPath } from "../../../platform/files/pinned_path.ts";
 import { caller, confirmPath, resolveTrustedSymlink } from "../../../platform/files/trust.ts";
 import {
   copyPermissions,
@@ -59,7 +60,9 @@ const DAMAGED_FILE_REMEDY = "remove it to start again";
 /** A cursor in a file. While it is open, no other process can open it. */
 export class CursorFile implements Cursor {
   readonly state: CursorState = new CursorState();
-  readonly #path: string;
+  /** The path as the user has written it. */
+  readonly #name: string;
+  #path: string;
   #file: OpenFile | undefined;
   #lock: Disposable | undefined;
   #checksum = CHECKSUM_BASIS;
@@ -68,7 +71,7 @@ export class CursorFile implements Cursor {
   #appendedLines = 0;
 
   private constructor(path: string) {
-    this.#path = path;
+    this.#name = this.#path = path;
   }
 
   /**
@@ -77,9 +80,9 @@ export class CursorFile implements Cursor {
    * @throws {BusError} If the file is damaged, in use, or cannot be read and written.
    */
   static async open(path: string): Promise<CursorFile> {
-    let cursor = new CursorFile(path);
+    const cursor = new CursorFile(path);
     try {
-      cursor = new CursorFile(resolveTrustedSymlink(path));
+      cursor.#path = resolveTrustedPath(resolveTrustedSymlink(path));
       cursor.#lock = await lockForAllRuntimes(cursor.#path);
       cursor.#file = await openLocked(cursor.#path);
       if (cursor.#file !== undefined) confirmPath(cursor.#path, cursor.#file);
@@ -121,7 +124,7 @@ export class CursorFile implements Cursor {
   #wrapError(error: unknown): BusError {
     return wrapError(
       error,
-      `cannot use the cursor ${this.#path}: ${errorReason(error, getParentDirectory(this.#path))}`,
+      `cannot use the cursor ${this.#name}: ${errorReason(error, getParentDirectory(this.#path))}`,
     );
   }
 

@@ -6,6 +6,7 @@ import { isIndexFresh } from "../../../../lib/backends/directory/index/listing.t
 import { createMemoryIndex, openPrivateIndex } from "../../../../lib/backends/directory/index/open.ts";
 import { DirectoryWatcher } from "../../../../lib/backends/directory/watcher.ts";
 import { sleep } from "../../../../lib/platform/async/timers.ts";
+import { PinnedPath } from "../../../../lib/platform/files/pinned_path.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { blockListings, FollowerScene, replace, ScriptedWatch } from "../../../backends/directory/scripted_watch.ts";
 import { until, within } from "../../../support/deadline.ts";
@@ -16,7 +17,7 @@ const [A, B] = [nameAt(1), nameAt(2)];
 /** Follows a directory with an index. */
 async function startFollower(path: string, index: EventIndex) {
   make(path, []);
-  const follower = new DirectoryFollower(path, { open: () => Promise.resolve(index), onError() {} });
+  const follower = new DirectoryFollower(new PinnedPath(path), { open: () => Promise.resolve(index), onError() {} });
   follower.follow();
   await follower.update();
   return { follower, [Symbol.asyncDispose]: () => follower.close() };
@@ -75,7 +76,7 @@ Deno.test("a watcher closes when its barrier is dropped", async () => {
 Deno.test("a follower records a watched index as fresh, with its new and removed files, without a listing", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const index = await openPrivateIndex(path, `${path}/private`);
+  const index = await openPrivateIndex(new PinnedPath(path), `${path}/private`);
   make(path, [A]);
   await using scene = await startFollower(path, index);
   using _listing = blockListings();
@@ -88,7 +89,7 @@ Deno.test("a follower records a watched index as fresh, with its new and removed
 
 Deno.test("a follower does not record an index as fresh without a barrier", async () => {
   using directory = temporaryDirectory();
-  const index = createMemoryIndex(directory.path);
+  const index = createMemoryIndex(new PinnedPath(directory.path));
   using _watch = new ScriptedWatch(`${directory.path}/events`);
   await using scene = await startFollower(directory.path, index);
   using _listing = blockListings();
@@ -101,7 +102,7 @@ Deno.test("a follower does not record an index as fresh without a barrier", asyn
 Deno.test("a follower does not record an index as fresh if a new file cannot be synced", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const index = await openPrivateIndex(path, `${path}/private`);
+  const index = await openPrivateIndex(new PinnedPath(path), `${path}/private`);
   await using scene = await startFollower(path, index);
   // The error comes after the barrier has passed.
   index.files.syncNames = () => sleep(100).then(() => Promise.reject(new Error("no sync")));
@@ -116,7 +117,7 @@ Deno.test("a follower does not record an index as fresh if a new file cannot be 
 Deno.test("a follower watches a directory that has taken the place of a moved one", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
-  const index = createMemoryIndex(path);
+  const index = createMemoryIndex(new PinnedPath(path));
   await using scene = await startFollower(path, index);
   // The watch of `events/` reports nothing when its parent moves.
   Deno.renameSync(path, `${directory.path}/old`);
@@ -131,7 +132,7 @@ Deno.test("a follower does not list a directory that does not change, and seldom
   using directory = temporaryDirectory();
   make(directory.path, [A]);
   backdate(directory.path);
-  await using _scene = await startFollower(directory.path, createMemoryIndex(directory.path));
+  await using _scene = await startFollower(directory.path, createMemoryIndex(new PinnedPath(directory.path)));
   using timed = timeListings(0);
   const startedAt = performance.now();
   const checks = await countChecks(directory.path, 1000);
@@ -141,7 +142,7 @@ Deno.test("a follower does not list a directory that does not change, and seldom
 
 Deno.test("a paused follower does not look at its directory", async () => {
   using directory = temporaryDirectory();
-  await using scene = await startFollower(directory.path, createMemoryIndex(directory.path));
+  await using scene = await startFollower(directory.path, createMemoryIndex(new PinnedPath(directory.path)));
   scene.follower.pause();
   make(directory.path, [A]);
   assert.equal(await countChecks(directory.path, 600), 0);
@@ -153,7 +154,7 @@ for (const [state, factor] of [["watched", 30], ["unwatched", 2]] as const) {
     const { path } = directory;
     const { watchFs } = Deno;
     using _watch = replace("watchFs", state === "watched" ? watchFs : () => assert.fail("no more watches"));
-    const index = createMemoryIndex(path);
+    const index = createMemoryIndex(new PinnedPath(path));
     await using _scene = await startFollower(path, index);
     using timed = timeListings(60);
     // Each listing sees a new stamp, and reads the directory once, since it finds no new file.
