@@ -54,6 +54,8 @@ export interface ScheduleHost {
   open(): Promise<Sqlite | undefined>;
   /** Returns the database, ready for publishing; `undefined` if another process has to do that. */
   openForScheduler(): Promise<Sqlite | undefined>;
+  /** Throws if an event has left its schedule, but is not among the stored events yet. */
+  checkPublished?(): void;
   /** Runs a change that needs no further space, in a transaction. */
   change<Result>(change: (sql: Sqlite) => Result): Promise<Result>;
   publish(event: NewEvent): Promise<Published>;
@@ -113,6 +115,7 @@ export class Schedules implements DelayedEvents {
     await this.#use("publish", async (sql) => {
       await this.#host.openForScheduler();
       while (await this.#publishBatch(sql, unreadable, dueBy, ids));
+      this.#host.checkPublished?.();
     });
     for (const error of unreadable.values()) throw error;
     return ids;
@@ -160,6 +163,7 @@ export class Schedules implements DelayedEvents {
         if (next !== undefined) waitMs = Math.min(waitMs, parseEpochMs(next.due) + 1 - toEpochMs(host.clock()));
         else if (host.isPrivate) waitMs = Infinity;
         for (const error of unreadable.values()) throw error;
+        host.checkPublished?.();
         lastWarning = undefined;
       } catch (error) {
         const message = errorMessage(host.toBusError(`publish the delayed events of ${host.name}`, error));

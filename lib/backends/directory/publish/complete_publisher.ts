@@ -12,7 +12,7 @@ import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { describeNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
-import { openRegularFile, readRegularFile } from "../../../platform/files/regular_file.ts";
+import { readRegularFile } from "../../../platform/files/regular_file.ts";
 import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import { type Clock, systemClock } from "../../../platform/time/clock.ts";
@@ -22,7 +22,7 @@ import { Schedules } from "../../store/schedules.ts";
 import { statEvent } from "../layout.ts";
 import { formatName, ORIGINS } from "../name.ts";
 import { SharedDatabase } from "../work/database.ts";
-import { ABANDONED_FILE_AGE_MS, type EventFile, findOrigin } from "./event_writer.ts";
+import { ABANDONED_FILE_AGE_MS, type EventFile, findOrigin, isBeingWritten } from "./event_writer.ts";
 import { DirectoryPublisher, type DirectoryPublisherOptions } from "./publisher.ts";
 import { StagedEvents } from "./staged_events.ts";
 
@@ -55,6 +55,7 @@ export class CompletePublisher extends DirectoryPublisher {
         if (opened !== undefined) await staged.finish();
         return opened?.sql;
       },
+      checkPublished: () => staged.checkFinished(),
       async change(change) {
         const opened = await database.create();
         return await opened.changeJobs(() => change(opened.sql), true);
@@ -178,21 +179,11 @@ export class CompletePublisher extends DirectoryPublisher {
 function checkOtherWriter(temporary: string, waitedMs: number): "writing" | "gone" | "killed" | "stuck" {
   const info = ignoreNotFound(() => Deno.lstatSync(temporary));
   if (info === undefined) return "gone";
-  if (isLocked(temporary)) return waitedMs < OTHER_WRITER_TIMEOUT_MS ? "writing" : "stuck";
+  if (isBeingWritten(temporary)) return waitedMs < OTHER_WRITER_TIMEOUT_MS ? "writing" : "stuck";
   // A date far in the future is wrong, so do not wait until then.
   if (Math.abs(Date.now() - (info.mtime?.getTime() ?? 0)) <= ABANDONED_FILE_AGE_MS) {
     // Another user may change the file repeatedly.
     return waitedMs < 2 * ABANDONED_FILE_AGE_MS ? "writing" : "stuck";
   }
   return "killed";
-}
-
-function isLocked(path: string): boolean {
-  try {
-    using file = openRegularFile(path);
-    return file.tryLockSync?.(false) === false;
-  } catch (error) {
-    if (isOutOfDescriptors(error)) throw error;
-    return false;
-  }
 }

@@ -19,6 +19,7 @@ import { Queue } from "../../../platform/async/queue.ts";
 import { BusError, toErrorCode, toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
 import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
 import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
+import { openRegularFile } from "../../../platform/files/regular_file.ts";
 import {
   createFile,
   inheritPermissions,
@@ -86,6 +87,13 @@ export interface Decision {
   readonly result: PublishResult;
   /** Whether the ledger lists the event's file, or may. The file must then not be removed. */
   readonly isStaged: boolean;
+  /** Why the original of a repeat is still in `tmp/`, if an earlier batch has left it there. */
+  readonly originalFailure?: Failure;
+}
+
+/** A thrown value. */
+export interface Failure {
+  readonly error: unknown;
 }
 
 /** The ledger of a directory, as its writer uses it. */
@@ -101,6 +109,17 @@ type Sidecar = "headers" | "via";
 /** Returns which sidecar files an event has, for its name. */
 export function findOrigin({ via, headers }: PublishOptions): Origin {
   return via !== undefined ? "linked" : headers !== undefined ? "headed" : "published";
+}
+
+/** Whether a process holds the lock of a file in `tmp/`. Its writer does so from step 1 until just before step 3. */
+export function isBeingWritten(path: string): boolean {
+  try {
+    using file = openRegularFile(path);
+    return file.tryLockSync?.(false) === false;
+  } catch (error) {
+    if (isOutOfDescriptors(error)) throw error;
+    return false;
+  }
 }
 
 /** Writes the events of one directory, in the order of the calls. Missing directories are created. */
@@ -195,7 +214,8 @@ export class EventWriter {
     ]);
     batch.close(decisions === undefined);
     const stored: StoredWrite[] = [];
-    let chainFailure: typeof syncFailure;
+    const failedRenames = new Map<string, Failure>();
+    let chainFailure: Failure | undefined;
     for (const [index, write] of staged.entries()) {
       const { name, file, event } = write;
       const decision = decisions?.[index];
@@ -205,12 +225,17 @@ export class EventWriter {
         if (failure !== undefined) throw failure.error;
         if (published instanceof Error) throw published;
         const isNew = file !== undefined && decision?.isStaged !== false;
+        // A repeat succeeds only if its original has reached `events/`.
+        const originalFailure = decision?.originalFailure ?? failedRenames.get(published.id);
+        if (originalFailure !== undefined) throw originalFailure.error;
         if (isNew) batch.rename(name, decision !== undefined);
         else if (file !== undefined) batch.unstage(name, event);
         stored.push({ ...write, published, isNew });
       } catch (error) {
-        if (decision?.isStaged) this.#ledger?.recordFailedRename();
-        else if (file !== undefined) batch.unstage(name, event);
+        if (decision?.isStaged) {
+          this.#ledger?.recordFailedRename();
+          failedRenames.set(name, { error });
+        } else if (file !== undefined) batch.unstage(name, event);
         if (breaksChain(event, error)) chainFailure = { error };
         // Any process may still rename a file that the ledger has accepted.
         const isCommitted = decision !== undefined && !(published instanceof Error);

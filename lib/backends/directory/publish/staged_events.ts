@@ -2,8 +2,9 @@
  * Joins the event files of a directory to its ledger, so that both change or neither does.
  *
  * The files of a batch are synced in `tmp/`. One transaction then changes the ledger, and lists the files that it has
- * accepted in the table `staged`. From then on these events count as published, and any process may do their renames.
- * So a process calls {@linkcode StagedEvents.finish} before it removes another process's file from `tmp/`.
+ * accepted in the table `staged`. From then on any process may do their renames. So a process calls
+ * {@linkcode StagedEvents.finish} before it removes another process's file from `tmp/`. Neither an event nor a repeat of
+ * it is acknowledged before its rename.
  *
  * @module
  */
@@ -11,7 +12,7 @@ import type { Published, PublishResult } from "../../../core/bus/bus.ts";
 import { toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
 import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
 import { syncPath } from "../../../platform/files/writer.ts";
-import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { errorReason, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { catchRefusal } from "../../../platform/sqlite/group_commit.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
@@ -21,7 +22,7 @@ import { Producers } from "../../store/producers.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
 import { isEventName, parseNameTime } from "../name.ts";
 import type { DirectoryDatabase, SharedDatabase } from "../work/database.ts";
-import type { BatchLedger, Decision, StagedWrite } from "./event_writer.ts";
+import { type BatchLedger, type Decision, type Failure, isBeingWritten, type StagedWrite } from "./event_writer.ts";
 
 /** A file in `tmp/`. A copy of an event may use its name again, so it has its size and its time in seconds, too. */
 type StagedFile = [name: string, version: string];
@@ -39,6 +40,8 @@ export class StagedEvents implements BatchLedger {
   readonly #clock: Clock;
   /** The files of a batch that needs no check: this process has seen them renamed, or is about to rename them. */
   #finishedFiles: string | undefined;
+  /** The files that the last {@linkcode finish} could not rename. */
+  #remaining: ReadonlyMap<string, Failure> = new Map();
 
   constructor(database: SharedDatabase, clock: Clock = systemClock) {
     this.#database = database;
@@ -50,6 +53,7 @@ export class StagedEvents implements BatchLedger {
     const sync = writes.some(({ event }) => event.sync !== false);
     let database: DirectoryDatabase | undefined;
     let decisions: Decision[] = [];
+    let isCommitted = false;
     try {
       const { sql } = database = await this.#database.create();
       const { finished } = this.#renameAll(sql);
@@ -66,13 +70,20 @@ export class StagedEvents implements BatchLedger {
         return { id: sql.insert("INSERT INTO staged VALUES (NULL, ?, ?)", Number(sync), files), files };
       }, sync);
       // Events appear in the order of their commits, and the original of a repeat is there when that is answered.
-      tryOrUndefined(() => this.#renameAll(sql, id));
+      isCommitted = true;
+      const { remaining } = this.#renameAll(sql, id);
       this.#finishedFiles = files;
-      return decisions;
+      return decisions.map((decision) => {
+        const { result, isStaged } = decision;
+        return isStaged || result instanceof Error
+          ? decision
+          : { ...decision, originalFailure: remaining.get(result.id) };
+      });
     } catch (error) {
+      const failure = this.#database.toBusError(`publish to ${bus.name}`, error);
+      if (isCommitted) return decisions.map(({ isStaged }) => ({ result: toUnacknowledgedError(failure), isStaged }));
       // The next process may recover a commit whose sync has failed, so its files must stay.
       const mayBeCommitted = decisions.length > 0 && database?.sql.hasFailed === true;
-      const failure = this.#database.toBusError(`publish to ${bus.name}`, error);
       const result = mayBeCommitted ? toUnacknowledgedError(failure) : failure;
       return writes.map(({ event }) => event.entry && { result, isStaged: mayBeCommitted });
     }
@@ -105,29 +116,38 @@ export class StagedEvents implements BatchLedger {
   /**
    * Does the renames that killed processes have left.
    *
-   * @returns the names of the staged files that this process cannot rename
+   * @returns the staged files that this process cannot rename, by name
    */
-  async finish(): Promise<ReadonlySet<string>> {
+  async finish(): Promise<ReadonlyMap<string, Failure>> {
     const database = await this.#database.open();
-    if (database === undefined) return new Set();
+    if (database === undefined) return new Map();
     const { hasRenamed, remaining } = this.#renameAll(database.sql);
     if (hasRenamed) await syncPath(`${this.#database.bus.path}/events`);
-    return remaining;
+    return this.#remaining = remaining;
+  }
+
+  /** @throws {Error} If {@linkcode finish} has left a file in `tmp/` that its writer has given up. */
+  checkFinished(): void {
+    for (const [name, { error }] of this.#remaining) {
+      const path = `${this.#database.bus.path}/tmp/${name}`;
+      if (lstatIfExists(path) === undefined || isBeingWritten(path)) continue;
+      throw new Error(`tmp/${name} cannot be moved into events/: ${errorReason(error)}`, { cause: error });
+    }
   }
 
   /** Renames the files of the batches before one. Returns the rows that have no file left, and the other files. */
   #renameAll(sql: Sqlite, beforeId = Number.MAX_SAFE_INTEGER) {
     const finished: StagedRow[] = [];
-    const remaining = new Set<string>();
+    const remaining = new Map<string, Failure>();
     let hasRenamed = false;
     for (const row of sql.all<StagedRow>("SELECT id, sync, files FROM staged WHERE id < ? ORDER BY id", beforeId)) {
       const countBefore = remaining.size;
       for (const [name, version] of row.files === this.#finishedFiles ? [] : parseFiles(row.files)) {
         try {
           hasRenamed = this.#rename(name, version) || hasRenamed;
-        } catch {
+        } catch (error) {
           // The disk is full, or only its owner may move the file.
-          remaining.add(name);
+          remaining.set(name, { error });
         }
       }
       if (remaining.size > countBefore) continue;
@@ -142,13 +162,16 @@ export class StagedEvents implements BatchLedger {
     const busPath = this.#database.bus.path;
     const temporary = `${busPath}/tmp/${name}`;
     const info = lstatIfExists(temporary);
-    if (!info?.isFile || formatVersion(info) !== version || statEvent(busPath, name)) return false;
+    if (!info?.isFile || statEvent(busPath, name)) return false;
+    // A copy of the bus may have kept no times. Another event with the same name has a writer, or another size.
+    const isCopied = () => info.size === parseInt(version) && !isBeingWritten(temporary);
+    if (formatVersion(info) !== version && !isCopied()) return false;
     for (const subdirectory of ["tmp", "events"] as const) checkSubdirectory(busPath, subdirectory);
     return ignoreNotFound(() => Deno.renameSync(temporary, `${busPath}/events/${name}`) ?? true) ?? false;
   }
 }
 
-/** Identifies the content of a file, also after a backup has been restored. */
+/** Identifies the content of a file. */
 function formatVersion({ size, mtime }: FileInfo): string {
   return `${size} ${Math.floor((mtime?.getTime() ?? 0) / 1000)}`;
 }

@@ -2,10 +2,11 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import type { PublishOptions } from "../../../../mod.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { runSql } from "../../sqlite/database.ts";
-import { listNames, readPayloads } from "../bus_files.ts";
+import { listNames, MOMENT, readPayloads } from "../bus_files.ts";
 
 /** Publishes a batch with a plain event between two keys, as a process that is killed before its renames. */
 async function stageEvents(path: string): Promise<void> {
@@ -29,16 +30,77 @@ for (
     "prune": (_, path) => prune(path, {}),
   })
 ) {
-  Deno.test(`${finisher} publishes the staged events of a killed process, also in a restored backup`, async () => {
+  Deno.test(`${finisher} publishes the staged events of a killed process, also in a copy without times`, async () => {
     using directory = temporaryDirectory();
     const [original, path] = [`${directory.path}/original`, `${directory.path}/restored`];
     await stageEvents(original);
-    cpSync(original, path, { recursive: true, preserveTimestamps: true });
+    cpSync(original, path, { recursive: true });
+    for (const { name } of Deno.readDirSync(`${path}/tmp`)) Deno.utimeSync(`${path}/tmp/${name}`, 1, 1);
     await using bus = new DirectoryBus(path);
     await finish(bus, path);
     assert.deepEqual(readPayloads(path), [..."0123"]);
   });
 }
+
+/** Fails each rename into `events/`, as a full disk does. */
+function refuseRenames(): Disposable {
+  const { renameSync } = Deno;
+  Deno.renameSync = (from, to) => {
+    if (String(to).includes("/events/")) throw new Error("No space left on device (os error 28)");
+    renameSync(from, to);
+  };
+  return { [Symbol.dispose]: () => void (Deno.renameSync = renameSync) };
+}
+
+for (
+  const [kind, options] of Object.entries<PublishOptions>({
+    "a key": { deduplicationId: "k" },
+    "a producer": { producer: { id: "p", sequence: 1, oldest: 1 } },
+  })
+) {
+  Deno.test(`a retry with ${kind} fails while its event is in tmp/, in the same batch and in a later one`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(directory.path);
+    const event = { topic: "n", payload: "1", options };
+    {
+      using _ = refuseRenames();
+      const results = [...await bus.publishBatch([event, event]), ...await bus.publishBatch([event])];
+      assert.deepEqual(results.map((result) => Object(result).code), Array(3).fill("unknown-outcome"));
+      assert.match(String(results[2]), /no space left on device/);
+    }
+    const { id } = await bus.publish("n", "1", options);
+    assert.deepEqual([listNames(directory.path), [...Deno.readDirSync(`${directory.path}/tmp`)]], [[id], []]);
+  });
+}
+
+Deno.test("a tick fails while a delayed event that is due stays in tmp/", async () => {
+  using directory = temporaryDirectory();
+  let now = MOMENT;
+  await using bus = new DirectoryBus(directory.path, { clock: () => now });
+  await bus.publish("n", "1", { due: "2027-01-01T00:00:00Z" });
+  now *= 2n;
+  const tick = async () => await bus.later.publishDue?.();
+  {
+    using _ = refuseRenames();
+    for (let i = 0; i < 2; i++) await assert.rejects(tick, /no space left on device/);
+  }
+  await tick();
+  assert.deepEqual(readPayloads(directory.path), ["1"]);
+});
+
+Deno.test("a file that another publisher writes under the name of a removed event is not taken as staged", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using first = new DirectoryBus(path);
+  const { id } = await first.publish("n", "1", { deduplicationId: "k" });
+  Deno.renameSync(`${path}/events/${id}`, `${path}/tmp/${id}`);
+  using file = Deno.openSync(`${path}/tmp/${id}`, { write: true });
+  file.utimeSync(1, 1);
+  file.lockSync(true);
+  await using second = new DirectoryBus(path);
+  await second.later.publishDue?.();
+  assert.deepEqual(listNames(path), []);
+});
 
 Deno.test("a forged list of staged files replaces no event, and moves no file from elsewhere", async () => {
   using directory = temporaryDirectory();
