@@ -48,6 +48,16 @@ const NO_BYTES = new Uint8Array();
 /** Receives a payload that its row has not cached, and the file as it was before the read. */
 type ReadListener = (name: string, payload: Uint8Array, file: FileInfo) => void;
 
+/** The error for a failed sync of the names in `events/`. A later one may succeed. */
+class SyncError extends Error {
+  override name = "SyncError";
+}
+
+/** Whether an error, or its cause, comes from {@linkcode EventFiles.syncNames}. */
+export function isSyncFailure(error: unknown): boolean {
+  return error instanceof SyncError || (error instanceof Error && isSyncFailure(error.cause));
+}
+
 /** The event files of one directory. */
 export class EventFiles {
   readonly #bus: PinnedPath;
@@ -78,7 +88,7 @@ export class EventFiles {
       // Publishers cannot sync on such a file system either.
       if (hasCode(error, "ENOTSUP", "ENOSYS")) return;
       if (isOutOfDescriptors(error)) throw error;
-      throw new Error(`its new events cannot be synced: ${errorReason(error)}; check its disk`, { cause: error });
+      throw new SyncError(`its new events cannot be synced: ${errorReason(error)}; check its disk`, { cause: error });
     }
   }
 

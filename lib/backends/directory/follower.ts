@@ -15,6 +15,8 @@
  *   way.
  * - `#runRescanLoop` lists a changing directory at long intervals, since a watch can also drop an event without notice.
  *
+ * A failed sync of `events/` fails its update, but no loop. The new events wait for an update whose sync succeeds.
+ *
  * The first runs from `follow` to `pause`, and the other two end with their watcher. A follower that does not follow
  * runs no loop, and lists a changed directory at each update.
  *
@@ -25,7 +27,7 @@ import type { BusEvent } from "../../core/event/event.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
-import { type BusError, wrapError } from "../../platform/errors/bus_error.ts";
+import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import type { PinnedPath } from "../../platform/files/pinned_path.ts";
@@ -36,6 +38,7 @@ import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sq
 import { ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
 import { type Offset, readNewRows } from "../store/log.ts";
 import { UntrustedFileError } from "./database_file.ts";
+import { isSyncFailure } from "./event_files.ts";
 import { INDEX_LOCKED_MESSAGE } from "./index/database.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import {
@@ -93,6 +96,7 @@ export class DirectoryFollower {
   /** Is aborted by a pause, and replaced by the next update. */
   #stop = new AbortController();
   #isLive = false;
+  #hasWarnedOfSync = false;
   /** Whether other machines may change the directory. Their changes cause no watch events. */
   #isOnNetwork = false;
   /** The last watcher, which may have closed; `undefined` if the last update has failed or got no watch. */
@@ -148,6 +152,30 @@ export class DirectoryFollower {
     return this.#updates.runShared("update", () => this.#updateWithRetries(this.#stop.signal));
   }
 
+  /**
+   * Updates as {@linkcode update} does, but retries with one warning while the new events cannot be synced.
+   *
+   * @param signal aborts the retries, which rejects with its reason
+   */
+  async updateWhenSynced(signal: AbortSignal): Promise<void> {
+    for (;;) {
+      const startedAt = performance.now();
+      try {
+        await this.update();
+        this.#hasWarnedOfSync = false;
+        return;
+      } catch (error) {
+        if (!(error instanceof BusError && isSyncFailure(error))) throw error;
+        if (!this.#hasWarnedOfSync) {
+          warn({ message: `the readers of ${this.#bus.name} wait: ${errorReason(error.cause)}` });
+        }
+        this.#hasWarnedOfSync = true;
+      }
+      await pauseAfterListing("stalled", performance.now() - startedAt, signal);
+      signal.throwIfAborted();
+    }
+  }
+
   /** Reports an event of this process once it is stored, without waiting for its watch event. */
   addOwnEvent(event: BusEvent, stored: Promise<unknown>): void {
     this.#watcher?.addOwnEvent(event, stored);
@@ -180,7 +208,7 @@ export class DirectoryFollower {
     try {
       this.recover(index, error);
     } catch (failure) {
-      this.#options.onError(failure);
+      if (!isSyncFailure(failure)) this.#options.onError(failure);
     }
   }
 
@@ -189,7 +217,7 @@ export class DirectoryFollower {
   async #runPollLoop(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const startedAt = performance.now();
-      await this.update().catch((error) => signal.aborted || this.#options.onError(error));
+      await this.updateWhenSynced(signal).catch((error) => signal.aborted || this.#options.onError(error));
       if (signal.aborted) return;
       if (this.stallReason !== undefined) {
         await pauseAfterListing("stalled", performance.now() - startedAt, signal);
@@ -215,7 +243,9 @@ export class DirectoryFollower {
       }
       // A power cut must not erase a file that has a number.
       let sharedSync: Promise<void> | undefined;
-      await Promise.all(newFiles.map(({ stored }) => stored ?? (sharedSync ??= index.files.syncNames())));
+      const syncNames = () => sharedSync ??= index.files.syncNames();
+      // An event is in `events/` even if the sync of its publisher fails.
+      await Promise.all(newFiles.map(({ stored }) => stored?.catch(syncNames) ?? syncNames()));
       this.#ownEvents = new Map(newFiles.flatMap(({ name, event }) => event === undefined ? [] : [[name, event]]));
       const names = newFiles.map(({ name }) => name);
       do {

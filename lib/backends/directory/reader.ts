@@ -43,17 +43,22 @@ export class DirectoryReader implements TableReader {
   async add(query: LogQuery, needsUpdate: boolean): Promise<void> {
     this.#subscriptionQueries.add(query);
     if (query.isLive) this.follower.follow();
-    if (needsUpdate || !this.follower.isFollowing) await this.follower.update();
+    if (needsUpdate || !this.follower.isFollowing) await this.#updateFor(query);
   }
 
   get head(): TableHead {
     return this.follower.head;
   }
 
-  async update({ isLive }: LogQuery): Promise<void> {
+  async update(query: LogQuery): Promise<void> {
     // Updating may list the whole directory. For a query that is not live, `add` has just updated the index.
-    if (isLive) await this.follower.update();
+    if (query.isLive) await this.#updateFor(query);
     this.#checkIndex();
+  }
+
+  /** Updates the index. While new events cannot be synced, a live subscription waits, and any other one fails. */
+  #updateFor({ isLive, signal }: LogQuery): Promise<void> {
+    return isLive ? this.follower.updateWhenSynced(signal) : this.follower.update();
   }
 
   /** Removes a subscription. */
@@ -68,13 +73,14 @@ export class DirectoryReader implements TableReader {
    * @throws {BusError} If the index cannot be read.
    */
   async read<Result>(
-    { isLive, signal }: LogQuery,
+    query: LogQuery,
     read: (index: EventIndex) => Result | Promise<Result>,
   ): Promise<Result | undefined> {
     const { follower } = this;
+    const { isLive, signal } = query;
     for (;; await sleep(INITIAL_RETRY_DELAY_MS, signal)) {
       signal.throwIfAborted();
-      if (follower.index === undefined) await follower.update();
+      if (follower.index === undefined) await this.#updateFor(query);
       const { index, stallReason } = follower;
       if (!isLive) this.#checkIndex();
       if (index === undefined && stallReason === undefined) return undefined;

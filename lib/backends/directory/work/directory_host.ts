@@ -17,6 +17,7 @@ import type { BusEvent } from "../../../core/event/event.ts";
 import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
 import { WriteRetrier } from "../../store/work/job_client.ts";
 import { TableHost } from "../../store/work/table_host.ts";
+import { isSyncFailure } from "../event_files.ts";
 import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
@@ -83,8 +84,16 @@ export class DirectoryHost extends TableHost implements GroupHost {
 
   // The events.
 
-  async update(): Promise<void> {
-    this.#updatedIndex = await this.#bus.update();
+  async update(signal?: AbortSignal): Promise<void> {
+    for (;;) {
+      try {
+        this.#updatedIndex = await this.#bus.update();
+        return;
+      } catch (error) {
+        if (signal === undefined || !isSyncFailure(error)) throw error;
+        await this.#bus.getFollower().updateWhenSynced(signal);
+      }
+    }
   }
 
   get needsUpdate(): boolean {
@@ -107,7 +116,7 @@ export class DirectoryHost extends TableHost implements GroupHost {
   override follow(group: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {
     super.follow(group, { onEvents, onError }, signal);
     const timer = setInterval(
-      () => this.#bus.isStalled() && this.update().then(onEvents, onError),
+      () => this.#bus.isStalled() && this.update(signal).then(onEvents, onError),
       STALLED_POLL_INTERVAL_MS,
     );
     signal.addEventListener("abort", () => clearInterval(timer));

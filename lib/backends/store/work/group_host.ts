@@ -87,8 +87,12 @@ export interface GroupHost {
   /** Opens the database, which is created if it is missing. */
   create(): Promise<GroupDatabase>;
 
-  /** Resolves when the methods below know each event that has been published. */
-  update(): Promise<void>;
+  /**
+   * Resolves when the methods below know each event that has been published.
+   *
+   * @param signal that of a worker, which waits while the events cannot be synced. Without one, the call fails then
+   */
+  update(signal?: AbortSignal): Promise<void>;
   /** Whether the host's view of the events has become stale since the last update. */
   readonly needsUpdate?: boolean;
   /** Returns the first position of a new group. */

@@ -115,7 +115,7 @@ export class Workers {
     const { group } = worker;
     try {
       const { client, lock } = await (this.#resources ??= this.#acquireResources());
-      if (findGroup(client.sql, group.name) === undefined) await this.#host.update();
+      if (findGroup(client.sql, group.name) === undefined) await this.#host.update(group.ended.signal);
       const position = this.#host.createStartPosition(
         { name: group.name, filters: filters ?? [">"] },
         options.from ?? "start",
@@ -123,7 +123,7 @@ export class Workers {
       const request = { filters, position, process: lock.key, ...splitOptions(options) };
       worker.member = await client.change((store) => store.join(group.name, request), worker.syncs);
       if (!group.ended.signal.aborted) group.dispatching ??= runForAll(() => this.#followGroup(group, client));
-      await this.#host.update();
+      await this.#host.update(group.ended.signal);
       worker.isReady = group.mayHaveEvents = group.mayHaveRate = true;
       group.wakeup.notify();
     } catch (error) {

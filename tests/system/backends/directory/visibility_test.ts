@@ -6,7 +6,7 @@ import { openBus } from "../../../../mod.ts";
 import { readPayloads } from "../../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../../support/ollie.ts";
 import { CuttableDisk } from "../../../support/power_cut.ts";
-import { takeTexts } from "../../../support/reading.ts";
+import { awaitReady, takeJob, takeTexts } from "../../../support/reading.ts";
 import { SyncGate } from "../../../support/sync_gate.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -40,7 +40,7 @@ const READERS: Readonly<Record<string, (bus: GatedBus) => Running>> = {
 };
 
 for (const [name, startReader] of Object.entries(READERS)) {
-  Deno.test(`${name} receives no event whose sync waits and then fails`, async () => {
+  Deno.test(`${name} waits with a warning while it cannot sync an event, and then receives it`, async () => {
     using directory = temporaryDirectory();
     await using bus = await createGatedBus(directory.path);
     const reader = startReader(bus);
@@ -49,9 +49,13 @@ for (const [name, startReader] of Object.entries(READERS)) {
     bus.start(["pub", "-d", "second", bus.path]);
     await bus.gate.awaitSync(reader.pid);
     bus.gate.fail();
-    assert.deepEqual(await reader.stdout.rest(), []);
-    assert.match((await reader.stderr.rest()).join("\n"), SYNC_FAILURE);
-    assert.equal((await reader.status).code, 1);
+    const receiving = reader.stdout.next();
+    while (!SYNC_FAILURE.test(await reader.stderr.next() ?? assert.fail("the reader has ended")));
+    // The reader tries again.
+    for (let i = 0; i < 2; i++) await bus.gate.awaitSync(reader.pid);
+    assert.equal(await Promise.race([receiving, Promise.resolve("nothing")]), "nothing");
+    bus.gate.open();
+    assert.equal(await receiving, "second");
   });
 }
 
@@ -143,6 +147,21 @@ for (const publisher of ["its client", "another process"]) {
     assert.deepEqual(await receiving, ["second"]);
   });
 }
+
+Deno.test("a hub fails only the publishers while all its syncs fail", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await createGatedBus(directory.path, "*");
+  const hub = bus.start(["hub", "--listen", "127.0.0.1:0", bus.path]);
+  await using client = await openBus((await hub.listening()).replace(/^http/, "ws"));
+  await using events = await awaitReady(client.subscribe("n"));
+  await using jobs = await awaitReady(client.work("g", "n"));
+  bus.gate.fail();
+  await assert.rejects(client.publish("n", "refused"), /input\/output error/);
+  await succeed("pub", "-d", "second", bus.path, "n");
+  while (!SYNC_FAILURE.test(await hub.stderr.next() ?? assert.fail("the hub has ended")));
+  bus.gate.open();
+  assert.deepEqual([await takeTexts(events, 1), (await takeJob(jobs)).text()], [["second"], "second"]);
+});
 
 Deno.test("a subscriber reads a bus on a read-only file system", async () => {
   using disk = new CuttableDisk();

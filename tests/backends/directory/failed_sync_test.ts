@@ -1,0 +1,52 @@
+/** A failed sync of `events/` fails its publisher. The readers of the same process go on. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { captureConsole } from "../../support/console.ts";
+import { until } from "../../support/deadline.ts";
+import { awaitReady, storedTexts, takeJob, takeTexts } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { replace } from "./scripted_watch.ts";
+
+/** Fails each sync of `events/`, as a disk with an I/O error does. */
+function failSyncs(bus: string): Disposable {
+  const { openSync } = Deno;
+  return replace("openSync", (path, options) => {
+    const file = openSync(path, options);
+    if (path === `${bus}/events`) file.sync = () => Promise.reject(new Error("Input/output error (os error 5)"));
+    return file;
+  });
+}
+
+Deno.test("a subscriber and a worker outlast a failed sync, and receive its event after the next one", async () => {
+  using directory = temporaryDirectory();
+  using warnings = captureConsole("warn");
+  await using bus = new DirectoryBus(directory.path);
+  await using jobs = await awaitReady(bus.work("g"));
+  await using events = await awaitReady(bus.subscribe("n"));
+  const receiving = Promise.all([takeTexts(events, 1), takeJob(jobs).then((job) => job.text())]);
+  {
+    using _ = failSyncs(directory.path);
+    await assert.rejects(bus.publish("n", "1"), { code: "unknown-outcome" });
+    assert.equal(await Promise.race([receiving, until("a warning", () => warnings.messages.length > 0)]), undefined);
+  }
+  assert.deepEqual(await receiving, [["1"], "1"]);
+  assert.deepEqual(warnings.messages, [
+    `the readers of ${directory.path} wait: its new events cannot be synced: input/output error; check its disk`,
+  ]);
+});
+
+Deno.test("a subscriber and a worker that begin while syncs fail start after the stored events", async () => {
+  using directory = temporaryDirectory();
+  using _warnings = captureConsole("warn");
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", "stored");
+  using failure = failSyncs(directory.path);
+  await using events = bus.subscribe("n");
+  await using jobs = bus.work("g", "n", { from: "now" });
+  await until("the database", () => Array.from(Deno.readDirSync(directory.path)).some(({ name }) => name === "work"));
+  await assert.rejects(storedTexts(bus), /new events cannot be synced/);
+  failure[Symbol.dispose]();
+  await Promise.all([events.ready, jobs.ready]);
+  await bus.publish("n", "live");
+  assert.deepEqual([await takeTexts(events, 1), (await takeJob(jobs)).text()], [["live"], "live"]);
+});
