@@ -51,6 +51,7 @@ import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "./name.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
 import { recordCursor } from "./recorded_cursors.ts";
+import { awaitSidecars, readSidecars } from "./sidecars.ts";
 import { DirectoryHost } from "./work/directory_host.ts";
 
 /** The capabilities of a directory that cannot have a database. */
@@ -385,12 +386,15 @@ class DirectoryCatalog extends TableCatalog {
 
   async find(name: string): Promise<CatalogEntry | undefined> {
     const entry = this.#statEntry(name);
-    if (entry === undefined || isExpired({ ...entry, headers: this.#files.readHeaders(name) })) return undefined;
+    if (entry === undefined) return undefined;
+    await awaitSidecars(this.#bus.path, name);
+    if (isExpired({ ...entry, headers: readSidecars(this.#bus.path, name).headers })) return undefined;
     await this.#syncUnlessIndexed(name);
     return entry;
   }
 
   async read({ id }: EventHead): Promise<BusEvent | undefined> {
+    if (isEventName(id)) await awaitSidecars(this.#bus.path, id);
     const event = this.#files.read(id);
     if (typeof event === "string" || isExpired(event)) return undefined;
     await this.#syncUnlessIndexed(id);

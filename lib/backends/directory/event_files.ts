@@ -7,10 +7,8 @@
  *
  * @module
  */
-import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
 import { OversizedEventError, UnreadableEventError } from "../../core/event/errors.ts";
-import { BusEvent, type EventHeaders } from "../../core/event/event.ts";
-import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
+import { BusEvent } from "../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
 import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
@@ -22,26 +20,17 @@ import {
   openRegularFile,
   readIfUnchanged,
   readRegularFile,
-  readRegularTextFile,
 } from "../../platform/files/regular_file.ts";
 import { syncIfReadable } from "../../platform/files/writer.ts";
 import { errorReason, hasCode, isOutOfDescriptors } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import type { RowContent } from "../store/event_table.ts";
 import { checkSubdirectory } from "./layout.ts";
-import { mayBeCopiedByLink, mayHaveHeaders, parseName } from "./name.ts";
+import { parseName } from "./name.ts";
+import { readSidecars } from "./sidecars.ts";
 
 /** Time between two checks of the directory's permissions, in milliseconds. */
 const PERMISSION_CHECK_INTERVAL_MS = 1000;
-
-/** Maximum bytes of a file in `via/`: an identity of 32 digits and a newline for each bus. */
-const MAX_VIA_BYTES = MAX_HOPS * 33;
-
-/**
- * Maximum bytes of a file in `headers/`. JSON in UTF-8 takes three bytes for a character at most, and six more for each
- * header.
- */
-const MAX_HEADERS_BYTES = 8 * MAX_HEADER_CHARACTERS;
 
 const NO_BYTES = new Uint8Array();
 
@@ -98,7 +87,7 @@ export class EventFiles {
    * @param row the event's row in the index, which may have cached its payload
    * @returns the event; `"gone"` if the file is missing; `"none"` for a directory, or for a
    * name that is not an event's
-   * @throws {UnreadableEventError} If the file cannot be read, or is larger than a payload may be.
+   * @throws {UnreadableEventError} If the event is incomplete, cannot be read, or is larger than a payload may be.
    * @throws {BusError} If this process has too many open files. Another call may succeed.
    */
   read(name: string, row?: RowContent): BusEvent | "gone" | "none" {
@@ -109,8 +98,8 @@ export class EventFiles {
     try {
       const isShared = this.#isShared();
       // Read the sidecar files first, since prune removes them after the event.
-      const via = this.readVia(name);
-      const headers = this.readHeaders(name);
+      const { headers, via, fault } = readSidecars(this.#bus.path, name);
+      if (fault !== undefined && Deno.lstatSync(path).isFile) throw new Error(fault);
       const payload = (row && this.#readCached(name, row)) ?? readRegularFile(path, isShared, MAX_PAYLOAD_BYTES);
       return new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
     } catch (error) {
@@ -153,43 +142,6 @@ export class EventFiles {
       this.#nextPermissionCheckAt = now + PERMISSION_CHECK_INTERVAL_MS;
     }
     return this.#cachedIsShared;
-  }
-
-  /**
-   * Returns the buses that an event has been on. Returns `undefined` if there is no record: another program may have
-   * named its event like a linked one.
-   */
-  readVia(name: string): readonly string[] | undefined {
-    if (!mayBeCopiedByLink(name)) return undefined;
-    const path = `${this.#bus.path}/via/${name}`;
-    const text = ignoreNotFound(() => {
-      try {
-        return readRegularTextFile(path, MAX_VIA_BYTES);
-      } catch (error) {
-        if (error instanceof FileTooLargeError) return "";
-        throw error instanceof NotRegularFileError ? new Error(`${path} is not a file: ${error.message}`) : error;
-      }
-    });
-    const via = text?.trim().split("\n");
-    return isVia(via) ? via : undefined;
-  }
-
-  /** Returns the headers of an event. A file that is missing, damaged or not plain must not hide the event. */
-  readHeaders(name: string): EventHeaders | undefined {
-    if (!mayHaveHeaders(name)) return undefined;
-    const path = `${this.#bus.path}/headers/${name}`;
-    try {
-      // Most linked events have no headers.
-      if (ignoreNotFound(() => Deno.lstatSync(path)) === undefined) return undefined;
-      checkSubdirectory(this.#bus.path, "headers");
-      const headers: unknown = JSON.parse(
-        new TextDecoder().decode(readRegularFile(path, this.#isShared(), MAX_HEADERS_BYTES)),
-      );
-      return isHeaders(headers) ? headers : undefined;
-    } catch (error) {
-      if (isOutOfDescriptors(error)) throw error;
-      return undefined;
-    }
   }
 }
 

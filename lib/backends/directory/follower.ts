@@ -43,6 +43,7 @@ import { INDEX_LOCKED_MESSAGE } from "./index/database.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import {
   addToIndex,
+  completeIndex,
   isIndexFresh,
   type ListingOptions,
   readFreshness,
@@ -309,6 +310,7 @@ export class DirectoryFollower {
 
   /** Brings the index up to date from the watch, unless the watcher closes meanwhile. */
   async #confirmWatch(index: EventIndex, watcher: DirectoryWatcher, signal: AbortSignal): Promise<void> {
+    await completeIndex(index, signal);
     if (isIndexFresh(index)) return void watcher.removedNames.splice(0);
     // The barrier vouches only for the changes before it, so the state to record is read first.
     const freshness = readFreshness(this.#bus.path);

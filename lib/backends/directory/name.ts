@@ -29,14 +29,14 @@ const ZONE_INDEX = "2026-05-08T12:34:56,123456789".length;
 
 /**
  * The spellings of the time zone, which all programs that read names accept. They encode which sidecar files an event
- * may have. So a reader need not search for files that an event does not have.
+ * has. So a reader need not search for files that an event does not have.
  */
 const ZONE_SPELLINGS = {
   /** The event has no sidecar file. */
   published: "+00:00",
-  /** The event has a file in `headers/`. Old releases of coreutils spell the zone this way, too. */
+  /** The event has a file in `headers/`. */
   headed: "+0000",
-  /** A link has copied the event: a file in `via/`, and one in `headers/`. */
+  /** A link has copied the event: a file in `via/`, and perhaps one in `headers/`. */
   linked: "Z",
 } as const;
 
@@ -66,6 +66,11 @@ export function mayBeCopiedByLink(name: string): boolean {
 /** Whether `headers/` may have a file with the headers of an event, by its name. */
 export function mayHaveHeaders(name: string): boolean {
   return name.startsWith("+0000_", ZONE_INDEX) || mayBeCopiedByLink(name);
+}
+
+/** Whether a name has the comma that Ollie writes. Otherwise its time zone promises no sidecar file. */
+export function isSpeltByOllie(name: string): boolean {
+  return name[19] === ",";
 }
 
 /**
@@ -98,7 +103,7 @@ export function parseNameTime(name: string): string {
 
 /** Whether {@linkcode formatName} would spell a name like this. Such names are ordered by their characters. */
 function isCanonical(name: string): boolean {
-  return name[19] === "," && (name.startsWith("+00:00_", ZONE_INDEX) || mayHaveHeaders(name));
+  return isSpeltByOllie(name) && (name.startsWith("+00:00_", ZONE_INDEX) || mayHaveHeaders(name));
 }
 
 /**

@@ -14,6 +14,12 @@ export function replace<Name extends "watchFs" | "readDir" | "lstatSync" | "open
   return replaceMethod(Deno, name, substitute);
 }
 
+/** Makes each file seem to have arrived some milliseconds from now. No system call sets that time. */
+export function shiftArrivals(milliseconds: () => number): Disposable {
+  const { lstatSync } = Deno;
+  return replace("lstatSync", (path) => ({ ...lstatSync(path), ctime: new Date(Date.now() + milliseconds()) }));
+}
+
 /** Waits for one turn of the event loop, in which the watcher takes each watch event that is queued. */
 export function turn(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve));

@@ -195,7 +195,7 @@ Deno.test("neither the identity of a bus nor the `via` of an event is read from 
   Deno.removeSync(`${path}/via/${id}`);
   Deno.symlinkSync(other, `${path}/via/${id}`);
   await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
-  await assert.rejects(events.next(), /is not a file: it is a symbolic link/);
+  await assert.rejects(events.next(), /via\/ cannot be read: it is a symbolic link/);
 });
 
 Deno.test("a cursor follows a link, but not in a directory where other users may write", async () => {

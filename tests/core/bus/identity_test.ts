@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { generateIdentity } from "../../../lib/core/bus/identity.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
-import { take } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { checkVia } from "./via.ts";
 
@@ -74,12 +73,6 @@ Deno.test("an event keeps its via on mem: and in a directory", async () => {
   assert.match(linked, /^[^+]*Z_n$/);
   assert.match(plain, /\+00:00_n$/);
   assert.deepEqual(Array.from(Deno.readDirSync(`${directory.path}/via`), ({ name }) => name), [linked]);
-
-  // An event whose record is damaged or missing has no via.
-  Deno.writeTextFileSync(`${directory.path}/via/${linked}`, "x\n");
-  Deno.writeTextFileSync(`${directory.path}/events/2026-05-08T12:34:56,123456789Z_n`, "0");
-  await using events = new DirectoryBus(directory.path).subscribe("n", { from: "start" });
-  assert(!(await take(events, 3)).some((event) => "via" in event));
 });
 
 Deno.test("an event that cannot be published leaves no record of its buses", async () => {

@@ -4,6 +4,8 @@
  * - An event gets its sequence number from the first process that sees its file. The file is checked in the same
  *   transaction, so a late report of a removed file adds no row.
  * - That process first syncs the name of the file. So a power cut cannot erase an event that has a row.
+ * - An event gets no number while readers wait for its sidecar files, and neither do the events after it. If the wait
+ *   is in vain, its row is incomplete until the files arrive.
  * - If prune has removed an event that this index has never indexed, a tombstone stands for it.
  * - A row caches a small payload once it has been read, if each user who can open the index may read the file.
  *
@@ -22,6 +24,7 @@ import {
   measureStoredEvent,
   type NewRow,
   readHeaderColumns,
+  type Row,
   ROWS_PER_PAGE,
 } from "../../store/event_table.ts";
 import { EventFiles, fingerprintFile } from "../event_files.ts";
@@ -34,6 +37,7 @@ import {
   toLowerBoundKey,
   toSortKey,
 } from "../name.ts";
+import { isAwaited, isComplete, readSidecars, type Sidecars } from "../sidecars.ts";
 import type { IndexDatabase } from "./database.ts";
 import { type PrunedName, readPrunedNames } from "./last_pruned.ts";
 
@@ -44,6 +48,9 @@ export const INDEX_SCHEMA: readonly string[] = [
   "CREATE TABLE freshness (id INTEGER PRIMARY KEY, stamp TEXT NOT NULL, complete INTEGER NOT NULL) STRICT",
   "CREATE TABLE pruned (name TEXT PRIMARY KEY) STRICT, WITHOUT ROWID",
 ];
+
+/** The column `expires` of an incomplete row. The time never comes, and the index `expiring` finds these rows. */
+const UNKNOWN_EXPIRY = Number.MAX_SAFE_INTEGER;
 
 /** The bits of a mode with which other users may read a file, and enter a directory. */
 const READ_BIT = 0o4;
@@ -62,6 +69,8 @@ export class EventIndex extends EventTable<IndexDatabase> {
   /** The directory, which exists and so has been resolved. */
   readonly busPath: string;
   readonly files: EventFiles;
+  /** When to check the incomplete rows again, on the clock of `performance.now()`. */
+  nextCompletionAt = 0;
   readonly #pendingCacheRows: [stamp: number, payload: Uint8Array, key: string][] = [];
 
   constructor(bus: PinnedPath, database: IndexDatabase) {
@@ -106,9 +115,11 @@ export class EventIndex extends EventTable<IndexDatabase> {
    * Assigns sequence numbers, in order, to the events that exist and are not indexed. Their names must be synced.
    *
    * @param loadedEvents events that are already in memory, whose headers need not be read
+   * @returns the event at which it has stopped, if readers still wait for the sidecar files of one
    */
-  add(names: readonly string[], loadedEvents?: ReadonlyMap<string, EventParts>): void {
-    if (names.length === 0) return;
+  add(names: readonly string[], loadedEvents?: ReadonlyMap<string, EventParts>): string | undefined {
+    if (names.length === 0) return undefined;
+    let awaitedName: string | undefined;
     this.#writeSequenced((last) => {
       const rows: NewRow[] = [];
       const files = this.filterUnindexed([...new Set(names)]).map((name) => ({
@@ -126,16 +137,64 @@ export class EventIndex extends EventTable<IndexDatabase> {
           }
           continue;
         }
-        // The subscriber that reads the event reports a record in `via/` that cannot be read.
-        const { headers, via } = loadedEvents?.get(name) ??
-          { headers: this.files.readHeaders(name), via: tryOrUndefined(() => this.files.readVia(name)) };
+        const sidecars: Sidecars = loadedEvents?.get(name) ?? readSidecars(this.busPath, name);
+        if (isAwaited(sidecars, info)) {
+          awaitedName = name;
+          break;
+        }
+        const { headers, via } = sidecars;
         const size = measureStoredEvent({ topic, payload: { length: info.size }, headers, via });
-        const { isRetained, priority, expires } = readHeaderColumns(this.ids, name, headers);
+        const { isRetained, priority, expires } = this.#toHeaderColumns(name, sidecars);
         rows.push({ seq: ++last, key: toSortKey(name), topic, bytes: info.size, size, isRetained, priority, expires });
       }
       this.insert(rows);
       return last;
     });
+    return awaitedName;
+  }
+
+  #toHeaderColumns(name: string, sidecars: Sidecars): ReturnType<typeof readHeaderColumns> {
+    const columns = readHeaderColumns(this.ids, name, sidecars.headers);
+    return isComplete(sidecars) ? columns : { ...columns, expires: UNKNOWN_EXPIRY };
+  }
+
+  /** Returns a page of the incomplete rows after a sequence number. */
+  listIncomplete(after: number): Pick<Row, "seq" | "id">[] {
+    this.verify();
+    const sql = `SELECT seq, key FROM log INDEXED BY expiring WHERE expires = ${UNKNOWN_EXPIRY} AND seq > ?
+      ORDER BY seq LIMIT ${ROWS_PER_PAGE}`;
+    return this.database.allArrays<[number, string]>(sql, after).map(([seq, key]) => ({ seq, id: sortKeyToName(key) }));
+  }
+
+  /** Completes the rows whose sidecar files have arrived. Their sizes stay, since the summaries count them. */
+  completeRows(rows: readonly Pick<Row, "seq" | "id">[]): void {
+    const updates = rows.flatMap(({ seq, id }) => {
+      const sidecars = readSidecars(this.busPath, id);
+      if (!isComplete(sidecars)) return [];
+      const { isRetained, priority, expires = null } = this.#toHeaderColumns(id, sidecars);
+      return [[Number(isRetained), priority, expires, seq]];
+    });
+    if (updates.length === 0) return;
+    const sql = "UPDATE log SET retained = ?, priority = ?, expires = ? WHERE seq = ? AND removed = 0";
+    this.database.write(() => updates.forEach((values) => this.database.run(sql, ...values)));
+  }
+
+  /** Adds to the retained events each unreadable one that may have replaced them, so that its reader gets an error. */
+  override *findLatest(filters: readonly string[], upTo: number, scope?: "all" | "retained") {
+    const rows = yield* super.findLatest(filters, upTo, scope);
+    if (scope !== "retained") return rows;
+    const retainedKeys = new Map(rows.map(({ topicId, key }) => [topicId, key]));
+    const sql = `SELECT topic, max(key) FROM log INDEXED BY expiring WHERE expires = ${UNKNOWN_EXPIRY} AND seq <= ?
+      GROUP BY topic`;
+    for (const [topicId, key] of this.database.allArrays<[number, string]>(sql, upTo)) {
+      const name = sortKeyToName(key);
+      const mayReplace = key > (retainedKeys.get(topicId) ?? "") &&
+        readSidecars(this.busPath, name).fault !== undefined;
+      const row = mayReplace ? this.find(name) : undefined;
+      if (row !== undefined) rows.push(row);
+      yield;
+    }
+    return rows;
   }
 
   /** Caches a payload that a subscriber has read, for the next replay. It writes a page of them at a time. */

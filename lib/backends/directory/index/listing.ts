@@ -9,8 +9,10 @@ import { sleep } from "../../../platform/async/timers.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isLocked, isOutOfSpaceError, retryWhileLocked } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, formatTime, systemClock } from "../../../platform/time/clock.ts";
+import { ROWS_PER_PAGE } from "../../store/event_table.ts";
 import { checkSubdirectory, MTIME_GRANULARITY_MS } from "../layout.ts";
 import { isEventName, sortKeyToName, toLowerBoundKey, toSortKey } from "../name.ts";
+import { awaitSidecars } from "../sidecars.ts";
 import type { EventIndex, Freshness } from "./event_index.ts";
 import { NameSet } from "./name_set.ts";
 import { SortedKeys } from "./sorted_keys.ts";
@@ -34,6 +36,9 @@ const FOLLOWER_WAIT_MS = 100;
  */
 const BULK_BATCH_SIZE = 20_000;
 const BATCH_SIZE = 500;
+
+/** Pause for each full page of incomplete rows, in milliseconds. A bus may have lost millions of headers for good. */
+const COMPLETION_PAUSE_MS = 250;
 
 /** Maximum number of times that a listing reads a changing directory. A link can add old events without end. */
 const MAX_PASSES = 3;
@@ -71,7 +76,7 @@ export function writeWhenUnlocked(index: EventIndex, write: () => void, signal?:
   return retryWhileLocked(write, { timeoutMs: STALL_TIMEOUT_MS, readProgress: () => index.head().seq, signal });
 }
 
-/** Indexes events in order. On a full disk, it indexes as many as fit, and then throws. */
+/** Indexes events in order, and waits for their sidecar files. On a full disk, it indexes as many as fit, and then throws. */
 export async function addToIndex(
   index: EventIndex,
   names: readonly string[],
@@ -79,7 +84,13 @@ export async function addToIndex(
   loadedEvents?: ReadonlyMap<string, EventParts>,
 ): Promise<void> {
   try {
-    await writeWhenUnlocked(index, () => index.add(names, loadedEvents), signal);
+    for (let rest = names;;) {
+      let awaitedName: string | undefined;
+      await writeWhenUnlocked(index, () => awaitedName = index.add(rest, loadedEvents), signal);
+      if (awaitedName === undefined) return;
+      await awaitSidecars(index.busPath, awaitedName, signal);
+      rest = rest.slice(rest.indexOf(awaitedName));
+    }
   } catch (error) {
     if (!isOutOfSpaceError(error) || names.length === 1) throw error;
     await addToIndex(index, names.slice(0, names.length >> 1), signal);
@@ -87,8 +98,22 @@ export async function addToIndex(
   }
 }
 
+/** Completes the rows whose sidecar files have come late. No watch reports those, and `events/` does not change. */
+export async function completeIndex(index: EventIndex, signal?: AbortSignal): Promise<void> {
+  if (performance.now() < index.nextCompletionAt) return;
+  let pauseMs = 0;
+  for (let rows = index.listIncomplete(0); rows.length > 0; rows = index.listIncomplete(rows[rows.length - 1].seq)) {
+    await writeWhenUnlocked(index, () => index.completeRows(rows), signal);
+    if (rows.length === ROWS_PER_PAGE) pauseMs += COMPLETION_PAUSE_MS;
+    if (isTimeSliceOver()) await yieldToEventLoop();
+    signal?.throwIfAborted();
+  }
+  index.nextCompletionAt = performance.now() + pauseMs;
+}
+
 /** Resolves when each event that is in the directory now is indexed. Lists the directory only if it has to. */
 export async function refreshIndex(index: EventIndex, options: ListingOptions = {}): Promise<void> {
+  await completeIndex(index, options.signal);
   if (isIndexFresh(index)) return;
   const startedAt = Date.now();
   const isUpdatedByFollower = () => {

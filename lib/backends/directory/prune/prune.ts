@@ -176,8 +176,10 @@ class DirectoryPruning extends Pruner {
       await this.reportStep();
       const mayRemove = (isFile || name.startsWith(TEMPORARY_FILE_PREFIX)) && isOrphan(name);
       const info = mayRemove ? ignoreNotFound(() => Deno.lstatSync(`${directory}/${name}`)) : undefined;
+      // A copy keeps the `mtime` of a sidecar file, and may bring its event later.
+      const time = subdirectory === "headers" || subdirectory === "via" ? info?.ctime : info?.mtime;
       // A time far in the future is from a clock that was wrong.
-      if (!info?.mtime || Math.abs(Date.now() - info.mtime.getTime()) < MIN_ORPHAN_AGE_MS) continue;
+      if (!time || Math.abs(Date.now() - time.getTime()) < MIN_ORPHAN_AGE_MS) continue;
       this.#remove(subdirectory, name);
       await this.#freeing.pop();
       count++;

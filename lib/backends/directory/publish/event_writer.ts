@@ -314,10 +314,10 @@ function breaksChain({ isChained }: EventFile, error: unknown): boolean {
   return isChained === true && toErrorCode(error) !== "conflict";
 }
 
-/** Returns the sidecar files of an event, each with its content. */
+/** Returns the sidecar files of an event, each with its content. `sidecars.ts` describes them. */
 function listSidecars({ via, headers }: EventFile): (readonly [Sidecar, string])[] {
   return [
-    ...via === undefined ? [] : [["via", `${via.join("\n")}\n`] as const],
+    ...via === undefined ? [] : [["via", `${via.join("\n")}\n${headers === undefined ? "" : "\n"}`] as const],
     ...headers === undefined ? [] : [["headers", JSON.stringify(headers)] as const],
   ];
 }

@@ -579,6 +579,11 @@ export class JobStore {
     else this.#endAttempt({ ...claimed, state }, answer, options, answer.type === "abandon" ? options.graceMs : 0);
   }
 
+  /** Records that the event of a job has expired, so that the job ends once it is released. */
+  markExpired({ number }: JobRow): void {
+    this.#sql.run("UPDATE jobs SET expires = ? WHERE number = ?", this.#now, number);
+  }
+
   /** @param graceMs time for which the attempt may still run */
   #endAttempt(job: JobRow, outcome: JobOutcome, options: StoredWorkerOptions, graceMs = 0): void {
     const reason = outcome.type === "done" ? "" : replaceNuls(outcome.reason ?? "");

@@ -4,7 +4,7 @@
  * @module
  */
 import type { BusEvent } from "../../../core/event/event.ts";
-import { hasPassed } from "../../../core/event/headers.ts";
+import { hasPassed, isExpired } from "../../../core/event/headers.ts";
 import { Job, type JobAnswer, JobCancelledError } from "../../../core/work/job.ts";
 import type { Jobs, WorkOptions } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
@@ -332,6 +332,8 @@ export class Workers {
       answer(event).catch((error) => jobs.fail(error));
       return;
     }
+    // The job may be older than the headers of its event. It is not handed out, and must not be claimed again.
+    if (isExpired(event)) client.change((store) => store.markExpired(row), false).catch((error) => jobs.fail(error));
     const job = new Job(event, {
       group: group.name,
       attempt: row.failures + 1,

@@ -5,9 +5,10 @@
  */
 import { hasIdentity, readOrCreateIdentity } from "../../../backends/directory/identity.ts";
 import { repairIndex } from "../../../backends/directory/index/repair.ts";
-import { checkSubdirectory, type Subdirectory } from "../../../backends/directory/layout.ts";
-import { mayBeCopiedByLink, parseNameTime } from "../../../backends/directory/name.ts";
+import { checkSubdirectory, statEvent, type Subdirectory } from "../../../backends/directory/layout.ts";
+import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends/directory/name.ts";
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
+import { INCOMPLETE_EVENT_REMEDY, readSidecars } from "../../../backends/directory/sidecars.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { isTrustedPath } from "../../../platform/files/trust.ts";
@@ -68,6 +69,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     checkIdentity(path),
     checkSymlinkSafety(path),
     await checkIndex(path),
+    await checkSidecars(path),
     await checkClock(path),
     hasRights("rx", facts.rights.tmp) ? await checkOrphanFiles(path) : undefined,
     checkFileSystem(path, facts),
@@ -171,6 +173,23 @@ async function checkIndex(path: string): Promise<Finding> {
     case "unusable":
       return problem("index", result.reason, result.remedy);
   }
+}
+
+/** Looks for events whose headers are missing or damaged. The check of the index has waited for those of a copy. */
+async function checkSidecars(path: string): Promise<Finding | undefined> {
+  let count = 0;
+  let example = "";
+  for await (const { name, isFile } of Deno.readDir(`${path}/events`)) {
+    if (!isFile || !isEventName(name) || readSidecars(path, name).fault === undefined) continue;
+    // Prune may have removed the event meanwhile.
+    if (statEvent(path, name) !== undefined && count++ === 0) example = name;
+  }
+  if (count === 0) return undefined;
+  return problem(
+    "headers",
+    `events lack a readable file in headers/ or via/: ${count}, such as ${example}`,
+    `for each, ${INCOMPLETE_EVENT_REMEDY}`,
+  );
 }
 
 /**

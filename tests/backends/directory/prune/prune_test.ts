@@ -4,6 +4,7 @@ import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { BusError } from "../../../../mod.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt } from "../bus_files.ts";
+import { shiftArrivals } from "../scripted_watch.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -110,12 +111,9 @@ Deno.test("prune removes the record of an event's buses, also if the event was r
   assert.deepEqual(ways(), ids);
   await prune(path, { keep: 3 });
   assert.deepEqual(ways(), ids.slice(1));
-  for (const id of [ids[1], ids[2]]) Deno.removeSync(`${path}/events/${id}`);
-  const old = new Date(Date.now() - 61 * 60_000);
-  Deno.utimeSync(`${path}/via/${ids[1]}`, old, old);
-  Deno.utimeSync(`${path}/via/${ids[3]}`, old, old);
-  // The record of the second one is new, so its event might be published soon.
-  assert.deepEqual((await prune(path, { keep: 1 })).orphans, 0);
+  Deno.removeSync(`${path}/events/${ids[1]}`);
+  using _ = shiftArrivals(() => -61 * 60_000);
+  assert.deepEqual((await prune(path, {})).orphans, 0);
   assert.deepEqual(ways(), ids.slice(2));
 });
 

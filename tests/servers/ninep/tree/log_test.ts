@@ -11,7 +11,7 @@ import { serve } from "../transcript.ts";
 const NAMES = [
   "2026-01-02T03:04:05,000000001+00:00_color",
   "2026-01-02T23:59:59,999999999+00:00_room.a",
-  "2026-01-03T00:00:00,000000000Z_color",
+  "2026-01-03T00:00:00.000000000Z_color",
 ];
 const OTHERS = ["2026-01-02_notes", ".hidden"];
 

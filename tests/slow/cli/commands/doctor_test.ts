@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { Finding } from "../../../../lib/cli/commands/doctor/finding.ts";
 import { parseSystemFacts, readSystemFacts } from "../../../../lib/cli/commands/doctor/system_facts.ts";
+import { shiftArrivals } from "../../../backends/directory/scripted_watch.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { assumeConfinement } from "../../../support/confinement.ts";
 import { ollie } from "../../../support/ollie.ts";
@@ -86,6 +87,16 @@ Deno.test("doctor finds the files that killed publishers have left, but not thos
   assert.equal((await examine(directory.path)).leftovers.level, "ok");
   Deno.utimeSync(file, 1_700_000_000, 1_700_000_000);
   assert.match((await examine(directory.path)).leftovers.found, /: 1$/);
+});
+
+Deno.test("doctor finds the events whose headers are missing", async () => {
+  using directory = healthyBus();
+  using _ = shiftArrivals(() => -60_000);
+  assert.equal((await examine(directory.path)).headers, undefined);
+  const name = "2026-05-08T12:34:56,123456789+0000_n";
+  Deno.writeTextFileSync(`${directory.path}/events/${name}`, "");
+  const { level, found } = (await examine(directory.path)).headers;
+  assert.deepEqual([level, found], ["problem", `events lack a readable file in headers/ or via/: 1, such as ${name}`]);
 });
 
 Deno.test("doctor notes file systems that report no changes of other machines", async () => {
