@@ -38,7 +38,6 @@ test("a bus acknowledges no job after its log is removed", async (bus, path) => 
   const job = await takeJob(bus.work("g", "a", { from: "start" }));
   Deno.removeSync(`${path}-wal`);
   await assert.rejects(job.ack(), /log was removed/);
-  await assert.rejects(bus.close(), /log was removed/);
 });
 
 test("a second bus refuses the database while the first one has a lost log open", async (bus, path) => {

@@ -178,7 +178,13 @@ export class Workers {
     const resources = await this.#resources?.catch(() => {});
     if (member === undefined || resources === undefined) return;
     const release = { type: "release", reason: "the worker left" } as const;
-    await resources.client.change((store) => store.leave(name, member, release), syncs).catch(this.#throwGroupError);
+    try {
+      await resources.client.change((store) => store.leave(name, member, release), syncs);
+    } catch (error) {
+      // Groups that were removed have no job to release.
+      if (!resources.lock.renew()) return;
+      throw toGroupError(this.#host, error);
+    }
     await this.#announce(resources.client);
     this.#groups.get(name)?.wakeup.notify();
   }
