@@ -103,10 +103,13 @@ export class StreamReader {
       // After a reconnect, the server may have lost entries. So it answers at once.
       const block = waits && attempts === 0 ? ["BLOCK", BLOCK_TIMEOUT_MS] : [];
       const count = reduceCountOnRetry(this.#pageSize, attempts);
-      // The server runs both commands before those of other clients, since they come together.
-      const [probeReply, reply] = await Promise.all([
-        isNew ? [] : connection.send(this.#createProbeCommand(after)),
+      const probe = () => isNew ? [] : connection.send(this.#createProbeCommand(after));
+      // Another client may trim the stream between two commands, so the probe follows the read. After a wait, it would
+      // report entries that were trimmed once they were read. There it comes first, in one packet with the read.
+      const earlyProbe = block.length > 0 ? probe() : undefined;
+      const [reply, probeReply] = await Promise.all([
         connection.send(["XREAD", "COUNT", count, ...block, "STREAMS", this.#key, after]),
+        earlyProbe ?? probe(),
       ]);
       const state = parseState(probeReply);
       const gap = state && this.#findGap(after, state);
@@ -122,8 +125,7 @@ export class StreamReader {
       const entries = parseEntries(replyToArray(reply)[1]);
       this.#adaptPageSize(entries);
       this.#recordRecentIds(after, entries);
-      // If no entry came, the server has removed all of them, up to its last one.
-      const reached = entries.at(-1)?.offset ?? state?.last ?? after;
+      const reached = entries.at(-1)?.offset ?? (state === undefined ? after : skipRemoved(after, state));
       const isLast = entries.length < count;
       if (gap === undefined) return { gap, entries, reached, isLast };
       // Another program may have removed an entry from the middle of the stream.
@@ -191,6 +193,12 @@ export class StreamReader {
 }
 
 const EMPTY_STATE: StreamState = { last: BEFORE_FIRST, removed: BEFORE_FIRST, first: "" };
+
+/** Returns where to continue after a read without entries. The state may include entries that were added since. */
+function skipRemoved(after: string, { last, removed, first }: StreamState): string {
+  if (first === "") return last;
+  return isAfterId(removed, after) ? removed : after;
+}
 
 /** Reads a reply of {@linkcode PROBE_SCRIPT}; `undefined` if the entry exists. */
 function parseState(reply: Reply): StreamState | undefined {

@@ -8,13 +8,14 @@
  *
  * @module
  */
-import type { LogQuery, Page } from "../../../core/bus/subscription/log.ts";
+import type { Entry, LogQuery, Page } from "../../../core/bus/subscription/log.ts";
+import { GapError } from "../../../core/event/errors.ts";
 import { RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
 import { type Argument, type RedisServer, reduceCountOnRetry } from "../redis_server.ts";
 import { type Reply, replyToArray, replyToText } from "../reply.ts";
 import { parseEntries } from "./entry.ts";
-import { BEFORE_FIRST, isAfterId } from "./id.ts";
+import { BEFORE_FIRST, idToTime, isAfterId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 import { StreamReader } from "./reader.ts";
 
@@ -87,24 +88,43 @@ export async function* readRetained(source: Source, query: LogQuery, maxId: stri
 }
 
 /**
- * Reads the last event of each topic, in order.
+ * Reads the last event of each topic, in order. Those that are removed meanwhile are a gap.
  *
  * @param maxId the last entry to read; a topic with a later one may be left out
  */
 export async function* readLatest(source: Source, query: LogQuery, maxId: string): AsyncGenerator<Page<string>> {
   const { server, keys } = source;
-  const isHashComplete =
-    await send(source, query, ["EVAL", IS_HASH_COMPLETE_SCRIPT, 2, keys.stream, keys.latest]) === 1;
-  const found = isHashComplete ? await findIdsByHash(source, query) : await findIdsByScan(source, query, maxId);
+  const [isHashComplete, { removed }] = await Promise.all([
+    send(source, query, ["EVAL", IS_HASH_COMPLETE_SCRIPT, 2, keys.stream, keys.latest]),
+    new StreamReader(server, keys, query.signal).fetchState(),
+  ]);
+  const found = isHashComplete === 1 ? await findIdsByHash(source, query) : await findIdsByScan(source, query, maxId);
   const ids = found.filter((id) => !isAfterId(id, maxId)).sort((a, b) => isAfterId(a, b) ? 1 : -1);
+  let lastRead: string | undefined;
+  let lastRemoved: string | undefined;
   for (let at = 0; at < ids.length;) {
     const replies = await server.runWithRetry((connection, attempts) => {
       const batchIds = ids.slice(at, at + reduceCountOnRetry(EVENTS_PER_READ, attempts));
       return Promise.all(batchIds.map((id) => connection.send(["XRANGE", keys.stream, id, id])));
     }, () => !query.signal.aborted);
-    at += replies.length;
-    // The reply for a removed event is empty.
-    const entries = replies.flatMap(parseEntries);
+    const entries: Entry<string>[] = [];
+    for (const reply of replies) {
+      const [entry] = parseEntries(reply);
+      const id = ids[at++];
+      // The hash also has events that were removed earlier. `XTRIM` leaves no trace, but spares no older one.
+      if (entry === undefined && lastRead !== undefined && isAfterId(id, removed)) lastRemoved = id;
+      if (lastRemoved !== undefined && (entry !== undefined || at === ids.length)) {
+        const until = { id: lastRemoved, time: idToTime(lastRemoved) };
+        entries.push({
+          offset: lastRemoved,
+          content: new GapError(server.address.redacted, { after: lastRead, until }),
+        });
+        lastRemoved = undefined;
+      }
+      if (entry === undefined) continue;
+      entries.push(entry);
+      lastRead = id;
+    }
     if (entries.length > 0) yield { entries, reached: entries[entries.length - 1].offset };
   }
 }

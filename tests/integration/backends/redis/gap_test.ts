@@ -4,6 +4,7 @@ import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
 import type { GapError, SubscribeOptions } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
+import { startTcpProxy } from "../../../support/tcp_proxy.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Returns the payloads of the stored events, and `GAP` in place of removed ones. */
@@ -228,4 +229,53 @@ Deno.test("a subscriber that resumes gets no gap for removed events of other top
     }
   }
   assert.deepEqual(Object.values(found), ["n", "", "", "n", "", ""], JSON.stringify(found));
+});
+
+/** Publishes an event, and removes all others. */
+async function trim(server: TestRedis): Promise<void> {
+  await using limited = new RedisBus(server.url(), { keepEvents: "1" });
+  await limited.publish("n", "last");
+  await until("the removal", async () => await server.run("XLEN", "ollie") === "1");
+}
+
+Deno.test("a subscriber gets a gap for events that are removed just before the server reads them", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url());
+  const [after] = await publish(bus, 3);
+  using proxy = await startTcpProxy(server.port, (client, redis) => {
+    redis.pipe(client);
+    client.on("data", async (bytes) => {
+      const at = bytes.indexOf("$5\r\nXREAD");
+      if (at < 0) return void redis.write(bytes);
+      // The server runs the commands of other clients when it has only a part of the next one.
+      client.pause();
+      redis.write(bytes.slice(0, at));
+      await trim(server);
+      redis.write(bytes.slice(at));
+      client.resume();
+    });
+  });
+  await using reader = new RedisBus(`redis://127.0.0.1:${proxy.port}/ollie`);
+  assert.equal(await read(reader, { after }), "GAP");
+});
+
+Deno.test("a read of the latest events gets one gap for those that are removed meanwhile", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url());
+  await Promise.all(Array.from({ length: 300 }, (_, number) => bus.publish(`room.${number}`, "")));
+  const gaps: GapError[] = [];
+  const events = bus.subscribe(">", { from: "latest", until: "now", onGap: (gap) => gaps.push(gap) });
+  await events.next();
+  await trim(server);
+  await Array.fromAsync(events);
+  assert.equal(gaps.length, 1);
+  assert.equal(await read(bus, "latest"), "last");
+});
+
+Deno.test("a read of the latest events gets no gap for those that another program has removed before", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url());
+  const published = await Promise.all([..."abcd"].map((topic) => bus.publish(topic, topic)));
+  await server.run("XDEL", "ollie", published[2].id);
+  assert.equal(await read(bus, "latest"), "a b d");
 });
