@@ -30,6 +30,7 @@ import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
 import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, readHeaders } from "./headers.ts";
 import { RetentionPolicy, type StoredMsg, type StreamConfig } from "./library.ts";
 import type { NatsRetainedEvents, NewEvent } from "./retained_events.ts";
+import { updateConfig } from "./stream/config.ts";
 import { SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
 import { subjectToTopic, topicToSubject } from "./subject.ts";
@@ -303,10 +304,13 @@ export class NatsDelayedEvents implements DelayedEvents {
  *
  * @param filter the subjects to take; the part that `>` matches is the new subject
  */
-async function addSource({ manager, name }: Stream, source: string, filter: string): Promise<StreamConfig> {
-  const { config } = await manager.streams.info(name);
-  const { sources = [] } = config;
-  if (sources.some(({ name }) => name === source)) return config;
+async function addSource(stream: Stream, source: string, filter: string): Promise<StreamConfig> {
+  const hasSource = ({ sources = [] }: StreamConfig) => sources.some(({ name }) => name === source);
+  const { config } = await stream.manager.streams.info(stream.name);
+  if (hasSource(config)) return config;
   const added = { name: source, subject_transforms: [{ src: filter, dest: ">" }] };
-  return (await manager.streams.update(name, { sources: [...sources, added] })).config;
+  return await updateConfig(
+    stream,
+    ({ config }) => hasSource(config) ? {} : { sources: [...config.sources ?? [], added] },
+  );
 }

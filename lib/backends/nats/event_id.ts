@@ -4,16 +4,19 @@
  *
  * A position is such an id, with the sequence 0 before the first event. `@` and the time when the server stored the
  * event follow, if that is known. The time shows whether the server has lost the event and given its number to another
- * one. `~` and a sequence may follow last. No event up to that sequence matches the subscriber's filters, so their
- * removal is not a gap.
+ * one. `~` and a sequence may follow. No event up to that sequence matches the subscriber's filters, so their
+ * removal is not a gap. While the position is within a purged range, it ends with `_` and the version of the purges that
+ * are no gap either.
  *
  * @module
  */
 import type { Position } from "../../core/bus/position/position.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { formatTime } from "../../platform/time/clock.ts";
+import type { Purges } from "./stream/purges.ts";
 
 const EVENT_ID_PATTERN = /^(\d{1,16})-([0-9a-z]{1,16})$/;
+const POSITION_PATTERN = /^(\d+-[0-9a-z]+)(?:@(\d{1,19})(?:~(\d{1,16}))?)?(?:_(\d{1,16}))?$/;
 
 /** The parts of an event's id. */
 export interface EventIdParts {
@@ -29,6 +32,8 @@ export interface Offset extends EventIdParts {
   readonly storedAt: string | undefined;
   /** The last scanned sequence. No event between `sequence` and this one matches the filters. */
   readonly passed: number;
+  /** The purges that are no gap from here on: they preceded the subscription, or their gap was reported. */
+  readonly purges?: Purges;
 }
 
 /** Formats the id of an event. */
@@ -72,9 +77,10 @@ export function createOffset(streamId: string, sequence: number, storedAt?: stri
 }
 
 /** Formats a position. */
-export function formatPosition({ sequence, streamId, storedAt, passed }: Offset): Position {
-  if (storedAt === undefined) return `${passed}-${streamId}`;
-  return `${sequence}-${streamId}@${storedAt}${passed === sequence ? "" : `~${passed}`}`;
+export function formatPosition({ sequence, streamId, storedAt, passed, purges }: Offset): Position {
+  const version = purges?.ranges.some(({ until }) => until > passed) ? `_${purges.version}` : "";
+  if (storedAt === undefined) return `${passed}-${streamId}${version}`;
+  return `${sequence}-${streamId}@${storedAt}${passed === sequence ? "" : `~${passed}`}${version}`;
 }
 
 /**
@@ -83,9 +89,10 @@ export function formatPosition({ sequence, streamId, storedAt, passed }: Offset)
  * @throws {BusError} If the text is neither.
  */
 export function parsePosition(position: Position): Offset {
-  const [, id = position, storedAt, passed] = /^(.*)@(\d{1,19})(?:~(\d{1,16}))?$/.exec(position) ?? [];
+  const [, id = position, storedAt, passed, version] = POSITION_PATTERN.exec(position) ?? [];
   const parts = parseEventId(id);
-  return { ...parts, storedAt, passed: Number(passed ?? parts.sequence) };
+  const offset = { ...parts, storedAt, passed: Number(passed ?? parts.sequence) };
+  return version === undefined ? offset : { ...offset, purges: { version: Number(version), ranges: [] } };
 }
 
 /**

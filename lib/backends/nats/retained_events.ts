@@ -157,10 +157,13 @@ export class NatsRetainedEvents {
   async *read(query: LogQuery, maxSequence: number): AsyncGenerator<Page<undefined>> {
     const recent = query.isLive ? await this.#findRecent(query, maxSequence) : new Map<string, BusEvent>();
     const last = formatEventId({ sequence: maxSequence, streamId: this.#busStream.id });
-    const arrivesLive = ({ id }: BusEvent) =>
-      query.isLive && id.endsWith(`-${this.#busStream.id}`) && isNewerId(id, last);
+    const isAfter = (id: string, otherId: string) => id.endsWith(`-${this.#busStream.id}`) && isNewerId(id, otherId);
+    const arrivesLive = ({ id }: BusEvent) => query.isLive && isAfter(id, last);
     for await (const copies of this.#readCopies(query)) {
-      yield toPage(copies.filter((copy) => !recent.has(copy.topic) && !arrivesLive(copy)));
+      const stored = copies.filter((copy) => !arrivesLive(copy));
+      // The stream of the bus may have removed the newer event while its recent ones were read.
+      for (const { id, topic } of stored) if (isAfter(id, recent.get(topic)?.id ?? id)) recent.delete(topic);
+      yield toPage(stored.filter(({ topic }) => !recent.has(topic)));
     }
     yield toPage([...recent.values()]);
   }
@@ -185,8 +188,9 @@ export class NatsRetainedEvents {
     if (stream === undefined) return;
     const prefix = `${this.#busStream.prefix}.`;
     const prefixed = filters.map((filter) => prefix + (filter === "*" ? ">" : filter));
-    for await (const copies of (await findLatest(stream, { filters: prefixed, isLive: false, signal })).batches) {
-      yield copies.filter(({ topic }) => topic.startsWith(prefix))
+    const { batches } = await findLatest(stream, { filters: prefixed, isLive: false, signal });
+    for await (const { arrivals } of batches) {
+      yield arrivals.filter((copy) => copy instanceof BusEvent).filter(({ topic }) => topic.startsWith(prefix))
         .map((copy) => new BusEvent({ ...copy, topic: copy.topic.slice(prefix.length) }));
     }
   }

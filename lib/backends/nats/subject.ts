@@ -46,6 +46,11 @@ export function topicToSubject(prefix: string, topic: string): string {
   return `${prefix}.${escapeSubject(topic)}`;
 }
 
+/** Returns a subject that no topic has. */
+export function toUnusedSubject(prefix: string): string {
+  return `${prefix}.%`;
+}
+
 /**
  * Returns the topic of a subject. Other programs may have chosen it.
  *
@@ -118,7 +123,7 @@ export function coversSubject(wide: string, narrow: string): boolean {
 }
 
 /** Whether an event can have both subjects. */
-function subjectsOverlap(one: string, other: string): boolean {
+export function subjectsOverlap(one: string, other: string): boolean {
   const tokens = other.split(".");
   const patterns = one.split(".");
   for (const [at, pattern] of patterns.entries()) {

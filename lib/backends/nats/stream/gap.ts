@@ -6,8 +6,11 @@
 import type { Entry, Page } from "../../../core/bus/subscription/log.ts";
 import { GapError } from "../../../core/event/errors.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
+import { formatTime } from "../../../platform/time/clock.ts";
 import { createOffset, formatEventId, type Offset, parseEventId } from "../event_id.ts";
 import { toEventOffset } from "../message.ts";
+import { coversSubject, subjectsOverlap, topicToSubject } from "../subject.ts";
+import type { PurgedRange, Purges } from "./purges.ts";
 import type { Stream, StreamState } from "./stream.ts";
 
 /** Removed events of a stream. */
@@ -47,23 +50,64 @@ export function insertGap(
   return arrivals.toSpliced(at, 0, createRemovedGap(stream, { after, until: Math.min(first, last.before) - 1, time }));
 }
 
+/** Returns the highest sequence that a stream is known to have removed. */
+export function findLastRemoved({ first, last, purges }: StreamState): number {
+  return Math.max(first - 1, ...purges.ranges.map(({ until }) => Math.min(until, last)));
+}
+
+/** The result of a read after an offset. */
+export interface ReadResult {
+  /** The subjects of the reader. */
+  readonly subjects: readonly string[];
+  readonly arrivals: readonly (BusEvent | GapError)[];
+  /** The sequence up to which the stream has no other events for the reader; by default, that of the last arrival. */
+  readonly scannedSequence?: number;
+  /** The purges of the stream after the read; `undefined` if the read cannot have missed an event. */
+  readonly purges?: Purges;
+}
+
 /**
- * Assigns offsets to the events and gaps that follow an offset.
- *
- * @param scannedSequence the sequence up to which the stream has no other events for the reader
+ * Converts the result of a read to a page. The page begins with a gap if a new purge has removed events of the reader
+ * anywhere after the offset. A later gap would not reach a reader that stops early.
  */
-export function toPage(
-  offset: Offset,
-  arrivals: readonly (BusEvent | GapError)[],
-  scannedSequence: number,
-): Page<Offset> {
+export function toPage(stream: Stream, offset: Offset, result: ReadResult): Page<Offset> {
+  const { subjects, arrivals, scannedSequence = 0, purges = offset.purges } = result;
+  const ranges = purges?.ranges.filter(({ until }) => until > offset.passed) ?? [];
+  const start = { ...offset, purges };
+  const remaining = arrivals.filter((arrival) => arrival instanceof GapError || !isPurged(stream, arrival, ranges));
+  const { entries, reached } = assignOffsets(start, remaining, scannedSequence);
+  const [missed] = ranges
+    .filter(({ version }) => version > (offset.purges?.version ?? 0))
+    .filter(({ subject }) => subjects.some((wanted) => subjectsOverlap(subject, wanted)))
+    .sort((a, b) => b.until - a.until);
+  if (missed === undefined) return { entries, reached };
+  const time = formatTime(BigInt(missed.storedAt));
+  const content = createRemovedGap(stream, { after: offset.sequence, until: missed.until, time });
+  // The purge may have removed the first events of the stream, too. This gap includes theirs.
+  const [first, ...others] = entries;
+  if (first?.content instanceof GapError) return { entries: [{ offset: first.offset, content }, ...others], reached };
+  return { entries: [{ offset: start, content }, ...entries], reached };
+}
+
+/** Whether a purge includes an event. After a power cut, a new event can have the sequence of a purged one. */
+function isPurged({ prefix }: Stream, event: BusEvent, ranges: readonly PurgedRange[]): boolean {
+  return ranges.some(({ subject, until, storedAt }) => {
+    const offset = toEventOffset(event);
+    return offset.sequence <= until && BigInt(offset.storedAt ?? 0) <= BigInt(storedAt) &&
+      coversSubject(subject, topicToSubject(prefix, event.topic));
+  });
+}
+
+/** Assigns offsets to the events and gaps that follow an offset. */
+function assignOffsets(offset: Offset, arrivals: ReadResult["arrivals"], scannedSequence: number): Page<Offset> {
+  const { purges } = offset;
   const entries: Entry<Offset>[] = [];
   for (const content of arrivals) {
     if (content instanceof GapError) {
       const { sequence, streamId } = parseEventId(content.until.id);
-      if (sequence > offset.passed) offset = createOffset(streamId, sequence);
+      if (sequence > offset.passed) offset = { ...createOffset(streamId, sequence), purges };
     } else {
-      const next = toEventOffset(content);
+      const next = { ...toEventOffset(content), purges };
       const passed = next.sequence - 1;
       // A subscriber that stops before this event gets no gap when the stream removes the unwanted ones.
       if (passed > offset.passed) entries.push({ offset: { ...offset, passed }, content: undefined });

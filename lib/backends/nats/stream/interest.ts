@@ -5,7 +5,7 @@
  * @module
  */
 import type { Timer } from "../../../platform/time/clock.ts";
-import { coversSubject, filterToSubject, topicToSubject } from "../subject.ts";
+import { coversSubject, filterToSubject, topicToSubject, toUnusedSubject } from "../subject.ts";
 import type { Stream } from "./stream.ts";
 
 /** Maximum number of subjects; beyond it, the consumer reads all events. A server needs 8 ms for 100, 387 for 1,000. */
@@ -90,8 +90,8 @@ export class StreamInterest {
   /** Returns subjects that include all wanted events. */
   listSubjects(): readonly string[] {
     const { prefix } = this.#stream;
-    // No topic has this subject. The consumer's heartbeats still report where the stream ends.
-    if (this.#referenceCounts.size === 0) return [`${prefix}.%`];
+    // The consumer's heartbeats still report where the stream ends.
+    if (this.#referenceCounts.size === 0) return [toUnusedSubject(prefix)];
     if (this.#referenceCounts.size > MAX_SUBJECTS) return [`${prefix}.>`];
     return this.#stream.toFilterSubjects([...this.#referenceCounts.keys()], MAX_SUBJECTS);
   }

@@ -4,13 +4,16 @@
  * @module
  */
 import type { LogQuery } from "../../../core/bus/subscription/log.ts";
-import { BusEvent } from "../../../core/event/event.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
 import { parseEventId } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { topicToSubject } from "../subject.ts";
-import { StreamReplay } from "./replay.ts";
+import { type Batch, StreamReplay } from "./replay.ts";
 import type { Stream } from "./stream.ts";
+
+/** Some of the last events, and a gap if the stream has removed others since the search began. */
+type LatestBatch = Pick<Batch, "arrivals" | "purges">;
 
 /** The last events. Their topics match the subjects of the filters, which may be more. */
 export interface LatestEvents {
@@ -19,7 +22,7 @@ export interface LatestEvents {
    * sequence.
    */
   readonly maxSequence: number;
-  readonly batches: Iterable<readonly BusEvent[]> | AsyncIterable<readonly BusEvent[]>;
+  readonly batches: Iterable<LatestBatch> | AsyncIterable<LatestBatch>;
 }
 
 /** Finds the last events. A query without live events gets one of each topic, even if that is replaced meanwhile. */
@@ -30,37 +33,36 @@ export async function findLatest(
   if (filters.length === 0) return { maxSequence: 0, batches: [] };
   const found = filters.length === 1 && isLiteral(filters[0]) ? await fetchLastEvent(stream, filters[0]) : undefined;
   if (found !== undefined) {
-    return { maxSequence: found.length === 0 ? 0 : parseEventId(found[0].id).sequence, batches: [found] };
+    return { maxSequence: found.length === 0 ? 0 : parseEventId(found[0].id).sequence, batches: [{ arrivals: found }] };
   }
   const subjects = stream.toFilterSubjects(filters);
   const replay = new StreamReplay(stream, subjects, "latest", { signal });
   const count = await replay.countPending();
   const { last } = await stream.requestWithRetry(() => stream.fetchState(), () => !signal.aborted);
-  if (isLive) return { maxSequence: last, batches: replay.readEvents(last) };
+  if (isLive) return { maxSequence: last, batches: replay.readBatches(last) };
 
-  async function* readOnePerTopic(): AsyncGenerator<BusEvent[]> {
+  async function* readOnePerTopic(): AsyncGenerator<LatestBatch> {
     using _ = replay;
     const seen = new Set<string>();
     for (let storedTopics: readonly string[] | undefined;;) {
       const batch = await replay.read();
-      const events = batch.arrivals.filter((arrival) => arrival instanceof BusEvent)
-        .filter(({ topic }) => !seen.has(topic) && seen.add(topic));
-      yield events;
+      const arrivals = batch.arrivals
+        .filter((arrival) => arrival instanceof Error || (!seen.has(arrival.topic) && seen.add(arrival.topic)));
+      yield { arrivals, purges: batch.purges };
       if (batch.isLast && seen.size >= count) return;
       if (!batch.isLast && batch.last < last) continue;
       // A stream that keeps one event of each topic may have removed an event before it was read. Its successor comes
       // after `last`, so read on until no topic is missing. There may be many topics: list them again only after a
       // batch without a new one, since a missing topic may have been removed.
-      if (storedTopics === undefined || events.length === 0) {
+      if (storedTopics === undefined || arrivals.length === 0) {
         storedTopics = await stream.requestWithRetry(() => stream.listTopics(subjects), () => !signal.aborted);
       }
       const missing = storedTopics.filter((topic) => !seen.has(topic));
       if (missing.length === 0) return;
-      if (!batch.isLast || events.length > 0) continue;
+      if (!batch.isLast || arrivals.length > 0) continue;
       // The replay does not return an event that has become the last of its topic because a later one was deleted.
-      return yield (await Promise.all(missing.map((topic) => fetchLastEvent(stream, topic)))).flatMap((last) =>
-        last ?? []
-      );
+      const fetched = await Promise.all(missing.map((topic) => fetchLastEvent(stream, topic)));
+      return yield { arrivals: fetched.flatMap((last) => last ?? []) };
     }
   }
   return { maxSequence: last, batches: readOnePerTopic() };

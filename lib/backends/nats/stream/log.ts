@@ -20,10 +20,10 @@ import {
   parseEventId,
   parsePosition,
 } from "../event_id.ts";
-import { toEventOffset } from "../message.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
 import { createRemovedGap, toPage } from "./gap.ts";
 import { findLatest, type LatestEvents } from "./latest.ts";
+import type { Purges } from "./purges.ts";
 import { StreamReplay } from "./replay.ts";
 import { fetchOffset, findResumption } from "./rollback.ts";
 import type { StreamSource } from "./sources.ts";
@@ -65,6 +65,8 @@ export class NatsLog implements Log<Offset> {
   readonly #stream: Stream;
   /** The last event that was stored when the subscription began. */
   #lastStored = 0;
+  /** Whether a scan has begun. The tail has watched the ranges of all later ones. */
+  #hasScanned = false;
 
   constructor(query: LogQuery, options: NatsLogOptions) {
     this.#query = query;
@@ -82,39 +84,54 @@ export class NatsLog implements Log<Offset> {
     return (await this.#readState()).head;
   }
 
-  async *scan(after: Offset, end: Offset, hasMore: boolean): AsyncGenerator<Page<Offset>> {
+  async *scan(after: Offset, end: Offset, hadEvents: boolean): AsyncGenerator<Page<Offset>> {
+    const wasWatched = this.#hasScanned;
+    this.#hasScanned = true;
     // The tail also drops its entries when the stream has lost events.
-    let unchecked = hasMore ? after : yield* this.#scanRange(after, end, false);
+    let unchecked = hadEvents ? after : yield* this.#scanRange(after, end, wasWatched);
     while (unchecked !== undefined) {
       const state = await this.#readState(unchecked);
       const { after, gap } = await findResumption(this.#stream, state, unchecked, this.#query.signal);
-      yield toPage(after, gap === undefined ? [] : [gap], after.passed);
+      yield this.#toPage(after, gap, undefined);
       // The old end may be lost, too, so its time does not count.
       end = gap === undefined && end.passed < state.last ? createOffset(this.#stream.id, end.passed) : state.head;
-      unchecked = yield* this.#scanRange(after, end, true);
+      unchecked = yield* this.#scanRange(after, end, false);
     }
   }
 
-  /** Reads up to an offset. After an interruption, it stops and returns the offset that it has reached. */
-  async *#scanRange(after: Offset, end: Offset, hasMore: boolean): AsyncGenerator<Page<Offset>, Offset | undefined> {
+  /**
+   * Reads up to an offset. After an interruption, it stops and returns the offset that it has reached.
+   *
+   * @param wasQuiet whether the tail has watched the range, and seen no event for the subscription
+   */
+  async *#scanRange(after: Offset, end: Offset, wasQuiet: boolean): AsyncGenerator<Page<Offset>, Offset | undefined> {
     const { from, signal } = this.#query;
     if (after.passed >= end.passed) return;
     const last = await this.#findEnd(end.passed);
     if (after.passed >= last) return;
     const since = typeof from === "object" && "since" in from ? from.since : "";
-    const isInRange = (arrival: BusEvent | GapError) =>
-      arrival instanceof Error || arrival.time >= since || parseSequence(arrival) > this.#lastStored;
+    const isInRange = (event: BusEvent) => event.time >= since || parseSequence(event) > this.#lastStored;
     const subjects = this.#options.listSubjects();
-    const replay = new StreamReplay(this.#stream, subjects, { after: after.passed, hasMore }, { signal });
+    const replay = new StreamReplay(this.#stream, subjects, { after: after.passed }, { signal });
+    // If no event has come since, any removed ones had other topics.
+    const ignoresGaps = wasQuiet && await replay.countPending() === 0;
     for await (const batch of replay.readBatches(last)) {
       if (replay.wasInterrupted) return after;
-      const page = toPage(after, batch.arrivals.filter(isInRange), batch.isLast ? last : batch.last);
+      const arrivals = batch.arrivals.filter((arrival) => arrival instanceof Error ? !ignoresGaps : isInRange(arrival));
+      const purges = ignoresGaps ? undefined : batch.purges;
+      const scannedSequence = batch.isLast ? last : batch.last;
+      const page = toPage(this.#stream, after, { subjects, arrivals, scannedSequence, purges });
       yield page;
       after = page.reached;
     }
     // Prefer the time of the newer event, which the stream keeps for longer.
     const isEndNewer = after.passed === end.passed && end.sequence > after.sequence && end.storedAt !== undefined;
-    if (isEndNewer) yield { entries: [], reached: end };
+    if (isEndNewer) yield { entries: [], reached: { ...end, purges: after.purges } };
+  }
+
+  #toPage(after: Offset, gap: GapError | undefined, purges: Purges | undefined): Page<Offset> {
+    const subjects = this.#options.listSubjects();
+    return toPage(this.#stream, after, { subjects, arrivals: gap === undefined ? [] : [gap], purges });
   }
 
   // Where a subscription begins.
@@ -133,34 +150,50 @@ export class NatsLog implements Log<Offset> {
     if (from === "retained") {
       return { after: await findOffset(last), snapshot: { pages: retained.read(this.#query, last) } };
     }
+    if (typeof from === "object" && "after" in from) return await this.#resumeAt(parsePosition(from.after));
+    // Events that were removed before now are no gap for this subscription.
+    const { first, purges } = await this.#readState();
+    const startAfter = async (sequence: number) => ({ after: { ...await findOffset(sequence), purges } });
     if (from === "latest") {
       const { maxSequence, batches } = await findLatest(this.#stream, this.#query);
       return {
-        after: await findOffset(Math.max(maxSequence, last)),
-        snapshot: { pages: toPages(batches) },
+        ...await startAfter(Math.max(maxSequence, last)),
+        snapshot: { pages: this.#toLatestPages(batches, purges) },
       };
     }
-    // Events that were removed before the first stored one are no gap for this subscription.
-    if (from === "start") return { after: createOffset(id, (await this.#readState()).first - 1) };
-    if ("after" in from) return await this.#resumeAt(parsePosition(from.after));
-    if ("since" in from) return { after: await findOffset(await this.#findSequenceBeforeTime(from.since, last)) };
-    return {
-      after: await findOffset(from.last === 0 ? last : await this.#findSequenceBeforeLast(from.last, from.before)),
-    };
+    if (from === "start") return { after: { ...createOffset(id, first - 1), purges } };
+    if ("since" in from) return await startAfter(await this.#findSequenceBeforeTime(from.since, last));
+    return await startAfter(from.last === 0 ? last : await this.#findSequenceBeforeLast(from.last, from.before));
+  }
+
+  /** Converts the latest events to pages. A subscriber that resumes after one of them gets all later events. */
+  async *#toLatestPages(batches: LatestEvents["batches"], purges: Purges): AsyncGenerator<Page<Offset>> {
+    const subjects = this.#options.listSubjects();
+    let reached: Offset = { ...createOffset(this.#stream.id, 0), purges };
+    for await (const batch of batches) {
+      const page = toPage(this.#stream, reached, { ...batch, subjects });
+      const entries = page.entries.filter(({ content }) => content !== undefined);
+      reached = page.reached;
+      if (entries.length > 0) yield { entries, reached };
+    }
   }
 
   async #resumeAt(position: Offset): Promise<LogStart<Offset>> {
     const stream = this.#stream;
-    const resume = (after: Offset, gap?: GapError) => {
-      const pages = gap === undefined ? [] : [{ entries: [{ offset: after, content: gap }], reached: after }];
-      return { after, snapshot: { before: position, pages } };
-    };
     const state = await this.#readState(position);
+    const { purges } = state;
+    const resume = (after: Offset, gap?: GapError) => {
+      const page = this.#toPage(after, gap, purges);
+      const snapshot = page.entries.length === 0
+        ? { before: { ...position, purges }, pages: [] }
+        : { before: position, pages: [page] };
+      return { after: page.reached, snapshot };
+    };
     const lastRemoved = state.first - 1;
     const { after, gap } = await findResumption(stream, state, position, this.#query.signal);
     if (gap !== undefined || after.passed >= lastRemoved) return resume(after, gap);
     const removed = { after: after.sequence, until: lastRemoved, time: state.firstTime };
-    return resume(createOffset(stream.id, lastRemoved), createRemovedGap(stream, removed));
+    return resume(after, createRemovedGap(stream, removed));
   }
 
   /**
@@ -246,12 +279,4 @@ export class NatsLog implements Log<Offset> {
 
 function parseSequence({ id }: BusEvent): number {
   return parseEventId(id).sequence;
-}
-
-/** Converts selected events to pages. A subscriber that resumes after one of them gets all later events. */
-async function* toPages(batches: LatestEvents["batches"]): AsyncGenerator<Page<Offset>> {
-  for await (const events of batches) {
-    const entries = events.map((content) => ({ offset: toEventOffset(content), content }));
-    if (entries.length > 0) yield { entries, reached: entries[entries.length - 1].offset };
-  }
 }

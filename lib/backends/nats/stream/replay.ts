@@ -12,6 +12,7 @@ import type { Msg } from "../library.ts";
 import { readMessage, type StreamMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { insertGap } from "./gap.ts";
+import type { Purges } from "./purges.ts";
 import type { ConsumerStart, Stream } from "./stream.ts";
 
 /** Maximum number of events in a batch, and their maximum bytes unless a single event is longer. */
@@ -34,6 +35,8 @@ export interface Batch {
   readonly last: number;
   /** Whether there were no more events to read at the time. */
   readonly isLast: boolean;
+  /** The purges of the stream after the read; `undefined` if no sequence was skipped. */
+  readonly purges?: Purges;
 }
 
 /** A JetStream consumer that delivers events on request. */
@@ -56,14 +59,10 @@ export class StreamReplay implements Disposable {
   readonly #stream: Stream;
   readonly #subjects: readonly string[];
   readonly #from: ConsumerStart;
-  /** Whether the replay reads all events after a sequence, so that a missing one has been removed. */
-  readonly #reportsGaps: boolean;
   readonly #headersOnly: boolean;
   readonly #signal: AbortSignal | undefined;
   /** The sequence up to which events have been read; 0 if that is not known yet. */
   #lastSequence: number;
-  /** Whether the stream had further events after `#lastSequence`. If none comes, the stream has removed them. */
-  #hasMore: boolean;
   /** The leader's last sequence when a replay without an end first ran out of events. */
   #head: number | undefined;
   #consumer: PullConsumer | undefined;
@@ -94,9 +93,7 @@ export class StreamReplay implements Disposable {
     this.#subjects = subjects;
     this.#from = from;
     this.#headersOnly = headersOnly;
-    this.#reportsGaps = from !== "latest" && "after" in from;
     this.#lastSequence = from !== "latest" && "after" in from ? from.after : 0;
-    this.#hasMore = from !== "latest" && "after" in from && from.hasMore === true;
   }
 
   /** Reads all batches up to a sequence, and closes the replay. */
@@ -163,10 +160,16 @@ export class StreamReplay implements Disposable {
     return this.#stream.requestWithRetry(() => this.#stream.withReadSlot(sendRequest), () => !this.#isClosed);
   }
 
+  /** Whether the next batch has a gap if the stream has removed events after `#lastSequence`. */
+  get #reportsGaps(): boolean {
+    if (this.#from !== "latest") return "after" in this.#from;
+    // A last event that was replaced is not missed: its successor comes later.
+    return this.#lastSequence > 0 && !this.#stream.hasLimitPerSubject;
+  }
+
   async #readBatch(until: number): Promise<Batch> {
     const consumer = this.#consumer ??= await this.#createConsumer();
     const after = this.#lastSequence;
-    if (consumer.isNew) this.#hasMore ||= consumer.pending > 0;
     const pulled = consumer.isNew && consumer.pending === 0 ? [] : await this.#pull(consumer);
     consumer.isNew = false;
     const { sequence = 0, pending = 0 } = pulled.at(-1) ?? {};
@@ -177,15 +180,22 @@ export class StreamReplay implements Disposable {
     );
     const messages = selectInOrder(pulled, after, until);
     const sequences = messages.map(({ sequence }) => sequence);
-    // The expected events have not come, so the jump reaches to the end.
-    if (pulled.length === 0 && this.#hasMore) sequences.push(until + 1);
+    // The stream may also have removed events between the last one and the end.
+    if (pending === 0 || sequence > until) sequences.push(until + 1);
     const jumps = this.#reportsGaps ? findJumps(sequences, after) : [];
     const events = messages.map(({ event }) => event);
-    const arrivals = jumps.length === 0
-      ? events
-      : insertGap(this.#stream, events, jumps, await this.#stream.fetchState());
+    const state = jumps.length === 0 ? undefined : await this.#stream.fetchState();
+    const arrivals = state === undefined ? events : insertGap(this.#stream, events, jumps, state);
     const gap = arrivals.find((arrival) => arrival instanceof GapError);
     const lastRemoved = gap === undefined ? 0 : parseEventId(gap.until.id).sequence;
+    if (gap !== undefined && this.#from === "latest") {
+      // NATS 2.9 delivers the next stored event in place of a removed one, even if its subject has a later one.
+      this.#stream.removeConsumer(consumer.name);
+      this.#consumer = undefined;
+      this.#lastSequence = lastRemoved;
+      const upToGap = arrivals.slice(0, arrivals.indexOf(gap) + 1);
+      return { arrivals: upToGap, last: lastRemoved, isLast: lastRemoved >= until, purges: state?.purges };
+    }
     const last = Math.max(after, lastRemoved, Math.min(sequence, until));
     const isLagging = pending === 0 && await this.#isLeaderAhead(last || consumer.start, until);
     if (isLagging && last === after) {
@@ -193,10 +203,9 @@ export class StreamReplay implements Disposable {
       throw new Error("the replica lags behind its leader");
     }
     this.#lastSequence = last;
-    this.#hasMore = pending > 0;
     if (messages.length > 0) this.#recounts = 0;
     const isLast = sequence >= until || (pending === 0 && !isLagging && !this.#recountIfShort(consumer));
-    return { arrivals, last: this.#lastSequence, isLast };
+    return { arrivals, last: this.#lastSequence, isLast, purges: state?.purges };
   }
 
   /** Whether the leader has matching events in a range of sequences. The consumer's replica may not have them yet. */

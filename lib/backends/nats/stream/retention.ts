@@ -16,8 +16,11 @@ import type { RetentionOptions } from "../../store/retention/retention.ts";
 import { listRules } from "../../store/retention/rules.ts";
 import { parseEventId } from "../event_id.ts";
 import { DiscardPolicy } from "../library.ts";
-import { filterToSubject, hasExactSubject } from "../subject.ts";
+import { toEventOffset } from "../message.ts";
+import { filterToSubject, hasExactSubject, toUnusedSubject } from "../subject.ts";
 import { GroupConsumer } from "../work/group_consumer.ts";
+import { updateConfig } from "./config.ts";
+import { addPurge } from "./purges.ts";
 import { StreamReplay } from "./replay.ts";
 import type { SideStream } from "./side_stream.ts";
 import type { Stream } from "./stream.ts";
@@ -35,7 +38,7 @@ const PER_TOPIC_UNSUPPORTED =
  * @throws {BusError} If a stream cannot express the policy.
  */
 export async function limitStream(stream: Stream, options: RetentionOptions, copies?: SideStream): Promise<void> {
-  const { name, manager } = stream;
+  const { name } = stream;
   const { log, ...policy } = guardCallbacks(options);
   const createError = (reason: string) =>
     new BusError("unsupported", `cannot limit the stream ${JSON.stringify(name)}: ${reason}`);
@@ -55,20 +58,21 @@ export async function limitStream(stream: Stream, options: RetentionOptions, cop
     throw createError(`it also stores other subjects than ${stream.prefix}.>; run ollie prune instead`);
   }
 
-  const { config } = await manager.streams.info(name);
   const limits = [
     ["max_age", olderThanMs === undefined ? undefined : Math.round(olderThanMs * 1e6)],
     ["max_msgs", keep],
     ["max_bytes", maxBytes],
   ] as const;
-  const newConfig = { ...config, discard: DiscardPolicy.Old };
-  for (const [field, value] of limits) {
-    if (value !== undefined) newConfig[field] = value;
-    else if (config[field] > 0) log(`the stream ${name} also has the limit ${field}; "nats stream edit" removes it`);
-  }
-  // The server refuses to remember an id for longer than its message.
-  if (newConfig.max_age > 0) newConfig.duplicate_window = Math.min(newConfig.duplicate_window, newConfig.max_age);
-  await manager.streams.update(name, newConfig);
+  await updateConfig(stream, ({ config }) => {
+    const newConfig = { ...config, discard: DiscardPolicy.Old };
+    for (const [field, value] of limits) {
+      if (value !== undefined) newConfig[field] = value;
+      else if (config[field] > 0) log(`the stream ${name} also has the limit ${field}; "nats stream edit" removes it`);
+    }
+    // The server refuses to remember an id for longer than its message.
+    if (newConfig.max_age > 0) newConfig.duplicate_window = Math.min(newConfig.duplicate_window, newConfig.max_age);
+    return newConfig;
+  });
   // Publishers must learn the new duplicate window.
   await stream.fetchState();
   if (copies && maxBytes !== undefined) await limitStream((await copies.open(true)).stream, { maxBytes });
@@ -78,8 +82,8 @@ export async function limitStream(stream: Stream, options: RetentionOptions, cop
  * Purges the oldest events, up to the first one that is within all limits. It reads them first, since a purge knows
  * neither ages nor bytes.
  *
- * @param copies the side stream of the bus's retained events
- * @throws {BusError} If a purge cannot express the options.
+ * @param copies the side stream of the bus's retained events; `undefined` to purge that stream itself
+ * @throws {BusError} If a purge cannot express the options, or subscribers could not detect it.
  */
 export async function purgeStream(stream: Stream, options: PruneOptions, copies?: SideStream): Promise<Pruned> {
   const { name, manager, prefix } = stream;
@@ -93,10 +97,20 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
   const { filters, olderThanMs = Infinity, keep = Infinity, maxBytes = Infinity, keepLatest } = rule;
   if (keepLatest) throw createError(KEEP_LATEST_UNSUPPORTED);
   if (rule.isPerTopic) throw createError(PER_TOPIC_UNSUPPORTED);
-  const subjects = filters.map((filter) => {
-    if (hasExactSubject(prefix, filter)) return filterToSubject(prefix, filter);
+  const selections = filters.map((filter) => {
+    if (hasExactSubject(prefix, filter)) {
+      return { subject: filterToSubject(prefix, filter), matches: compileFilters([filter]) };
+    }
     throw createError(`NATS cannot express the filter ${JSON.stringify(filter)}; use * only for a whole segment`);
   });
+  // The copies have no subscribers that could miss one.
+  const needsRecord = copies !== undefined && !(stream.isExclusive && filters.some(matchesAll));
+  if (needsRecord && !stream.hasMinorVersion(10)) {
+    throw createError(
+      "NATS 2.9 reports no gaps if older events of other subjects stay; upgrade to 2.10, or " +
+        (stream.isExclusive ? "prune without a filter" : `give ${prefix}.> a stream of its own`),
+    );
+  }
 
   const side = maxBytes < Infinity ? await copies?.open(false) : undefined;
   // The topic of a copy begins with the prefix of its bus.
@@ -128,28 +142,46 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
   const pruned = { ...purgedCopies };
   // After a purge, a consumer of NATS 2.9 forgets all unacknowledged jobs, also those whose events stay.
   const deletesEach = !dryRun && groups.length > 0 && stream.connection.isVersion29;
-  let lastPurged = 0;
+  const lastEvents = new Map<string, BusEvent>();
   for await (const event of readEvents(false)) {
     const size = measureStoredEvent(event);
     if (remaining.events <= keep && remaining.bytes <= maxBytes && parseEpochMs(event.time) >= cutoffTime) break;
     remaining.events--;
     remaining.bytes -= size;
     const { sequence } = parseEventId(event.id);
-    // The events after an unfinished job stay, too. Subscribers notice a gap only at the start of a stream.
+    // The events after an unfinished job stay, too, since a purge removes all events up to a sequence.
     if (pruned.unfinished > 0 || groups.some((group) => sequence > group.lastFinished && group.matches(event.topic))) {
       pruned.unfinished++;
       continue;
     }
     pruned.events++;
     pruned.bytes += size;
-    lastPurged = sequence;
+    for (const { subject, matches } of selections) if (matches(event.topic)) lastEvents.set(subject, event);
     if (deletesEach) await manager.streams.deleteMessage(name, sequence, false);
   }
   if (deletesEach) return pruned;
   if (signal?.aborted) return purgedCopies;
-  if (dryRun || lastPurged === 0) return pruned;
-  for (const subject of subjects) await manager.streams.purge(name, { filter: subject, seq: lastPurged + 1 });
+  if (dryRun || lastEvents.size === 0) return pruned;
+  if (needsRecord) await recordPurge(stream, lastEvents);
+  for (const [subject, { id }] of lastEvents) {
+    await manager.streams.purge(name, { filter: subject, seq: parseEventId(id).sequence + 1 });
+  }
   return pruned;
+}
+
+/**
+ * Records a purge that is about to happen.
+ *
+ * @param lastEvents the last event to purge, for each subject
+ */
+async function recordPurge(stream: Stream, lastEvents: ReadonlyMap<string, BusEvent>): Promise<void> {
+  // This removes nothing. A user who may not purge must fail before the record hides any events.
+  await stream.manager.streams.purge(stream.name, { filter: toUnusedSubject(stream.prefix) });
+  const ranges = Array.from(lastEvents, ([subject, event]) => {
+    const { sequence, storedAt = "0" } = toEventOffset(event);
+    return { subject, until: sequence, storedAt };
+  });
+  await updateConfig(stream, (info) => ({ metadata: addPurge(info, ranges) }));
 }
 
 /** Returns the topics of each work group, and the sequence up to which it has finished its jobs. */

@@ -7,7 +7,7 @@
 import type { GapError } from "../../../core/event/errors.ts";
 import { formatTime } from "../../../platform/time/clock.ts";
 import { createOffset, formatEventId, type Offset, parseServerTime } from "../event_id.ts";
-import { createReplacedGap } from "./gap.ts";
+import { createReplacedGap, findLastRemoved } from "./gap.ts";
 import { StreamReplay } from "./replay.ts";
 import { isPermanentError, type Stream, type StreamState } from "./stream.ts";
 
@@ -31,10 +31,10 @@ export async function findResumption(
 ): Promise<Resumption> {
   const { sequence, streamId, storedAt, passed } = offset;
   const lastRemoved = state.first - 1;
-  const rewindTo = async (lastSurvivor: number) => ({
-    after: await fetchOffset(stream, Math.max(lastRemoved, Math.min(lastSurvivor, state.last)), signal),
-    gap: createReplacedGap(stream, state, formatEventId(offset)),
-  });
+  const rewindTo = async (lastSurvivor: number) => {
+    const after = await fetchOffset(stream, Math.max(lastRemoved, Math.min(lastSurvivor, state.last)), signal);
+    return { after: { ...after, purges: state.purges }, gap: createReplacedGap(stream, state, formatEventId(offset)) };
+  };
   if (streamId !== stream.id) return await rewindTo(0);
   const storedNow = storedAt && (
     (await fetchOffset(stream, sequence, signal)).storedAt ??
@@ -42,7 +42,7 @@ export async function findResumption(
   );
   if (sequence <= state.last && (storedNow === undefined || storedNow === storedAt)) {
     // Scan skipped events again while they are stored, since others may have their numbers now.
-    if (sequence >= lastRemoved) return { after: { ...offset, passed: sequence } };
+    if (sequence >= findLastRemoved(state)) return { after: { ...offset, passed: sequence } };
     return passed <= state.last ? { after: offset } : await rewindTo(0);
   }
   // Without a time, or after the server's clock was set back, any stored event may be new.

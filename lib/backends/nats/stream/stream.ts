@@ -32,6 +32,7 @@ import {
 } from "../library.ts";
 import type { ServerConnection } from "../server_connection.ts";
 import { coversSubject, filtersToSubjects, subjectToTopic } from "../subject.ts";
+import { parsePurges, type Purges } from "./purges.ts";
 
 /** The name of a stream, and whether to create it. */
 export interface StreamOptions {
@@ -67,14 +68,16 @@ export interface StreamState {
   readonly lastTime: string;
   /** The offset after the last event. */
   readonly head: Offset;
+  /** The events after the first one that Ollie has purged. */
+  readonly purges: Purges;
 }
 
 /**
  * The first event that a consumer delivers: the one after a sequence, the first one stored since a time, or the last
- * one of each subject. `hasMore` means that there was an event after the sequence.
+ * one of each subject.
  */
 export type ConsumerStart =
-  | { readonly after: number; readonly hasMore?: boolean }
+  | { readonly after: number }
   | { readonly since: string }
   | "latest";
 
@@ -113,6 +116,7 @@ export class Stream {
   #publishPolicy: PublishPolicy = { isAtomic: false, maxMessageBytes: Infinity, refusesWhenFull: false };
   #isExclusive = false;
   #isReplicated = false;
+  #hasLimitPerSubject = false;
   readonly #readSlots = new Semaphore(MAX_CONCURRENT_READS);
 
   private constructor(connection: ServerConnection, manager: JetStreamManager, options: StreamOptions, prefix: string) {
@@ -181,6 +185,11 @@ export class Stream {
   /** Whether the stream holds only events of this bus. */
   get isExclusive(): boolean {
     return this.#isExclusive;
+  }
+
+  /** Whether a new event can make the stream remove an older one of its subject. */
+  get hasLimitPerSubject(): boolean {
+    return this.#hasLimitPerSubject;
   }
 
   /** How the stream accepts events. */
@@ -372,7 +381,8 @@ export class Stream {
     });
   }
 
-  #applyInfo({ created, config, state }: StreamInfo): StreamState {
+  #applyInfo(info: StreamInfo): StreamState {
+    const { created, config, state } = info;
     // The times are always text, but some releases of the client declare them as dates.
     this.#id = toStreamId(`${created}`);
     this.#duplicateWindowMs = config.duplicate_window / 1e6;
@@ -385,14 +395,18 @@ export class Stream {
     this.#isExclusive = sources.every(({ name }) => name === `${this.name}-later`) && mirror === undefined &&
       subjects.every((subject) => coversSubject(`${this.prefix}.>`, subject));
     this.#isReplicated = config.num_replicas > 1;
+    this.#hasLimitPerSubject = config.max_msgs_per_subject > 0;
     const { first_seq, first_ts, last_seq, last_ts, messages } = state;
+    const purges = parsePurges(info);
+    const lastStoredAt = messages === 0 ? undefined : `${parseServerTime(`${last_ts}`)}`;
     return {
       // A stream that was never used has 0 here.
       first: Math.max(first_seq, 1),
       firstTime: normalizeServerTime(`${messages === 0 ? last_ts : first_ts}`),
       last: last_seq,
       lastTime: normalizeServerTime(`${last_ts}`),
-      head: createOffset(this.#id, last_seq, messages === 0 ? undefined : `${parseServerTime(`${last_ts}`)}`),
+      head: { ...createOffset(this.#id, last_seq, lastStoredAt), purges },
+      purges,
     };
   }
 }

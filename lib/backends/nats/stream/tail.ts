@@ -14,7 +14,7 @@ import type { Offset } from "../event_id.ts";
 import { errors, type Msg, type Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
-import { insertGap, type SequenceJump, toPage } from "./gap.ts";
+import { findLastRemoved, insertGap, type SequenceJump, toPage } from "./gap.ts";
 import { StreamInterest } from "./interest.ts";
 import { fetchOffset, findResumption } from "./rollback.ts";
 import type { Stream } from "./stream.ts";
@@ -60,7 +60,7 @@ export async function followStream(
     const subjects = filters instanceof StreamInterest ? filters.updateSubjects() : stream.toFilterSubjects(filters);
     using consumer = current = new PushConsumer(stream, subjects, signal);
     try {
-      const { after, gaps } = await consumer.requestWithRetry(async () => {
+      const { after, gaps, purges } = await consumer.requestWithRetry(async () => {
         const start = await findStart(stream, offset, signal);
         await consumer.create(
           start.after.sequence,
@@ -69,7 +69,7 @@ export async function followStream(
         return start;
       });
       if (offset === undefined) listener.start(after);
-      offset = append(toPage(after, gaps, after.passed));
+      offset = append(toPage(stream, after, { subjects, arrivals: gaps, purges }));
       if (interest !== undefined) {
         while (consumer.isCatchingUp) offset = append(await consumer.readPage(offset, interest));
         offset = append({ entries: [], reached: await consumer.skipPassed(offset) });
@@ -82,8 +82,8 @@ export async function followStream(
         }
       }
       // The next consumer cannot determine whether removed events matched, so this one advances past them first.
-      const { first } = await consumer.requestWithRetry(() => stream.fetchState());
-      while (offset.passed < first - 1) offset = append(await consumer.readPage(offset));
+      const lastRemoved = findLastRemoved(await consumer.requestWithRetry(() => stream.fetchState()));
+      while (offset.passed < lastRemoved) offset = append(await consumer.readPage(offset));
       offset = await consumer.skipPassed(offset);
     } catch (error) {
       if (!(error instanceof ConsumerLostError)) throw error;
@@ -95,7 +95,8 @@ export async function followStream(
 /** Returns where the next consumer begins, and the gaps that have opened since the last one ended at an offset. */
 async function findStart(stream: Stream, offset: Offset | undefined, signal: AbortSignal) {
   const state = await stream.fetchState(offset);
-  if (offset === undefined) return { after: state.head, gaps: [] };
+  const { head, purges } = state;
+  if (offset === undefined) return { after: head, gaps: [], purges };
   if (offset.streamId !== stream.id) {
     throw new BusError(
       "gap",
@@ -104,8 +105,8 @@ async function findStart(stream: Stream, offset: Offset | undefined, signal: Abo
     );
   }
   const { after, gap } = await findResumption(stream, state, offset, signal);
-  if (gap !== undefined) return { after, gaps: [gap] };
-  return { after, gaps: insertGap(stream, [], [{ at: 0, after: after.passed, before: Infinity }], state) };
+  if (gap !== undefined) return { after, gaps: [gap], purges };
+  return { after, gaps: insertGap(stream, [], [{ at: 0, after: after.passed, before: Infinity }], state), purges };
 }
 
 /** The error for a consumer that has ended. Another consumer can continue. */
@@ -127,15 +128,20 @@ class PushConsumer implements ConnectionListener, Disposable {
   readonly #signal: AbortSignal;
   readonly #name = `ollie-${crypto.randomUUID()}`;
   readonly #inbox: Subscription;
-  /** The unread messages. The server's flow control bounds them, since it is answered only when they are read. */
-  #messages: Msg[] = [];
+  /**
+   * The unread messages. The server's flow control bounds them, since it is answered only when they are read.
+   * `"answered"` marks when the server had such an answer.
+   */
+  #messages: (Msg | "answered")[] = [];
+  /** Number of requests for flow control whose answer the server lacked when it sent the last message that was read. */
+  #openRequests = 0;
   #waiter: { receive?(): void; reject(error: Error): void } | undefined;
   #failure: Error | undefined;
   /** Number of events that the consumer has delivered. */
   #deliveredCount = 0;
   /** Number of events that the stream had for the consumer when that was created. */
   #initialBacklog = 0;
-  /** Whether the server had further events for the consumer after the last one. */
+  /** Whether the server had further events for the consumer after the last one, or may have held back new ones. */
   #hasPending = false;
   #hasRecentMessage = true;
   #heartbeatTimer: ReturnType<typeof setInterval> | undefined;
@@ -208,12 +214,12 @@ class PushConsumer implements ConnectionListener, Disposable {
   async readPage(offset: Offset, interest?: StreamInterest): Promise<Page<Offset>> {
     const stream = this.#stream;
     const { events, jumps, scannedSequence } = await this.#receive(offset.passed);
-    const arrivals = jumps.length === 0
-      ? events
-      : insertGap(stream, events, jumps, await this.requestWithRetry(() => stream.fetchState()));
+    const state = jumps.length === 0 ? undefined : await this.requestWithRetry(() => stream.fetchState());
+    const arrivals = state === undefined ? events : insertGap(stream, events, jumps, state);
     const filtered = interest &&
       arrivals.filter((arrival) => arrival instanceof Error || interest.wasSubscribed(arrival.topic));
-    return toPage(offset, filtered ?? arrivals, scannedSequence);
+    const subjects = this.#subjects;
+    return toPage(stream, offset, { subjects, arrivals: filtered ?? arrivals, scannedSequence, purges: state?.purges });
   }
 
   /**
@@ -222,7 +228,8 @@ class PushConsumer implements ConnectionListener, Disposable {
    */
   async skipPassed(offset: Offset): Promise<Offset> {
     if (offset.passed === offset.sequence) return offset;
-    return await this.requestWithRetry(() => fetchOffset(this.#stream, offset.passed, this.#signal));
+    const passed = await this.requestWithRetry(() => fetchOffset(this.#stream, offset.passed, this.#signal));
+    return { ...passed, purges: offset.purges };
   }
 
   /** Ends the wait of {@linkcode readPage} with an empty page. */
@@ -244,6 +251,10 @@ class PushConsumer implements ConnectionListener, Disposable {
     const messages = this.#messages;
     this.#messages = [];
     for (const message of messages) {
+      if (message === "answered") {
+        this.#openRequests--;
+        continue;
+      }
       const parsed = readMessage(this.#stream, message);
       if (parsed === undefined) {
         this.#readStatus(message, received);
@@ -255,7 +266,7 @@ class PushConsumer implements ConnectionListener, Disposable {
       this.#recordJump(received, parsed.sequence);
       received.events.push(parsed.event);
       received.scannedSequence = parsed.sequence;
-      this.#hasPending = parsed.pending > 0;
+      this.#hasPending = parsed.pending > 0 || this.#openRequests > 0;
     }
     return received;
   }
@@ -264,7 +275,7 @@ class PushConsumer implements ConnectionListener, Disposable {
   #readStatus(message: Msg, received: ReceivedBatch): void {
     const { headers } = message;
     if (headers?.code !== 100) return;
-    if (message.reply) message.respond();
+    if (message.reply) this.#answerFlowControl(message);
     const flowControlSubject = headers.get("Nats-Consumer-Stalled");
     if (flowControlSubject !== "") this.#stream.connection.nats.publish(flowControlSubject);
     const delivered = headers.get("Nats-Last-Consumer");
@@ -276,6 +287,15 @@ class PushConsumer implements ConnectionListener, Disposable {
     // A server that waits for this client may have more events.
     this.#hasPending = flowControlSubject !== "";
     if (!this.#hasPending) this.#initialBacklog = 0;
+  }
+
+  /** Answers a request for flow control. Until the server has the answer, it may stop at any event, without notice. */
+  #answerFlowControl(request: Msg): void {
+    request.respond();
+    this.#openRequests++;
+    this.#hasPending = true;
+    // A lost connection ends the consumer.
+    this.#stream.connection.nats.flush().then(() => this.#messages.push("answered"), () => {});
   }
 
   /** Records a jump in the sequence. If the consumer was up to date, a filter explains it: these were other topics. */

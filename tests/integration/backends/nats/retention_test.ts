@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
-import { storedTexts, takeJob } from "../../../support/reading.ts";
+import { REJECT_ON_LOSS, storedTexts, takeJob, takeTexts } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -17,13 +17,63 @@ testOnNats("prune purges the events of a stream beyond each limit", STREAM, asyn
   await publishSix(bus);
   assert.equal((await bus.prune({ olderThanMs: 3_600_000 })).events, 0);
   assert.equal((await bus.prune({ keep: 1, dryRun: true })).events, 5);
-  const { stdout, stderr } = await ollie(["prune", "--stream", "EVENTS", "-e", "b", "--keep", "1", server.url()]);
+  const { stdout, stderr } = await ollie(["prune", "--stream", "EVENTS", "--keep", "4", server.url()]);
   assert.deepEqual([stdout, stderr], ["removed 2 events (518 bytes)\n", ""]);
-  assert.deepEqual(await storedTexts(bus), ["a1", "a2", "a3", "b3"]);
+  assert.deepEqual(await storedTexts(bus), ["a2", "a3", "b2", "b3"]);
   await bus.prune({ maxBytes: 518 });
   assert.deepEqual(await storedTexts(bus), ["a3", "b3"]);
   await bus.prune({ olderThanMs: 1 });
   assert.deepEqual(await storedTexts(bus), []);
+});
+
+if (NatsServer.program === "nats-server") {
+  testOnNats("NATS 2.9 refuses a prune that leaves older events of other subjects", STREAM, async (bus, server) => {
+    await publishSix(bus);
+    await assert.rejects(bus.prune({ filter: "b", keep: 1 }), /upgrade to 2.10, or prune without a filter/);
+    await using part = new NatsBus(server.url("ollie.part"), STREAM);
+    await assert.rejects(part.prune({ keep: 1 }), /upgrade to 2.10, or give ollie.part.> a stream of its own/);
+    assert.equal((await storedTexts(bus)).length, 6);
+  });
+} else {
+  testOnNats("prune with a filter purges only the events that match", STREAM, async (bus, server) => {
+    await publishSix(bus);
+    const { stdout, stderr } = await ollie(["prune", "--stream", "EVENTS", "-e", "b", "--keep", "1", server.url()]);
+    assert.deepEqual([stdout, stderr], ["removed 2 events (518 bytes)\n", ""]);
+    assert.deepEqual(await storedTexts(bus), ["a1", "a2", "a3", "b3"]);
+  });
+}
+
+testOnNats("a read gets a gap when a prune passes its end", STREAM, async (bus) => {
+  await Promise.all(Array.from({ length: 1000 }, () => bus.publish("a", "")));
+  const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start", until: "now" });
+  await events.next();
+  await publishSix(bus);
+  await bus.prune({ keep: 1 });
+  await assert.rejects(Array.fromAsync(events), { name: "GapError" });
+});
+
+for (const [kind, end] of [["bounded", "now"], ["live", undefined]] as const) {
+  testOnNats(`a ${kind} read of the latest events gets a gap for a prune, and no older value`, STREAM, async (bus) => {
+    await Promise.all(Array.from({ length: 200 }, (_, number) => bus.publish(`room.${number}`, "room")));
+    await publishSix(bus);
+    const found: string[] = [];
+    await using events = bus.subscribe(">", { from: "latest", until: end, onGap: () => found.push("GAP") });
+    await events.next();
+    await bus.prune({ keep: 6 });
+    for await (const event of events) {
+      if (event.text() !== "room") found.push(event.text());
+      if (event.topic === "b") break;
+    }
+    assert.deepEqual(found, ["GAP", "a3", "b3"]);
+  });
+}
+
+testOnNats("the removal of a retained event does not bring back the one before it", STREAM, async (bus, server) => {
+  for (const text of ["open", "closed"]) await bus.publish("valve", text, { headers: { retain: "true" } });
+  // A subscriber sees this if a prune removes both events while it reads them.
+  await server.administer(({ streams }) => streams.deleteMessage("EVENTS", 2));
+  await using events = bus.subscribe("valve", { from: "retained" });
+  assert.deepEqual(await takeTexts(events, 1), ["closed"]);
 });
 
 for (const method of ["prune", "setRetention"] as const) {
