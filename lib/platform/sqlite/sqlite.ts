@@ -71,6 +71,11 @@ export function isIoError(error: unknown): boolean {
   return matchesSqliteError(error, /disk I\/O error/);
 }
 
+/** Whether the system has refused to open a file of a database. SQLite names no reason. */
+export function isFailedOpen(error: unknown): boolean {
+  return matchesSqliteError(error, /unable to open/);
+}
+
 /** Whether an error is `SQLITE_IOERR_FSYNC`. */
 export function isFailedSync(error: unknown): boolean {
   return error instanceof Error && "errcode" in error && error.errcode === 1034;
@@ -81,7 +86,7 @@ export function isFailedSync(error: unknown): boolean {
  * other ways.
  */
 export function isOutOfSpaceError(error: unknown): boolean {
-  return matchesSqliteError(error, /disk is full|disk I\/O error|unable to open/) || isDiskFull(error);
+  return matchesSqliteError(error, /disk is full/) || isIoError(error) || isFailedOpen(error) || isDiskFull(error);
 }
 
 /** The error for a database whose files or rows were removed or changed by another program. */

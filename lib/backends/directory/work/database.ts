@@ -19,13 +19,7 @@ import {
   inheritPermissions,
   syncParent,
 } from "../../../platform/files/writer.ts";
-import {
-  errorMessage,
-  errorReason,
-  hasCode,
-  isOutOfDescriptors,
-  tryOrUndefined,
-} from "../../../platform/runtime/errors.ts";
+import { errorMessage, errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo, OpenFile } from "../../../platform/runtime/system.ts";
 import {
   checkFilesInPlace,
@@ -39,6 +33,7 @@ import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
 import {
   CorruptDatabaseError,
   isCorrupt,
+  isFailedOpen,
   isLocked,
   isOutOfSpaceError,
   retryWhileLocked,
@@ -358,7 +353,7 @@ function createEmptyDatabase(path: string, workDirectory: FileInfo): void {
 
 /** Finds out why SQLite cannot open a file, since it names no reason. To open and close the file could release locks. */
 function explainOpenError(error: unknown, bus: PinnedPath, path: string, { uid }: FileInfo): unknown {
-  if (!hasCode(error, "ERR_SQLITE_ERROR") || measureUtf8(path) > MAX_DATABASE_PATH_BYTES) return error;
+  if (!isFailedOpen(error) || measureUtf8(path) > MAX_DATABASE_PATH_BYTES) return error;
   try {
     // This fails if the process has too many open files.
     Deno.openSync(`${bus.path}/events`).close();
