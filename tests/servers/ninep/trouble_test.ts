@@ -212,19 +212,51 @@ Deno.test("a client learns that the server has too many open files", async () =>
   );
 });
 
-Deno.test("a write fails when its line is too long", async () => {
+for (
+  const [file, start, reason, next] of [
+    ["pub", "a ", 'cannot publish \\\\"a\\\\": its payload has \\d+ bytes, and 10485760 are allowed', "color red\n"],
+    ["pub.json", '{"payload":"', "a line has more than 16777216 bytes", '{"topic":"color","payload":1}\n'],
+  ]
+) {
+  Deno.test(`a write into ${file} fails when its line is too long`, async () => {
+    await using served = serve();
+    using conversation = await attached(served.path, 1024 * 1024);
+    await open(conversation, 1, file, OWRITE);
+    const mebibyte = new Uint8Array(1024 * 1024 - 64).fill(97);
+    let answer = await write(conversation, 1, start);
+    for (let i = 0; i < 100 && !answer.startsWith("Rerror"); i++) answer = await write(conversation, 1, mebibyte);
+    assert.match(answer, new RegExp(`^Rerror tag 1 ename "refused event: ${reason}; .*" errno 27$`));
+    assert.equal(await write(conversation, 1, next), `Rwrite tag 1 count ${next.length}`);
+  });
+}
+
+Deno.test("a server logs a line without a newline that fails at clunk", async () => {
   await using served = serve();
-  using conversation = await attached(served.path, 1024 * 1024);
-  await open(conversation, 1, "pub", OWRITE);
-  const mebibyte = new Uint8Array(1024 * 1024 - 64).fill(97);
-  let answer;
-  for (let i = 0; i < 100; i++) {
-    answer = await write(conversation, 1, mebibyte);
-    if (answer.startsWith("Rerror")) break;
+  using conversation = await attached(served.path);
+  for (const topic of ["a.", "b."]) {
+    await open(conversation, 1, "pub", OWRITE);
+    assert.equal(await write(conversation, 1, topic), "Rwrite tag 1 count 2");
+    assert.equal((await conversation.ask({ type: "Tclunk", tag: 1, fid: 1 }))?.type, "Rerror");
   }
-  assert.match(answer!, /^Rerror tag 1 ename "refused event: a line has more than 16777216 bytes; .*" errno 27$/);
-  assert.equal(await write(conversation, 1, "color red\n"), "Rwrite tag 1 count 10");
+  // A client cannot flood the log.
+  assert.equal(served.log.length, 1);
+  assert.match(served.log[0], /^connection 1: pub was closed with an error: the topic "a\." has an empty segment/);
 });
+
+for (const [cause, reason] of [["hangup", "the client has disconnected"], ["shutdown", "the server is ending"]]) {
+  Deno.test(`a server logs the line without a newline that it drops at a ${cause}`, async () => {
+    await using served = serve();
+    using conversation = await attached(served.path);
+    await open(conversation, 1, "pub", OWRITE);
+    await write(conversation, 1, "color red");
+    if (cause === "hangup") conversation[Symbol.dispose]();
+    else await served.server.close();
+    await until("the line", () => served.log.length > 0);
+    assert.deepEqual(served.log, [
+      `connection 1: pub was closed with an error: dropped a line of 9 bytes without a newline, since ${reason}`,
+    ]);
+  });
+}
 
 Deno.test("a closing server answers a write in flight", async () => {
   const publishing = Promise.withResolvers<Published>();
@@ -289,7 +321,8 @@ Deno.test("the oldest incomplete line gives up its memory to a new one, and its 
   const memory = new MemoryBudget(1500);
   const counters = { subscriptions: 0, published: 0, delivered: 0 };
   const how = openMode({ read: false });
-  const open = () => new LinePublisher(bus, (payload) => ({ topic: "n", payload }), how, counters, memory);
+  const format = { parse: (payload: Uint8Array) => ({ topic: "n", payload }), createStartCheck: () => () => {} };
+  const open = () => new LinePublisher(bus, format, how, counters, memory);
   const write = (file: LinePublisher, text: string) =>
     new Promise<void>((done, fail) => file.write({ data: new TextEncoder().encode(text), done, fail }));
   const refusal = { message: "too much has been written without a newline" };

@@ -5,6 +5,7 @@
  * @module
  */
 import { Client, runFor } from "../../../platform/async/fair_share.ts";
+import { toPrintable, toSingleLine } from "../../../platform/encoding/printable.ts";
 import { EVICTION_REASON, throttleLog } from "../../../platform/network/accept.ts";
 import type { ByteStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
@@ -44,6 +45,9 @@ const MESSAGE_BUDGET_BYTES = 256 * 1024 * 1024;
 const FILE_BUDGET_BYTES = 512 * 1024 * 1024;
 /** Maximum memory of the fids, filters and unanswered requests of all clients, in kilobytes. */
 const STATE_QUOTA_KILOBYTES = 1_000_000;
+
+/** Maximum characters of an error in the log. It may quote megabytes from a client. */
+const MAX_LOGGED_CHARACTERS = 300;
 
 /** Maximum time for a client's Tversion, in milliseconds. The server then closes the connection. */
 const VERSION_TIMEOUT_MS = 10_000;
@@ -121,6 +125,10 @@ export class NinepServer {
       trace: trace && ((direction, message) => trace(connectionId, direction, message)),
       onVersion: () => this.#clearVersionTimer(session),
       onDrop: (reason) => this.#logDrop({ id: connectionId, address: stream.remoteAddr?.hostname }, reason),
+      onCloseError: (fileName, { message, errno }) => {
+        const reason = toSingleLine(toPrintable(message.slice(0, MAX_LOGGED_CHARACTERS)));
+        this.#log(`close ${errno}`, `connection ${connectionId}: ${fileName} was closed with an error: ${reason}`);
+      },
       log: (message) => {
         // Messages of one kind differ in their numbers only.
         const kind = message.replace(/\d+/g, "");

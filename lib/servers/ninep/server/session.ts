@@ -52,7 +52,7 @@ import {
   supportsRequest,
   type TypedMessage,
 } from "../../../protocols/ninep/message.ts";
-import type { Directory, File, OpenFile, OpenMode, ReadRequest, WriteRequest } from "../tree/file.ts";
+import type { CloseCause, Directory, File, OpenFile, OpenMode, ReadRequest, WriteRequest } from "../tree/file.ts";
 import { PendingCalls, type ReplySink } from "./calls.ts";
 import { DirectoryReads, ListingMutex } from "./directory_reads.ts";
 import { type Fid, FidTable, getFile, getStat, type Walk } from "./fids.ts";
@@ -79,6 +79,8 @@ export interface SessionOptions {
   readonly onVersion: () => void;
   /** Receives internal errors. */
   readonly log: (message: string) => void;
+  /** Receives the error with which a file was closed. Linux drops that of a Tclunk, and a hangup has no answer. */
+  readonly onCloseError: (fileName: string, error: NinepError) => void;
   /** Receives the reason when the server closes the connection. */
   readonly onDrop: (reason: string) => void;
 }
@@ -254,11 +256,21 @@ export class NinepSession implements ReplySink, MemoryOwner {
   /** Closes the files of fids that are gone. It takes a second to remove a million filters. */
   async #closeFiles(fids: readonly Fid[]): Promise<void> {
     const how = this.#shutdownError === undefined ? "hangup" : "shutdown";
-    for (const { opened } of fids) {
-      if (typeof opened !== "object") continue;
-      this.#runAndLogErrors(() => opened.file.close(how));
+    for (const fid of fids) {
+      if (typeof fid.opened !== "object") continue;
+      this.#runAndLogErrors(() => this.#closeFile(fid, how));
       if (isTurnOver()) await waitForTurn();
     }
+  }
+
+  /** Closes the file of a fid, and reports a failure. Returns a promise if the file takes time to close. */
+  #closeFile(fid: Fid, cause: CloseCause): Promise<void> | undefined {
+    if (typeof fid.opened !== "object") return undefined;
+    return fid.opened.file.close(cause)?.catch((error) => {
+      const mapped = toNinepError(error);
+      if (mapped instanceof NinepError) this.#options.onCloseError(getStat(fid).name, mapped);
+      throw mapped;
+    });
   }
 
   /** Runs an action without an answer, and logs its faults. */
@@ -372,7 +384,7 @@ export class NinepSession implements ReplySink, MemoryOwner {
       case "Tlink":
         throw createStandardError("permission");
       case "Tremove":
-        this.#runAndLogErrors(() => this.#releaseFid(message.fid));
+        this.#runAndLogErrors(() => this.#closeFile(this.#fids.take(message.fid), "clunk"));
         throw createStandardError("notPermitted");
       case "Tunlinkat":
       case "Trename":
@@ -555,16 +567,9 @@ export class NinepSession implements ReplySink, MemoryOwner {
   }
 
   #clunk({ tag, fid }: TypedMessage<"Tclunk">): void {
-    const closing = this.#releaseFid(fid);
+    const closing = this.#closeFile(this.#fids.take(fid), "clunk");
     if (closing === undefined) return this.send({ type: "Rclunk", tag });
     this.#calls.addPromise(tag, closing, () => ({ type: "Rclunk", tag }));
-  }
-
-  /** Releases a fid. Returns a promise if its file takes time to close. */
-  #releaseFid(number: number): Promise<void> | undefined {
-    const { opened } = this.#fids.take(number);
-    if (typeof opened !== "object") return undefined;
-    return opened.file.close("clunk") ?? undefined;
   }
 }
 

@@ -20,19 +20,15 @@
 import type { Bus } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import type { EventCatalog } from "../../../core/bus/catalog.ts";
-import type { BatchEvent, PublishResult, SeriesEvent } from "../../../core/bus/publish/batch.ts";
+import type { BatchEvent, PublishResult } from "../../../core/bus/publish/batch.ts";
 import { isScheduled } from "../../../core/bus/publish/options.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { computeRemainingMs, findExpiry } from "../../../core/event/headers.ts";
 import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { formatEventText } from "../../../core/event/text.ts";
 import { concatBytes, measureUtf8 } from "../../../platform/encoding/bytes.ts";
-import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
-import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
-import { decodeClientText, REFUSED_PREFIX } from "../../../protocols/ninep/bus_error.ts";
 import { createStandardError, Errno, NinepError } from "../../../protocols/ninep/error.ts";
 import type { Stat } from "../../../protocols/ninep/message.ts";
 import { FixedContent } from "./content.ts";
@@ -41,7 +37,8 @@ import { type EventFormat, FidEventStream } from "./event.ts";
 import { createEventFile, toEventStat } from "./event_file.ts";
 import type { Directory, File, OpenFile, OpenMode, StaticEntries } from "./file.ts";
 import { FILE_NAMES, type FileName } from "./file_names.ts";
-import { LinePublisher, parseJsonLine } from "./pub.ts";
+import { createJsonLines, TEXT_LINES } from "./line_formats.ts";
+import { LinePublisher } from "./pub.ts";
 import { createStat, hashQidPath, toMtimeSeconds } from "./stat.ts";
 import { SubscribedCatalog } from "./subscribed_catalog.ts";
 import { createTopicsDirectory, LatestEvents } from "./topics.ts";
@@ -61,7 +58,6 @@ type DirectoryFactory = (stat: Stat) => Directory;
 /** Maximum bytes of the lines without a newline, of all clients together. */
 const PARTIAL_LINE_BUDGET_BYTES = 256 * 1024 * 1024;
 
-const SPACE = 32;
 const NEWLINE = Uint8Array.of(10);
 const utf8 = new TextEncoder();
 
@@ -151,12 +147,11 @@ export class EventTree {
       ],
       "pub": [0o222, (openMode) => {
         if (openMode.read) throw createStandardError("permission");
-        return new LinePublisher(publisher, parseTextLine, openMode, this.counters, partialLineMemory);
+        return new LinePublisher(publisher, TEXT_LINES, openMode, this.counters, partialLineMemory);
       }],
       "pub.json": [0o666, (openMode) => {
         if (!openMode.write) throw createStandardError("permission");
-        const parse = (line: Uint8Array) => parseJsonLine(line, bus.capabilities);
-        return new LinePublisher(publisher, parse, openMode, this.counters, partialLineMemory);
+        return new LinePublisher(publisher, createJsonLines(bus), openMode, this.counters, partialLineMemory);
       }],
       "stats": createReadOnlyEntry(() => new FixedContent(this.#formatStats(options.stats?.()))),
       "id": createReadOnlyEntry(async () => {
@@ -198,9 +193,6 @@ export class EventTree {
   #wrapPublisher(): Pick<Bus, "publishBatch"> {
     const record = ({ topic, payload, options }: BatchEvent, result: PublishResult): PublishResult => {
       const bytes = typeof payload === "string" ? measureUtf8(payload) : payload.length;
-      if (result instanceof RefusedEventError && bytes > MAX_PAYLOAD_BYTES) {
-        return new NinepError(`${REFUSED_PREFIX}${formatPublicError(result)}`, Errno.EFBIG, { cause: result });
-      }
       // The result may be that of an event that is published later, or of an earlier one with another payload.
       const isThisEvent = !(result instanceof Error || result.duplicate || isScheduled(options ?? {}));
       if (isThisEvent) this.#latest.recordPublished({ ...result, topic, bytes });
@@ -222,13 +214,6 @@ export class EventTree {
     const stats = { ...serverStats, subscriptions, events_published: published, events_delivered: delivered };
     return Object.entries(stats).map(([name, value]) => `${name} ${value}\n`).join("");
   }
-}
-
-/** Parses a line of `pub`: the topic, a space and the payload. */
-function parseTextLine(line: Uint8Array): SeriesEvent {
-  const space = line.indexOf(SPACE);
-  const end = space < 0 ? line.length : space;
-  return { topic: decodeClientText(line.subarray(0, end), "the topic"), payload: line.subarray(end + 1) };
 }
 
 const DAY_PATTERN = /^\d{4}-\d\d-\d\d$/;

@@ -4,20 +4,16 @@
  * @module
  */
 import type { Bus, Published } from "../../../core/bus/bus.ts";
-import type { Capabilities } from "../../../core/bus/capabilities.ts";
 import { publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
-import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
-import { limitProducer } from "../../../core/bus/publish/options.ts";
-import { adaptTextMark } from "../../../core/event/event.ts";
-import { checkTopic } from "../../../core/event/topic.ts";
 import { isTurnOver, waitForLongTurn, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { type MemoryBudget, type MemoryOwner, ReassemblyBuffer } from "../../../platform/runtime/memory_budget.ts";
-import { decodeClientText, REFUSED_PREFIX, toNinepError } from "../../../protocols/ninep/bus_error.ts";
+import { REFUSED_PREFIX, toNinepError } from "../../../protocols/ninep/bus_error.ts";
 import { Errno, NinepError } from "../../../protocols/ninep/error.ts";
 import type { Counters } from "./counters.ts";
 import { LARGE_PAYLOAD_BYTES } from "./event.ts";
 import type { CloseCause, OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
+import type { LineFormat } from "./line_formats.ts";
 import { RecordReads } from "./records.ts";
 
 const NEWLINE = 10;
@@ -54,29 +50,30 @@ function splitLines(first: Uint8Array, others: Uint8Array): Iterable<Uint8Array>
 /** The publisher of one fid. */
 export class LinePublisher implements OpenFile {
   readonly #bus: Pick<Bus, "publishBatch">;
-  readonly #parse: (line: Uint8Array) => SeriesEvent;
+  readonly #format: LineFormat;
   readonly #counters: Counters;
   readonly #reads: RecordReads | undefined;
   readonly #results: PublishResults;
   /** The line without a newline yet. */
   readonly #partialLine: ReassemblyBuffer;
+  /** Checks the line without a newline. */
+  #checkPartialLine: ReturnType<LineFormat["createStartCheck"]> | undefined;
   /** Resolves when the lines written before have been published. */
   #publishing = Promise.resolve();
 
   /**
-   * @param parse parses a line, or throws a {@linkcode NinepError}
    * @param mode the mode of the file; if it allows reading, the client can read each event's id and time
    * @param memory limits the bytes of all lines without a newline
    */
   constructor(
     bus: Pick<Bus, "publishBatch">,
-    parse: (line: Uint8Array) => SeriesEvent,
+    format: LineFormat,
     mode: OpenMode,
     counters: Counters,
     memory: MemoryBudget,
   ) {
     this.#bus = bus;
-    this.#parse = parse;
+    this.#format = format;
     this.#counters = counters;
     this.#partialLine = new ReassemblyBuffer(MAX_LINE_BYTES, memory);
     this.#results = new PublishResults(mode.memory);
@@ -88,7 +85,7 @@ export class LinePublisher implements OpenFile {
     this.#reads?.read(request);
   }
 
-  /** Publishes the complete lines. If one of them is not an event, it publishes none. */
+  /** Publishes the complete lines. If one of them is not an event, or the rest cannot become one, it publishes none. */
   write(request: WriteRequest): void {
     let lines: Iterable<Uint8Array>;
     try {
@@ -100,22 +97,33 @@ export class LinePublisher implements OpenFile {
       this.#partialLine.clear();
       return request.fail(error);
     }
-    this.#publish(lines).then(() => request.done(), (error) => request.fail(error));
+    const { length } = request.data;
+    this.#publish(lines).then(() => {
+      this.#reads?.skipWrite(length);
+      request.done();
+    }, (error) => request.fail(error));
   }
 
   flush(request: ReadRequest): void {
     this.#reads?.flush(request);
   }
 
-  /** On a clunk, publishes the line without a newline. After a hangup, that line may be incomplete. */
+  /**
+   * On a clunk, publishes the line without a newline. After a hangup, that line may be incomplete, so it is dropped.
+   *
+   * @throws {NinepError} If that line is not published.
+   */
   close(mode: CloseCause): Promise<void> | undefined {
     this.#results.close();
     this.#reads?.discard();
     this.#reads?.fail(new NinepError("the file was closed", Errno.EBADF));
-    if (mode !== "clunk") this.#partialLine.clear();
     if (this.#partialLine.isDropped) return Promise.reject(createPartialLineError());
     if (this.#partialLine.size === 0) return undefined;
-    return this.#publish([this.#partialLine.take()]);
+    const line = this.#partialLine.take();
+    if (mode === "clunk") return this.#publish([line]);
+    const reason = mode === "hangup" ? "the client has disconnected" : "the server is ending";
+    const message = `dropped a line of ${line.length} bytes without a newline, since ${reason}`;
+    return Promise.reject(new NinepError(message, Errno.EPIPE));
   }
 
   /** Adds data to the partial line. Returns the complete lines. */
@@ -123,7 +131,7 @@ export class LinePublisher implements OpenFile {
     if (this.#partialLine.isDropped) throw createPartialLineError();
     const first = data.indexOf(NEWLINE);
     if (first < 0) {
-      this.#appendToPartialLine(data);
+      this.#continuePartialLine(data);
       return [];
     }
     const end = data.lastIndexOf(NEWLINE) + 1;
@@ -132,8 +140,16 @@ export class LinePublisher implements OpenFile {
       this.#appendToPartialLine(line);
       line = this.#partialLine.take();
     }
-    this.#appendToPartialLine(data.subarray(end));
+    this.#continuePartialLine(data.subarray(end));
     return first + 1 === end ? [line] : splitLines(line, data.slice(first + 1, end));
+  }
+
+  /** Adds a chunk that does not end the partial line, and checks the line so far. */
+  #continuePartialLine(chunk: Uint8Array): void {
+    if (chunk.length === 0) return;
+    if (this.#partialLine.size === 0) this.#checkPartialLine = this.#format.createStartCheck();
+    this.#appendToPartialLine(chunk);
+    this.#checkPartialLine?.(this.#partialLine.bytes);
   }
 
   /** Adds a chunk to the partial line. */
@@ -167,8 +183,7 @@ export class LinePublisher implements OpenFile {
       for (const line of lines) {
         // A message has room for half a million lines, which take seconds.
         if (isTurnOver()) await (line.length > LARGE_PAYLOAD_BYTES ? waitForLongTurn() : waitForTurn());
-        const event = this.#parse(line);
-        checkTopic(event.topic);
+        const event = this.#format.parse(line);
         if (events.length === count && cachedEventCount < MAX_CACHED_EVENTS) {
           events.push(event);
           cachedEventCount++;
@@ -176,7 +191,7 @@ export class LinePublisher implements OpenFile {
         count++;
       }
       await previousWrites;
-      const series = Iterator.from(lines).map((line, index) => events[index] ?? this.#parse(line));
+      const series = Iterator.from(lines).map((line, index) => events[index] ?? this.#format.parse(line));
       for await (const result of publishInOrder(this.#bus, series)) {
         if (this.#reads !== undefined) this.#results.add(result);
         this.#counters.published++;
@@ -263,24 +278,5 @@ export class PublishResults implements MemoryOwner {
     this.#isClosed = true;
     this.#memory.release(this);
     this.#unread.clear();
-  }
-}
-
-/**
- * Parses a line into an event for a bus with these capabilities.
- *
- * @param line JSON in UTF-8
- * @throws {NinepError} If the line is not an event, or too complex.
- */
-export function parseJsonLine(line: Uint8Array, capabilities: Capabilities): SeriesEvent {
-  try {
-    const event = parseEventLine(decodeClientText(line, "the line"));
-    return {
-      ...event,
-      ...adaptTextMark(event, capabilities),
-      producer: limitProducer(event.topic, event, capabilities),
-    };
-  } catch (error) {
-    throw error instanceof EventLineError ? new NinepError(error.message, Errno.EINVAL) : error;
   }
 }

@@ -1,7 +1,10 @@
 /**
  * Answers the reads of `event`, `event.json` and `pub.json`, which wait for records. A read returns one record. If the
- * record is longer than the read, the next reads return the rest. Two records never share a read, no record is cut, and
- * the offset is ignored. After the last record, each read returns nothing.
+ * record is longer than the read, the next reads return the rest. Two records never share a read, and no record is cut.
+ * After the last record, each read returns nothing.
+ *
+ * In a mount, a program may seek within the current record: bash's `read` reads ahead, and seeks back to its delimiter.
+ * Any other offset is ignored, also that of the record's start, since a client may send 0 with each read.
  *
  * @module
  */
@@ -11,6 +14,7 @@ import type { MemoryBudget, MemoryOwner } from "../../../platform/runtime/memory
 import { UNREADABLE_PREFIX } from "../../../protocols/ninep/bus_error.ts";
 import { Errno, NinepError } from "../../../protocols/ninep/error.ts";
 import type { OpenMode, ReadRequest } from "./file.ts";
+import { RecordOffsets } from "./record_offsets.ts";
 
 /** An answer that was shorter than its read. */
 interface ShortRead {
@@ -26,7 +30,7 @@ const FUSE_IOUNIT = 8192;
 /** An empty array that all fids share, since even an empty one takes 200 bytes. */
 const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
-/** A record that clients have read in part. Those that read the same event share its bytes. */
+/** A record that is kept for the next reads of clients. Those that read the same event share its bytes. */
 class PartialRecord implements MemoryOwner {
   readonly #readers = new Set<RecordReads>();
   readonly #memory: MemoryBudget;
@@ -50,7 +54,7 @@ class PartialRecord implements MemoryOwner {
   }
 
   drop(): void {
-    for (const reader of this.#readers) reader.dropRemainder();
+    for (const reader of this.#readers) reader.dropRecord();
   }
 }
 
@@ -68,9 +72,13 @@ export class RecordReads {
   readonly #nextRecord: () => Promise<Uint8Array | undefined>;
   /** The unanswered reads, in order. */
   readonly #pendingReads = new Set<ReadRequest>();
-  /** The rest of the current record. */
-  #remainder = EMPTY_BYTES;
-  /** The current record, once a part of it has been read. */
+  /** The current record, from where its offsets begin. It is empty once its memory has been dropped. */
+  #record = EMPTY_BYTES;
+  /** The length of the current record, and the index of the next byte to read. */
+  #length = 0;
+  #index = 0;
+  readonly #offsets: RecordOffsets;
+  /** The memory of the current record, while it is kept for another read. */
   #partialRecord: PartialRecord | undefined;
   #lastShortRead: ShortRead | undefined;
   /** The answer to the next read, if it is an error. */
@@ -91,13 +99,28 @@ export class RecordReads {
   constructor(openMode: OpenMode, next: () => Promise<Uint8Array | undefined>) {
     this.#openMode = openMode;
     this.#nextRecord = next;
+    this.#offsets = new RecordOffsets(openMode);
   }
 
   /** Answers a read once there is a record. */
   read(request: ReadRequest): void {
     if (this.#continuesShortRead(request)) return request.answer(EMPTY_BYTES);
+    // A read that is sent before the answer to another cannot know its offset.
+    if (this.#openMode.isCloned && this.#pendingReads.size === 0) this.#seek(request.offset);
     this.#pendingReads.add(request);
     this.#serve();
+  }
+
+  /** Continues at an offset, if that is within a record that the client has begun to read. */
+  #seek(offset: bigint): void {
+    if (this.#index === 0) return;
+    const index = this.#offsets.toIndex(offset);
+    if (index > 0 && index < this.#length) this.#index = index;
+  }
+
+  /** Accounts for a successful write, which moves the offset of a mount. */
+  skipWrite(bytes: number): void {
+    this.#offsets.skipWrite(bytes);
   }
 
   /** Drops a read. Its record goes to the next one. */
@@ -109,18 +132,16 @@ export class RecordReads {
   discard(): void {
     this.#generation++;
     this.#isAtEnd = false;
-    this.#setRemainder(EMPTY_BYTES);
+    this.#setRecord(EMPTY_BYTES);
     this.#failure = undefined;
     this.#lastShortRead = undefined;
   }
 
-  /** Drops the rest of a record, and reports that to the next read. */
-  dropRemainder(): void {
-    this.#setRemainder(EMPTY_BYTES);
-    this.#lastShortRead = undefined;
-    const message =
-      `${UNREADABLE_PREFIX}its client read it too slowly, and others needed the memory; read it to its end at once`;
-    this.#failure = { error: new NinepError(message, Errno.EIO, { code: "unreadable" }) };
+  /** Drops the bytes of the current record. A read that needs them fails. */
+  dropRecord(): void {
+    this.#record = EMPTY_BYTES;
+    this.#partialRecord?.release(this);
+    this.#partialRecord = undefined;
   }
 
   /** Answers all waiting reads with an error. */
@@ -166,10 +187,11 @@ export class RecordReads {
         this.#pendingReads.delete(request);
         request.fail(this.#failure.error);
         this.#failure = undefined;
-      } else if (this.#remainder.length > 0) {
+      } else if (this.#index < this.#length) {
         // The record may have waited since a read that the client has cancelled.
-        if (hasPassed(this.expires)) this.#setRemainder(EMPTY_BYTES);
-        else this.#answer(request);
+        if (hasPassed(this.expires)) this.#setRecord(EMPTY_BYTES);
+        else if (this.#record.length > 0) this.#answer(request);
+        else this.#reportDroppedRecord();
       } else if (this.#isAtEnd) {
         this.#pendingReads.delete(request);
         request.answer(EMPTY_BYTES);
@@ -196,16 +218,17 @@ export class RecordReads {
   #fetchRecord(): void {
     this.#isBlocked = true;
     this.expires = undefined;
+    this.#setRecord(EMPTY_BYTES);
     const generation = this.#generation;
     this.#nextRecord().then(
       (record) => {
         if (record !== undefined && generation === this.#generation) {
-          this.#remainder = record;
+          this.#setRecord(record);
           this.#isAtEnd = record.length === 0;
         }
         this.#resume();
         // If the client has cancelled the read, or does not take its answers, the record stays in memory.
-        if (this.#remainder === record) this.#setRemainder(record);
+        if (this.#record === record) this.#keepRecord();
       },
       (error) => {
         if (generation === this.#generation) this.#failure = { error };
@@ -217,9 +240,18 @@ export class RecordReads {
   #answer(request: ReadRequest): void {
     const { offset, count } = request;
     this.expires = undefined;
-    const isWhole = this.#remainder.length <= count;
-    const data = isWhole ? this.#remainder : this.#remainder.subarray(0, count);
-    this.#setRemainder(isWhole ? EMPTY_BYTES : this.#remainder.subarray(count));
+    // If the offset is ignored, the rest of the record begins there.
+    if (this.#index === 0 || this.#offsets.toIndex(offset) !== this.#index) {
+      if (this.#index > 0) this.#record = this.#record.subarray(this.#index);
+      this.#length = this.#record.length;
+      this.#index = 0;
+      this.#offsets.reset(offset);
+    }
+    const isWhole = this.#index === 0 && this.#length <= count;
+    const data = isWhole ? this.#record : this.#record.subarray(this.#index, this.#index + count);
+    this.#index += data.length;
+    if (this.#index < this.#length || this.#openMode.isCloned) this.#keepRecord();
+    else this.#setRecord(EMPTY_BYTES);
     this.#lastShortRead = data.length === count ? undefined : {
       end: offset + BigInt(data.length),
       shortfall: count - data.length,
@@ -229,15 +261,24 @@ export class RecordReads {
     request.answer(data);
   }
 
-  /** Sets the rest of a record of which a part has been read. */
-  #setRemainder(remainder: Uint8Array): void {
-    this.#remainder = remainder;
-    if (remainder.length === 0) {
-      this.#partialRecord?.release(this);
-      this.#partialRecord = undefined;
-      return;
-    }
-    const { buffer } = remainder;
+  #reportDroppedRecord(): void {
+    this.#setRecord(EMPTY_BYTES);
+    const message =
+      `${UNREADABLE_PREFIX}its client read it too slowly, and others needed the memory; read it to its end at once`;
+    this.#failure = { error: new NinepError(message, Errno.EIO, { code: "unreadable" }) };
+  }
+
+  #setRecord(record: Uint8Array): void {
+    this.dropRecord();
+    this.#record = record;
+    this.#length = record.length;
+    this.#index = 0;
+  }
+
+  /** Counts the current record against the memory budget, which may drop it. */
+  #keepRecord(): void {
+    if (this.#record.length === 0) return;
+    const { buffer } = this.#record;
     if (this.#partialRecord === undefined) {
       this.#partialRecord = partialRecords.get(buffer) ?? new PartialRecord(this.#openMode.memory, buffer.byteLength);
       partialRecords.set(buffer, this.#partialRecord);

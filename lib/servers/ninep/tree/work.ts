@@ -20,6 +20,7 @@ import { JobSession, type TakenJob } from "../../shared/job_session.ts";
 import { ContentReads } from "./content.ts";
 import { LARGE_PAYLOAD_BYTES } from "./event.ts";
 import type { CloseCause, Directory, File, OpenFile, ReadRequest, WriteRequest } from "./file.ts";
+import { RecordOffsets } from "./record_offsets.ts";
 import { createStat, hashQidPath } from "./stat.ts";
 
 const JSON_SUFFIX = ".json";
@@ -63,8 +64,8 @@ export function createWorkDirectory(bus: Bus, stat: Stat): Directory {
 function createGroupFile(bus: Bus, group: string, format: JobFormat, stat: Stat): File {
   return {
     stat,
-    open({ write, memory }) {
-      if (write) return new WorkerFile({ bus, group, format, memory });
+    open({ write, memory, isCloned }) {
+      if (write) return new WorkerFile({ bus, group, format, memory, isCloned });
       throw new NinepError("open the file to read and write: each job needs an answer", Errno.EACCES);
     },
   };
@@ -82,6 +83,8 @@ interface WorkerFileOptions {
   readonly format: JobFormat;
   /** Limits the bytes of the jobs that clients read. */
   readonly memory: MemoryBudget;
+  /** Whether a mount has opened the file. */
+  readonly isCloned: boolean;
 }
 
 /**
@@ -102,32 +105,30 @@ class WorkerFile implements OpenFile, MemoryOwner {
   #currentJob: TakenJob | undefined;
   /** The current job, as the client reads it. */
   #content: Uint8Array | undefined;
-  /**
-   * The offset that stands for the start of the content: that of the first read, or of a later one before it. In a
-   * mount, reads and writes move the same offset.
-   */
-  #baseOffset: bigint | undefined;
+  readonly #offsets: RecordOffsets;
   /** The wait for the content, which all reads share. */
   #loading: Promise<void> | undefined;
 
   constructor(options: WorkerFileOptions) {
     this.#options = options;
+    this.#offsets = new RecordOffsets(options);
   }
 
   read(request: ReadRequest): void {
     this.#reads.answer(request, () => {
       if (this.#content === undefined) return this.#loading ??= this.#load().finally(() => this.#loading = undefined);
-      if (this.#baseOffset === undefined || request.offset < this.#baseOffset) this.#baseOffset = request.offset;
-      const begin = Number(request.offset - this.#baseOffset);
+      const begin = this.#offsets.toIndex(request.offset);
       return this.#content.subarray(begin, begin + request.count);
     });
   }
 
   async write(request: WriteRequest): Promise<void> {
+    const { length } = request.data;
     try {
       const line = decodeClientText(request.data, "the request");
       const action = parseAction(line);
       await (action === undefined ? this.#rejoin(line) : this.#settle(action));
+      this.#offsets.skipWrite(length);
       request.done();
     } catch (error) {
       request.fail(error);
@@ -238,7 +239,8 @@ class WorkerFile implements OpenFile, MemoryOwner {
 
   /** Lets the next read take another job. */
   #clearJob(): void {
-    this.#currentJob = this.#content = this.#baseOffset = undefined;
+    this.#currentJob = this.#content = undefined;
+    this.#offsets.reset();
     this.#options.memory.release(this);
   }
 }

@@ -77,6 +77,20 @@ Deno.test("the rest of a long event is dropped if its client does not read it an
   assert.equal(memory.bytes, 0);
 });
 
+Deno.test("a mount's event that was dropped after its last byte fails only a read that seeks back", async () => {
+  const memory = new MemoryBudget(10_000);
+  const [continuing, seeking, last] = [0, 1, 2].map(() => {
+    const records = ["a".repeat(8000), "next"].map((text) => new TextEncoder().encode(text));
+    return new RecordReads({ ...how(memory), isCloned: true }, () => Promise.resolve(records.shift()));
+  });
+  for (const file of [continuing, seeking, last]) await read(file, 8000);
+  assert.equal(await read(continuing, 100, 8000n), "next");
+  await assert.rejects(read(seeking, 100, 7998n), { message: /^unreadable event: / });
+  assert.equal(await read(last, 100, 7998n), "aa");
+  for (const file of [continuing, seeking, last]) file.discard();
+  assert.equal(memory.bytes, 0);
+});
+
 Deno.test("an event whose read was cancelled is dropped if others need the memory", async () => {
   const memory = new MemoryBudget(10_000);
   const cancelled = async (letter: string) => {

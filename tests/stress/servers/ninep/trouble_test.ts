@@ -54,9 +54,12 @@ Deno.test("a client's event is published before the server has checked the lines
   const open = () =>
     new LinePublisher(
       bus,
-      (payload) => {
-        checks++;
-        return { topic: "n", payload };
+      {
+        parse(payload) {
+          checks++;
+          return { topic: "n", payload };
+        },
+        createStartCheck: () => () => {},
       },
       how,
       counters,

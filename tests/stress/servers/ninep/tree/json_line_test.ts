@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { NO_CAPABILITIES } from "../../../../../lib/core/bus/capabilities.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../../../lib/core/event/limits.ts";
-import { parseJsonLine } from "../../../../../lib/servers/ninep/tree/pub.ts";
+import { parseJsonLine } from "../../../../../lib/servers/ninep/tree/line_formats.ts";
 
 const parse = (line: string) => parseJsonLine(new TextEncoder().encode(line), NO_CAPABILITIES);
 
