@@ -46,6 +46,8 @@ TO receives each event at least once, and ollie retries while TO is unreachable.
 event keeps its time. With --cursor, no event is missed between two runs. After a crash, ollie sends a few events again.
 A directory, a database and a stream of NATS or Redis drop these duplicates.
 
+A link that is stopped has 5 seconds to finish. It exits with status 1 if it has skipped or dropped an event.
+
 Links may form a loop: each event records the buses that it has been on, and is never copied back to one of them.`,
   options,
   examples: [
@@ -101,11 +103,16 @@ export async function run(args: readonly string[]): Promise<number> {
     ...values.cursor === undefined ? [] : ["read", "write"] as const,
   );
 
-  await using activeLink = await link(source, target, {
+  let isComplete = true;
+  const activeLink = await link(source, target, {
     filter,
     cursor: values.cursor,
     signal: stop.signal,
     log: (message) => logLine("ollie link", message),
+    onLoss: (message) => {
+      logLine("ollie link", message);
+      isComplete = false;
+    },
   });
   if (!stop.signal.aborted) {
     warnIfBusMissing("ollie link", { path });
@@ -114,7 +121,7 @@ export async function run(args: readonly string[]): Promise<number> {
     if (warning !== undefined) logLine("ollie link", warning);
   }
   await activeLink.finished;
-  return getExitStatus();
+  return isComplete ? getExitStatus() : 1;
 }
 
 /** Whether each user who can change the files of FROM can change those of TO. Landlock cannot keep the two apart. */

@@ -7,17 +7,18 @@
  *
  * @module
  */
-import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { computeBackoffMs, waitAtMost, waitForAbort } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
-import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
+import type { Bus, SubscribeOptions } from "../bus/bus.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
 import { limitDeduplication } from "../bus/publish/options.ts";
 import type { DurableOptions } from "../bus/subscription/durable.ts";
 import type { BusEvent } from "../event/event.ts";
 import { addTtlHeader, isExpired } from "../event/headers.ts";
 import { sanitizeTopic } from "../event/topic.ts";
+import { SourceReader } from "./source_reader.ts";
 import { Transfers } from "./transfers.ts";
 
 /** A bus, and its name in the messages of {@linkcode link}. */
@@ -52,6 +53,12 @@ export interface LinkOptions {
   readonly signal?: AbortSignal;
   /** Receives messages for the operator, such as that a bus is unreachable. `@default {console.error}` */
   readonly log?: (message: string) => void;
+  /**
+   * Receives the message when the link skips events and continues: a gap, or an unreadable or refused event.
+   *
+   * @default the function `log`
+   */
+  readonly onLoss?: (message: string) => void;
 }
 
 /** A running copy from one bus to another. */
@@ -62,8 +69,10 @@ export interface Link extends AsyncDisposable {
    */
   readonly finished: Promise<void>;
   /**
-   * Stops reading, and waits up to 5 s for the events in flight.
+   * Stops the link, and waits up to 5 s for the events in flight. A link without a cursor also copies its backlog in
+   * that time, since no later run resumes it.
    *
+   * @throws {BusError} If the link has no cursor, and has dropped events since the time did not suffice.
    * @throws what `finished` rejects with
    */
   close(): Promise<void>;
@@ -109,7 +118,8 @@ export async function link(from: Bus | LinkEnd, to: Bus | LinkEnd, options: Link
     );
   }
   const { promise: ready, resolve: onReady } = Promise.withResolvers<void>();
-  const running = copyAll(source, target, { ...options, signal, onReady });
+  const { log, onLoss = log } = guardCallbacks(options);
+  const running = copyAll(source, target, { ...options, signal, log, onLoss, onReady });
   await Promise.race([ready, running]);
   // Since the race, a rejection of `running` counts as handled, and could be lost. So return a new promise. If the
   // caller does not handle its rejection, the program ends.
@@ -141,36 +151,46 @@ async function isSameBus(source: LinkEnd, target: LinkEnd): Promise<boolean> {
 /** Options of a link that has begun. */
 interface CopyOptions extends LinkOptions {
   readonly signal: AbortSignal;
+  readonly log: (message: string) => void;
+  readonly onLoss: (message: string) => void;
   /** Called once no event can be missed. */
   readonly onReady: () => void;
 }
 
 /** Copies events until the signal is aborted. */
 async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): Promise<void> {
-  const { log } = guardCallbacks(options);
+  const { cursor, log, onLoss } = options;
   const failure = new AbortController();
   const signal = AbortSignal.any([options.signal, failure.signal]);
   const transfers = new Transfers({
     target: target.name,
     publish: (event, checkOrder) => copyEvent(event, source, target, checkOrder),
     log,
-    signal,
+    onLoss,
     onError: (error) => {
       transfers.close();
       failure.abort(error);
     },
   });
-  try {
-    await followSource(source, transfers, { ...options, signal });
-  } finally {
-    transfers.close();
-  }
+  const hasBacklog = await followSource(source, transfers, { ...options, signal }).finally(() => transfers.close());
   failure.signal.throwIfAborted();
+  if (!hasBacklog && transfers.size === 0) return;
+  if (cursor !== undefined) return log(`stopped while ${target.name} was behind; the next run resumes at the cursor`);
+  const dropped = `${transfers.size} ${transfers.size === 1 ? "event" : "events"} in flight`;
+  throw new BusError(
+    "failed",
+    `cannot copy all events from ${source.name} to ${target.name}: the link has stopped, and dropped ${dropped}` +
+      `${hasBacklog ? " and the unread ones" : ""}; use a cursor, so that the next run resumes`,
+  );
 }
 
-/** Transfers the events of the source. Subscribes again when the source fails. */
-async function followSource(source: LinkEnd, transfers: Transfers, options: CopyOptions): Promise<void> {
-  const { filter = ">", cursor, signal, onReady, log } = guardCallbacks(options);
+/**
+ * Transfers the events of the source. Subscribes again when the source fails.
+ *
+ * @returns whether the link has stopped with a backlog of unread events
+ */
+async function followSource(source: LinkEnd, transfers: Transfers, options: CopyOptions): Promise<boolean> {
+  const { filter = ">", cursor, signal, onReady, log, onLoss } = options;
   const aborted = waitForAbort(signal);
   let state: "new" | "there" | "away" = "new";
   for (let failures = 0; !signal.aborted;) {
@@ -178,15 +198,16 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
     const drained = Promise.withResolvers<void>();
     const drain = () => waitAtMost(DRAIN_TIMEOUT_MS, drained.promise);
     const subscription = source.bus.subscribe(filter, {
-      ...cursor === undefined ? {} : { cursor, from: "start", ack: "manual", drain } satisfies DurableOptions,
-      signal,
+      // Without a cursor, the subscription outlasts the signal, for its backlog.
+      ...cursor === undefined ? {} : { cursor, from: "start", ack: "manual", drain, signal } satisfies DurableOptions,
       includeExpired: true,
-      onGap: ({ message }) => log(message),
-      onUnreadable: ({ message }) => log(message),
+      onGap: ({ message }) => onLoss(message),
+      onUnreadable: ({ message }) => onLoss(message),
     });
+    let stoppedAt: number | undefined;
     try {
-      await subscription.ready;
-      if (signal.aborted) return;
+      await Promise.race([subscription.ready, aborted]);
+      if (signal.aborted) break;
       if (state === "new") {
         onReady();
         // Let the caller of link() continue before the first event. A yield may end within the current macrotask.
@@ -196,36 +217,27 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
       }
       state = "there";
       failures = 0;
-      return await transferAll(subscription, transfers);
+      using reader = new SourceReader(subscription, transfers);
+      await Promise.race([reader.finished, aborted]);
+      stoppedAt = performance.now();
+      return cursor === undefined ? !await reader.finishBacklog(DRAIN_TIMEOUT_MS) : !transfers.hasCapacity;
     } catch (error) {
       if (state === "new" || !(error instanceof BusError)) throw error;
-      const consequence = cursor === undefined
-        ? "events published until it is back are not copied"
-        : "retrying until it works";
-      if (state === "there") log(`${error.message}; ${consequence}`);
+      if (state === "there" && cursor !== undefined) log(`${error.message}; retrying until it works`);
+      else if (state === "there") onLoss(`${error.message}; events published until it is back are not copied`);
       state = "away";
       // Once the events in flight are acknowledged, the cursor has the position to resume from.
       await Promise.race([aborted, transfers.drain()]);
       await waitAtMost(computeBackoffMs(failures++), aborted);
     } finally {
       // The cursor is closed with the subscription, so the last events are acknowledged before.
-      await waitAtMost(DRAIN_TIMEOUT_MS, transfers.drain());
+      const elapsedMs = stoppedAt === undefined ? 0 : performance.now() - stoppedAt;
+      await waitAtMost(Math.max(0, DRAIN_TIMEOUT_MS - elapsedMs), transfers.drain());
       drained.resolve();
       await subscription.return();
     }
   }
-}
-
-/** Transfers the events of a subscription until it ends. */
-async function transferAll(subscription: Subscription, transfers: Transfers): Promise<void> {
-  for (;;) {
-    await transfers.waitForCapacity();
-    const { value, done } = await subscription.next();
-    if (done) return;
-    transfers.add(value);
-    // While the link copies stored events to a directory, each `await` above continues in the same macrotask.
-    if (isTimeSliceOver()) await yieldToEventLoop();
-  }
+  return false;
 }
 
 /** Publishes an event on the target, unless the event has been there. */

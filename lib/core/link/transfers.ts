@@ -32,8 +32,8 @@ export interface TransfersOptions {
   readonly publish: (event: BusEvent, checkOrder: () => void) => Promise<unknown>;
   /** Receives messages for the operator. */
   readonly log: (message: string) => void;
-  /** Aborted when the link adds no more events. */
-  readonly signal: AbortSignal;
+  /** Receives the message for an event that the target refuses. */
+  readonly onLoss: (message: string) => void;
   /** Called with an error that neither the target nor the event caused. */
   readonly onError: (error: unknown) => void;
 }
@@ -68,18 +68,23 @@ export class Transfers {
 
   constructor(options: TransfersOptions) {
     this.#options = options;
-    options.signal.addEventListener("abort", () => this.#notifyWaiters(), { once: true });
   }
 
-  /** Waits until there is room for one more event, or until the link adds no more. */
-  async waitForCapacity(): Promise<void> {
-    while (!this.#options.signal.aborted && !this.#isClosed && !this.#hasCapacity) await this.#changed.promise;
+  /** Waits until there is room for one more event. Returns false after `close()`. */
+  async waitForCapacity(): Promise<boolean> {
+    while (!this.#isClosed && !this.hasCapacity) await this.#changed.promise;
+    return !this.#isClosed;
+  }
+
+  /** Number of events in flight. */
+  get size(): number {
+    return this.#transfers.length;
   }
 
   /**
    * Whether one more event may be in flight. An event that exceeds the limit by itself fits when no other is in flight.
    */
-  get #hasCapacity(): boolean {
+  get hasCapacity(): boolean {
     return this.#transfers.length === 0 ||
       (this.#transfers.length < MAX_IN_FLIGHT_EVENTS && this.#inFlightBytes < MAX_IN_FLIGHT_BYTES);
   }
@@ -156,7 +161,7 @@ export class Transfers {
   #handleFailure(transfer: Transfer, error: unknown): void {
     // A missing capability is no fault of this event: to skip it would be to skip all events.
     if ((error instanceof RefusedEventError && error.code !== "unsupported") || error instanceof TopicError) {
-      this.#options.log(`the event ${JSON.stringify(transfer.event.id)} is not copied: ${error.message}`);
+      this.#options.onLoss(`the event ${JSON.stringify(transfer.event.id)} is not copied: ${error.message}`);
       return this.#handleSuccess(transfer);
     }
     if (!(error instanceof BusError)) throw error;

@@ -230,3 +230,50 @@ Deno.test("a link fails and copies no more when it cannot acknowledge an event",
   await b.publish("n", "last");
   assert.deepEqual(await takeTexts(copies, 2), ["1", "last"]);
 });
+
+/** Holds back the answers of a bus to its publishers, until the result is called. */
+function holdAnswers(bus: MemoryBus): () => void {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const publish = bus.publish.bind(bus);
+  bus.publish = (...event) => publish(...event).finally(() => promise);
+  return resolve;
+}
+
+Deno.test("a link without a cursor copies its backlog when it closes", async () => {
+  await using a = new MemoryBus();
+  await using b = new MemoryBus();
+  await using copies = b.subscribe("n");
+  const answer = holdAnswers(b);
+  const running = await link(a, b);
+  const payloads = Array.from({ length: 1500 }, (_, i) => `${i}`);
+  for (const payload of payloads) await a.publish("n", payload);
+  const closed = running.close();
+  setTimeout(answer);
+  await closed;
+  await b.publish("n", "last");
+  assert.deepEqual(await takeTexts(copies, 1501), [...payloads, "last"]);
+});
+
+Deno.test("a link closes without an error while its source publishes on", async () => {
+  await using a = new MemoryBus();
+  await using b = new MemoryBus();
+  const running = await link(a, b);
+  const timer = setInterval(() => a.publish("n", ""));
+  await running.close().finally(() => clearInterval(timer));
+});
+
+Deno.test("a link with a cursor logs that it stops while its target is behind", async () => {
+  using directory = temporaryDirectory();
+  await using a = new DirectoryBus(directory.path);
+  await using b = new MemoryBus();
+  await using copies = b.subscribe("n");
+  const answer = holdAnswers(b);
+  await a.publishBatch([0, 1].map(() => ({ topic: "n", payload: new Uint8Array(3_000_000) })));
+  const log: string[] = [];
+  const running = await link(a, b, { cursor: { load: () => undefined, save() {} }, log: (line) => log.push(line) });
+  await take(copies, 1);
+  const closed = running.close();
+  setTimeout(answer);
+  await closed;
+  assert.deepEqual(log, ["stopped while the target bus was behind; the next run resumes at the cursor"]);
+});

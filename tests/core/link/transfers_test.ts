@@ -21,7 +21,6 @@ class AcknowledgedEvent extends BusEvent {
 
 /** A target that answers when the test calls it. */
 class Target {
-  readonly stop = new AbortController();
   readonly log: string[] = [];
   readonly failures: unknown[] = [];
   /** The acknowledged events, in order. */
@@ -41,7 +40,7 @@ class Target {
     },
     log: (message) => this.log.push(message),
     onError: (error) => this.failures.push(error),
-    signal: this.stop.signal,
+    onLoss: (message) => this.log.push(message),
   });
 
   /** Adds events with a number of bytes each. */
@@ -89,8 +88,7 @@ Deno.test("a link limits the events and the bytes in flight, but always allows o
     let added = 0;
     const adding = (async () => {
       for (; added < 2 * count; added++) {
-        await target.transfers.waitForCapacity();
-        target.add([`${added}`], bytes);
+        if (await target.transfers.waitForCapacity()) target.add([`${added}`], bytes);
       }
     })();
     await new Promise((resolve) => setTimeout(resolve));
@@ -98,9 +96,8 @@ Deno.test("a link limits the events and the bytes in flight, but always allows o
     await target.answer("0");
     assert.equal(added, count + 1);
     // In the end, no event waits for room.
-    target.stop.abort();
-    await within(adding, "the end");
     target.transfers.close();
+    await within(adding, "the end");
   }
 });
 
