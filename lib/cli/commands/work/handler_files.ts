@@ -38,6 +38,10 @@ const OPTIONS_LINE = /^[^\p{L}\p{N}]*ollie:(.*?)(?:\*\/|-->)?\s*$/u;
 /** A word, which may be in quotes as for a shell. */
 const WORD = /'([^']*)'|"([^"]*)"|(\S+)/g;
 
+/** The names that editors, `patch` and package managers give to old, new and temporary copies of a file. */
+const BACKUP_NAME =
+  /^#.*#$|(?:~|,v|\.(?:bak|old|orig|rej|save(?:\.\d+)?|sw[op]|tmp|(?:dpkg|ucf|apk)-[a-z]+|(?:rpm|pac)(?:new|orig|save)))$/i;
+
 /** The execute bits of a file mode. */
 const EXECUTABLE = 0o111;
 
@@ -85,9 +89,9 @@ export function resolveHandlerDirectory(directory: string, bus: string | undefin
 export async function runHandlerFiles(directory: string, run: RunHandler, stopped: AbortSignal): Promise<void> {
   const running = new Map<string, { readonly options: string; readonly stop: AbortController }>();
   const unfinished = new Set<Promise<unknown>>();
-  const problems = new Map<string, string>();
+  const files = new HandlerFiles(directory);
   for (; !stopped.aborted; await sleep(POLL_INTERVAL_MS, stopped)) {
-    const handlers = readHandlerFiles(directory, problems);
+    const handlers = files.read();
     for (const [path, { options, stop }] of running) {
       if (JSON.stringify(handlers.get(path)) === options) continue;
       running.delete(path);
@@ -124,37 +128,59 @@ async function superviseHandler(
   }
 }
 
-/**
- * Reads the handlers by their paths. Reports each file that should be a handler but cannot run, once.
- *
- * @param problems the last problem reported for each file; this function updates it
- */
-function readHandlerFiles(directory: string, problems: Map<string, string>): Map<string, Handler> {
-  function readOrReport<Result>(path: string, read: () => Result): Result | undefined {
-    try {
-      const result = read();
-      problems.delete(path);
-      return result;
-    } catch (error) {
-      const isMissing = error instanceof Deno.errors.NotFound;
-      const problem = isMissing ? "is missing; waiting for it" : `is not run: ${errorReason(error)}`;
-      if (problems.get(path) !== problem) logLine("ollie work", `${path} ${problem}`);
-      problems.set(path, problem);
+/** The files in a directory of handlers. Reports each file that should be a handler but cannot run, once. */
+class HandlerFiles {
+  readonly #directory: string;
+  /** The problems of the last read, by path. */
+  #problems = new Map<string, string>();
+  /** The path of each group's handler. A file keeps its group while it is faulty, as it may be during an edit. */
+  readonly #owners = new Map<string, string>();
+
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  /** Reads the handlers by their paths. Each group has one: the file that had it before, else the first by name. */
+  read(): Map<string, Handler> {
+    const problems = new Map<string, string>();
+    function tryRead<Result>(path: string, read: () => Result): Result | undefined {
+      try {
+        return read();
+      } catch (error) {
+        const isMissing = error instanceof Deno.errors.NotFound;
+        problems.set(path, isMissing ? "is missing; waiting for it" : `is not run: ${errorReason(error)}`);
+      }
     }
+    const handlers = new Map<string, Handler>();
+    for (const path of tryRead(this.#directory, () => listHandlerFiles(this.#directory)) ?? []) {
+      const handler = tryRead(path, () => readHandlerFile(path));
+      if (handler !== undefined) handlers.set(path, handler);
+    }
+    for (const [group, path] of this.#owners) {
+      const isFaulty = problems.has(path) || problems.has(this.#directory);
+      if (!isFaulty && handlers.get(path)?.group !== group) this.#owners.delete(group);
+    }
+    for (const [path, { group }] of handlers) {
+      const owner = this.#owners.get(group) ?? path;
+      this.#owners.set(group, owner);
+      if (owner === path) continue;
+      handlers.delete(path);
+      problems.set(path, `is not run: ${owner} has the group ${group}; remove one file, or name another group`);
+    }
+    for (const [path, problem] of problems) {
+      if (this.#problems.get(path) !== problem) logLine("ollie work", `${path} ${problem}`);
+    }
+    this.#problems = problems;
+    return handlers;
   }
+}
+
+/** Lists the paths of the files that are not hidden, sorted by name. */
+function listHandlerFiles(directory: string): string[] {
   caller.uid ??= libc().getuid();
-  const entries = readOrReport(directory, () => {
-    checkHandlerPath(directory);
-    return [...Deno.readDirSync(directory)];
-  });
-  const handlers = new Map<string, Handler>();
-  for (const { name, isDirectory } of entries ?? []) {
-    const path = `${directory}/${name}`;
-    if (isDirectory || name.startsWith(".")) continue;
-    const handler = readOrReport(path, () => readHandlerFile(path));
-    if (handler !== undefined) handlers.set(path, handler);
-  }
-  return handlers;
+  checkHandlerPath(directory);
+  const files = [...Deno.readDirSync(directory)].filter(({ name, isDirectory }) => !isDirectory && name[0] !== ".");
+  return files.map(({ name }) => `${directory}/${name}`).sort();
 }
 
 /**
@@ -162,7 +188,13 @@ function readHandlerFiles(directory: string, problems: Map<string, string>): Map
  */
 function readHandlerFile(path: string): Handler | undefined {
   const { isSymlink, isFile, mode } = Deno.lstatSync(path);
-  if (!isSymlink && ((mode ?? 0) & EXECUTABLE) === 0) {
+  const isExecutable = ((mode ?? 0) & EXECUTABLE) !== 0;
+  if (BACKUP_NAME.test(path.slice(path.lastIndexOf("/") + 1))) {
+    // A real handler may have such a name, as `order.old` does.
+    if (isExecutable) throw new UsageError("it has the name of a backup");
+    return undefined;
+  }
+  if (!isSymlink && !isExecutable) {
     if (isFile && readOptionLines(path).length > 0) {
       throw new UsageError(`it is not executable; remedy: chmod +x ${path}`);
     }
