@@ -305,6 +305,12 @@ export class Hub {
     return [...this.#clients.values(), ...this.#drainingClients].some((client) => client.isPublishing);
   }
 
+  /** Number of events that the bus has yet to store, and that their clients sent without asking for an answer. */
+  get unconfirmedCount(): number {
+    return [...this.#clients.values(), ...this.#drainingClients]
+      .reduce((sum, client) => sum + client.unconfirmedCount, 0);
+  }
+
   /** Why the hub cannot use its bus now, as `GET /readyz` reports it; `undefined` if it can. It names no address. */
   get outage(): string | undefined {
     return this.#context.monitor.outage;

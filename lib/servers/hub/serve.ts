@@ -86,6 +86,8 @@ export interface ServedHub extends HubControls {
   /**
    * Stores the events that the hub has received, and closes the connections. A client that does not read delays that by
    * up to 4 s. With `reusePort`, another hub has 3 s before that to take over the clients. The bus stays open.
+   *
+   * @throws {BusError} If the bus has not stored events whose clients await no answer, and so will not resend them.
    */
   close(): Promise<void>;
 }
@@ -166,6 +168,13 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
       server.close(),
     ]);
     await server.waitUntilClosed(allClosed, Math.max(FINAL_RESPONSES_MS, deadline - performance.now()));
+    const count = hub.unconfirmedCount;
+    if (count === 0) return;
+    throw new BusError(
+      "unknown-outcome",
+      `cannot store ${count} ${count === 1 ? "event" : "events"} before the hub stops: the bus does not answer; ` +
+        "publish with a client that awaits acknowledgements, which sends such events again",
+    );
   };
   const close = () => closed ??= shutdown();
   return {

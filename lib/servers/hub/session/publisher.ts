@@ -49,6 +49,7 @@ export class ClientPublisher {
   readonly #context: HubContext;
   readonly #queue = new Queue<QueuedEvent>();
   #bytes = 0;
+  #unconfirmedCount = 0;
   /** The batches that the bus has not answered. */
   readonly #inFlight = new Set<Promise<unknown>>();
   /** Resolves with the `ref` that an event may follow; `undefined` if the last chained event has failed. */
@@ -78,6 +79,11 @@ export class ClientPublisher {
     return this.#bytes;
   }
 
+  /** Number of events that the bus has not answered, and whose client awaits no answer. It will not resend them. */
+  get unconfirmedCount(): number {
+    return this.#unconfirmedCount;
+  }
+
   /** Resolves when the bus has taken the client's events; `undefined` while the client may send more. */
   get backpressure(): Promise<void> | undefined {
     return this.#bytes > HIGH_WATER_BYTES && this.#isDraining ? this.#drained : undefined;
@@ -91,7 +97,12 @@ export class ClientPublisher {
 
   /** Drops the events that the bus has yet to accept. */
   dropQueued(): void {
-    for (let event; (event = this.#queue.shift()) !== undefined;) this.#bytes -= event.bytes;
+    for (let event; (event = this.#queue.shift()) !== undefined;) this.#release(event);
+  }
+
+  #release({ bytes, ref }: QueuedEvent): void {
+    this.#bytes -= bytes;
+    if (ref === undefined) this.#unconfirmedCount--;
   }
 
   /** Lets the queued events exceed the client's rate, since the hub stops. */
@@ -123,6 +134,7 @@ export class ClientPublisher {
   add(event: QueuedEvent): void {
     this.#queue.push(event);
     this.#bytes += event.bytes;
+    if (event.ref === undefined) this.#unconfirmedCount++;
     this.#context.messageQuota.add(event.bytes);
   }
 
@@ -221,7 +233,7 @@ export class ClientPublisher {
     const publish = () => this.#fanOut.publishBatch(batch, bytes, { stopOnFailure: first.follows !== undefined });
     const refusal = isChainBroken ? createSkippedError(first.topic) : this.#findRefusal(first);
     const results = refusal ? [refusal] : await limiter.limitBatch(this.#session.access, bus, batch, publish);
-    this.#bytes -= bytes;
+    for (const event of batch) this.#release(event);
     const receipts: Receipt[] = [];
     let lastRef = batch[batch.length - 1].ref;
     for (const [index, result] of results.entries()) {

@@ -196,6 +196,11 @@ export class ClientRequests implements FilterOwner {
     return this.#publisher.bytes > 0 && !this.#publisher.exceedsRate;
   }
 
+  /** Number of the client's events that wait for the bus, and that it will not resend. */
+  get unconfirmedCount(): number {
+    return this.#publisher.unconfirmedCount;
+  }
+
   /** Bytes of the client's messages that wait for the hub or the bus. */
   get pendingBytes(): number {
     return this.#assembler.length + this.#queuedBytes + this.#publisher.bytes;
