@@ -7,6 +7,7 @@ import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import type { Subscription } from "../../core/bus/bus.ts";
 import { OversizedEventError } from "../../core/event/errors.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
 import { toPrintable, toSingleLine } from "../../platform/encoding/printable.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { UsageError } from "../errors.ts";
@@ -19,8 +20,8 @@ import { requireBus, warnIfBusMissing } from "../options/missing_bus.ts";
 import { parseTimeout } from "../options/quantity.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { createEventWriter, type EventWriter, type WriterOptions } from "./event_writer.ts";
-import { logLine, printError } from "./failure.ts";
-import { BufferedStdout } from "./stdout.ts";
+import { formatLogLine, logLine, printError } from "./failure.ts";
+import { BufferedStdout, writeAll } from "./stdout.ts";
 import { waitForStdoutClose } from "./stdout_close.ts";
 import { ProgressBar, TerminalHint } from "./terminal.ts";
 
@@ -115,6 +116,10 @@ export async function printEvents(
     verbose: values.verbose,
   });
   const status = await Promise.race([printing, timedOut, stdoutClosed.then(() => 0)]);
+  if (status === EXIT_TIMEOUT && output.hasUnwrittenBytes && values.cursor === undefined) {
+    await reportDroppedOutput(commandName);
+    isComplete = false;
+  }
   if (isSingle && status === 0) terminalHint?.show(`that was the first event; ${MONITOR_HINT}`);
   // The exit status must report missing events, however the subcommand ended.
   return isComplete ? status : EXIT_MISSED_EVENTS;
@@ -129,6 +134,14 @@ function abortAfter(milliseconds: number, stop: AbortController): Promise<number
       setTimeout(() => resolve(EXIT_TIMEOUT), FLUSH_GRACE_MS);
     }, milliseconds);
   });
+}
+
+/** Reports events that the timeout has cut off. It must not block, since standard error may be the same full pipe. */
+async function reportDroppedOutput(commandName: string): Promise<void> {
+  const message = "cannot print all events before the timeout: standard output is read too slowly; " +
+    "read faster, or resume with --cursor";
+  const line = new TextEncoder().encode(`${formatLogLine(commandName, message, { level: "error" })}\n`);
+  await waitAtMost(FLUSH_GRACE_MS, writeAll(Deno.stderr, line).catch(() => {}));
 }
 
 async function loadReadyNotifier(descriptor: string): Promise<() => void> {
@@ -180,6 +193,8 @@ async function runPrintLoop(subscription: Subscription, printing: PrintLoopOptio
   } catch (error) {
     // The reader has closed the pipe, as `head` does.
     if (error instanceof Deno.errors.BrokenPipe) return 0;
+    // Print the events that came before the failure. That failure matters more than one of the output.
+    await output.flush().catch(() => {});
     throw error;
   }
   return printed < count && signal.aborted ? EXIT_TIMEOUT : 0;

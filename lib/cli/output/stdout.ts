@@ -43,6 +43,11 @@ export class BufferedStdout {
     if (this.#bufferedBytes >= HIGH_WATER_BYTES) await this.flush();
   }
 
+  /** Whether some bytes have yet to be written. */
+  get hasUnwrittenBytes(): boolean {
+    return this.#bufferedBytes > 0 || this.#writing !== undefined;
+  }
+
   /** Begins to write all collected bytes. */
   startFlush(): void {
     if (this.#bufferedBytes > 0) this.#writing ??= this.#writeAll();

@@ -12,10 +12,12 @@ import { tryDecodeText } from "../../../platform/encoding/bytes.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { CommandError } from "../../errors.ts";
 import { readInputLineBatches } from "../../input.ts";
+import { logLine } from "../../output/failure.ts";
+import { exitProcess, onSignal, toSignalStatus } from "../../signals.ts";
 
 /** With `--lines`, each line is a payload, and these are the other parts of its event. A line of `--json` has its own. */
 interface LineOptions {
-  readonly values: { readonly lines: boolean };
+  readonly values: { readonly lines: boolean; readonly verbose: boolean };
   readonly topic: string;
   readonly headers: EventHeaders | undefined;
   readonly getTiming: (() => PublishOptions) | undefined;
@@ -35,7 +37,11 @@ export async function publishLines(
   const parse = await createLineParser(options, bus);
   const publishBatch = bus?.publishBatch.bind(bus) ?? publishEach.bind(undefined, publisher);
   let lineNumber = 1;
+  let lastReadLine = 0;
+  // With --verbose, the ids show which lines are published, and a blocked write of one would keep a listener waiting.
+  using _signals = options.values.verbose ? undefined : reportLinesAtSignal(() => [lineNumber, lastReadLine]);
   for await (const lines of readInputLineBatches()) {
+    lastReadLine += lines.length;
     const payloads: (Uint8Array | string)[] = [];
     const events = lines.values().map((line) => {
       const event = parse(line);
@@ -56,6 +62,26 @@ export async function publishLines(
   }
   // The publisher may still hold the last events.
   await publisher.close();
+}
+
+/**
+ * Lets SIGINT and SIGTERM end the process as usual, but first reports the lines that it drops.
+ *
+ * @param getPendingLines returns the numbers of the first line without an acknowledgement, and of the last line read
+ */
+function reportLinesAtSignal(getPendingLines: () => readonly [first: number, last: number]): Disposable {
+  const listeners = new DisposableStack();
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    listeners.use(onSignal(signal, () => {
+      const [first, last] = getPendingLines();
+      const lines = first === last ? `line ${first}` : `lines ${first} to ${last}`;
+      if (first <= last) {
+        logLine("ollie pub", `stopped by ${signal}: ${lines} may not be published`, { level: "error" });
+      }
+      exitProcess(toSignalStatus(signal));
+    }));
+  }
+  return listeners;
 }
 
 /** Says which lines were published besides the one that has failed. */
