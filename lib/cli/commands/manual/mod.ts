@@ -181,7 +181,7 @@ variable, it is mem: for a server, and the current directory for other subcomman
 /** Exit statuses. */
 const EXIT_STATUS: Choices = {
   "0": "success",
-  "1": "a failure, which is explained on standard error",
+  "1": "a failure or a lost event, which is explained on standard error",
   "2": "a mistake in the command line, which is explained on standard error",
   "124": "the time of --timeout has passed",
   "130": "stopped by SIGINT (Ctrl-C)",
