@@ -191,10 +191,10 @@ export class Running implements AsyncDisposable {
   }
 }
 
-/** Stops a process with SIGTERM, and checks that it exits with 0. Returns the rest of its standard error. */
-export async function end(running: Running): Promise<string[]> {
+/** Stops a process with SIGTERM, and checks its exit status. Returns the rest of its standard error. */
+export async function end(running: Running, status = 0): Promise<string[]> {
   running.signal("SIGTERM");
-  assert.equal((await within(running.status, "the end of the process")).code, 0);
+  assert.equal((await within(running.status, "the end of the process")).code, status);
   return await running.stderr.rest();
 }
 

@@ -126,6 +126,21 @@ const script = (options: string) => `
   echo "== a job in pieces"
   dd bs=5 count=1 <&3 2>/dev/null; cat <&3; cat <&3; echo 'fail no color' >&3
   ls /mnt/work; exec 3>&-
+
+  echo "== a refused line without a newline"
+  bash -c "printf 'a..b x' > /mnt/pub; printf '{}' > /mnt/pub.json" 2>&1 | reasons
+
+  echo "== bash seeks back"
+  exec 3<>/mnt/event 4<>/mnt/work/paint
+  echo 'paint replay=2 until=now' >&3; echo 'paint from=now' >&4
+  printf 'paint red\\npaint light green\\n' > /mnt/pub
+  bash -c 'while read -r -d " " topic; do read -r payload; echo "$topic: $payload"; done' <&3
+  bash -c 'read -r -d " " topic; echo extend >&0; read -r payload; echo "$topic: $payload"' <&4
+
+  echo "== read -t"
+  echo 'paint replay=1' >&3
+  bash -c 'exec 4< <(exec dd bs=64k <&3); read -r line <&4; echo "$line"; read -t 0.1 <&4 || echo timeout; kill $!; wait $!'
+  exec 3>&- 4>&-
   echo "== umount"; umount /mnt; echo "status $?"
 `;
 
@@ -241,6 +256,9 @@ function checkFiles(sections: Record<string, string>, invalidWrite: string): voi
     sections["a job in pieces"],
     "image.b two words\nresize\n",
   );
+  assert.equal(sections["a refused line without a newline"], invalidWrite.repeat(2));
+  assert.equal(sections["bash seeks back"], "paint: red\npaint: light green\npaint: red\n");
+  assert.equal(sections["read -t"], "paint light green\ntimeout\n");
   assert.equal(sections["umount"], "status 0\n");
 }
 

@@ -1,7 +1,7 @@
 /** `createPubSub` over a bus and over a Spoke. */
 import assert from "node:assert/strict";
 import { prune } from "../../../lib/backends/directory/mod.ts";
-import { HubBus, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { createPubSub, filter, map, pipe, Repeater } from "../../../lib/spoke/pubsub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
@@ -15,8 +15,8 @@ interface Events {
 }
 
 const SOURCES = {
-  "a bus": (hub: ServedDirectory, token?: string) => new HubBus(hub.url.replace("http", "ws"), { token }),
-  "a Spoke": (hub: ServedDirectory, token?: string) => new Spoke(hub.url.replace("http", "ws"), { token }),
+  "a bus": (hub: { readonly url: string }, token?: string) => new HubBus(hub.url.replace("http", "ws"), { token }),
+  "a Spoke": (hub: { readonly url: string }, token?: string) => new Spoke(hub.url.replace("http", "ws"), { token }),
 };
 
 async function take<Value>(values: AsyncIterator<Value>, count: number): Promise<Value[]> {
@@ -35,6 +35,20 @@ for (const [name, open] of Object.entries(SOURCES)) {
     await Promise.all(rooms.map(({ ready }) => ready));
     for (const base of [0, 10]) for (const [n, id] of ids.entries()) await pubSub.publish("said", id, { n: base + n });
     for (const [n, room] of rooms.entries()) assert.deepEqual(await take(room, 2), [{ n }, { n: 10 + n }]);
+  });
+
+  Deno.test(`a PubSub over ${name} keeps more pending events than a Repeater's 1,024`, async () => {
+    await using bus = new MemoryBus();
+    await using served = await serveHub(bus, { port: 0 });
+    await using source = open(served);
+    const pubSub = createPubSub<Events>(source);
+    const [slow, fast] = [pubSub.subscribe("value"), pubSub.subscribe("value")];
+    await Promise.all([slow.ready, fast.ready]);
+    const first = take(slow, 1);
+    const values = Array.from({ length: 1500 }, (_, n) => n);
+    await Promise.all(values.map((value) => pubSub.publish("value", value)));
+    await take(fast, values.length);
+    assert.deepEqual([...await first, ...await take(slow, values.length - 1)], values);
   });
 
   Deno.test(`payloads pass unchanged between a PubSub over ${name} and one over the directory`, async () => {

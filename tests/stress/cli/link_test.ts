@@ -155,7 +155,7 @@ Deno.test("a link reports many refused events, also if the hub closes its connec
   const address = `ws://:secret@127.0.0.1:${hub.port}`;
   await using link = await Running.link("--cursor", `${directory.path}/cursor`, a, address);
   await until("the event that is allowed", () => listNames(`${directory.path}/b`).length > 0);
-  const said = await end(link);
+  const said = await end(link, 1);
   assert.equal(said.filter((line) => line.includes("may not publish")).length, count);
   // The hub may have received this event without acknowledging it. Then the link has sent it twice.
   assert.deepEqual([...new Set(readPayloads(`${directory.path}/b`))], ["red"]);

@@ -125,3 +125,47 @@ Deno.test("ollie work refuses handlers that the server of a bus could write", as
     assert.deepEqual([code, stderr], [1, `ollie work: cannot run the handlers in ${handlers}: ${reason}\n`]);
   }
 });
+
+/** Returns a handler of the group `mail` that prints a word. */
+const mailScript = (word: string) => `#!/bin/sh\n# ollie: -g mail -e mail\necho ${word}\n`;
+
+Deno.test("the backup of a handler is not run", async () => {
+  await using handlers = new Handlers();
+  const suffixes = ["~", ".~1~", ".bak", ".BAK", ".orig", ".save.1", ".dpkg-old", ".ucf-dist", ".rpmsave", ".pacnew"];
+  const names = ["#mail#", ...suffixes.map((suffix) => `mail${suffix}`)];
+  const backups = names.map((name) => handlers.put(name, mailScript("old"))).sort();
+  assert.deepEqual(
+    await handlers.running.stderr.take(backups.length),
+    backups.map((path) => `ollie work: ${path} is not run: it has the name of a backup`),
+  );
+  const path = handlers.put("mail.baker", mailScript("new"));
+  assert.equal(await handlers.running.stderr.next(), `ollie work: ${path} works on the group mail`);
+});
+
+Deno.test("a second file for a group is refused until the first is removed", async () => {
+  await using handlers = new Handlers();
+  const [first, second] = ["b", "c"].map((name) => handlers.put(name, mailScript(name)));
+  const { running, bus } = handlers;
+  const expectLine = async (line: string) => assert.equal(await running.stderr.next(), `ollie work: ${line}`);
+  const refusal = `is not run: ${first} has the group mail; remove one file, or name another group`;
+  await expectLine(`${second} ${refusal}`);
+  await expectLine(`${first} works on the group mail`);
+
+  // The running handler keeps the group, although this name comes first.
+  const added = handlers.put("a", mailScript("a"));
+  await expectLine(`${added} ${refusal}`);
+  for (let i = 0; i < 4; i++) await bus.publish("mail", "");
+  assert.deepEqual(await running.stdout.take(4), ["b", "b", "b", "b"]);
+
+  // It also does so while an editor writes it.
+  Deno.removeSync(second);
+  handlers.put("b", "");
+  assert.match(await running.stderr.next() ?? "", /b is not run: its first lines have no options/);
+  await expectLine(`${first} takes no more jobs`);
+  handlers.put("b", mailScript("b"));
+  await expectLine(`${first} works on the group mail`);
+
+  Deno.removeSync(first);
+  await expectLine(`${first} takes no more jobs`);
+  await expectLine(`${added} works on the group mail`);
+});

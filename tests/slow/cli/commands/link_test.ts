@@ -44,7 +44,7 @@ Deno.test("a link copies a topic with special characters from a directory, and r
   await using link = await Running.link("--cursor", `${directory.path}/cursor`, a, b);
   await until("two events", () => listNames(b).length === 2);
   assert.deepEqual(listNames(b).map((name) => name.slice(name.indexOf("_") + 1)), ["two%2520words", "%255F_x"]);
-  const [said, ...more] = await end(link);
+  const [said, ...more] = await end(link, 1);
   assert.match(
     said,
     /^ollie link: the event "2026-05-08T12:34:02\.5Z_a\.\.b" is not copied: the topic "a\.\.b" has an /,
@@ -103,7 +103,7 @@ Deno.test("a link reports events that its target refuses, and copies the next on
   await bus.publish("number", "1");
   await bus.publish("color.b", "red");
   await until("the last", () => listNames(`${directory.path}/b`).length === 1);
-  const said = await end(link);
+  const said = await end(link, 1);
   assert.equal(said.length, 2);
   assert.match(
     said[0],
@@ -134,16 +134,16 @@ Deno.test("a link reports removed events once and continues", async () => {
   using directory = temporaryDirectory();
   const [a, b] = ["a", "b"].map((name) => `${directory.path}/${name}`);
   await using bus = new DirectoryBus(a);
-  const run = async (count: number) => {
+  const run = async (count: number, status = 0) => {
     await using link = await Running.link("--cursor", `${directory.path}/cursor`, a, b);
     await until(`${count} events`, () => listNames(b).length === count);
-    return await end(link);
+    return await end(link, status);
   };
   await bus.publish("n", "1");
   assert.deepEqual(await run(1), []);
   for (const payload of ["2", "3", "4"]) await bus.publish("n", payload);
   await ollie(["prune", "--keep", "1", a]);
-  const [said, ...more] = await run(2);
+  const [said, ...more] = await run(2, 1);
   assert.match(said, /^ollie link: .* were removed before they were read$/);
   assert.deepEqual([more, readPayloads(b)], [[], ["1", "4"]]);
   await bus.publish("n", "5");
@@ -190,3 +190,22 @@ Deno.test("a signal ends ollie link while a server does not answer", async () =>
     assert.deepEqual([(await running.status).code, await running.stderr.rest()], [0, []], address);
   }
 });
+
+for (const hasCursor of [false, true]) {
+  Deno.test(`a stopped link ${hasCursor ? "with a cursor succeeds" : "fails"} if its target does not answer`, async () => {
+    using directory = temporaryDirectory();
+    const a = `${directory.path}/a`;
+    const { running, address } = await startServer("--listen", "tcp:127.0.0.1:0", "mem:");
+    await using server = running;
+    await using link = await Running.link(...hasCursor ? ["--cursor", `${directory.path}/cursor`] : [], a, address);
+    server.signal("SIGSTOP");
+    await using bus = new DirectoryBus(a);
+    await bus.publish("color", "red");
+    assert.match(await link.stderr.next() ?? "", /does not answer/);
+    const expected = hasCursor
+      ? `stopped while ${address} was behind; the next run resumes at the cursor`
+      : `cannot copy all events from ${a} to ${address}: the link has stopped, and dropped 1 event in flight; ` +
+        "use a cursor, so that the next run resumes";
+    assert.equal((await end(link, hasCursor ? 0 : 1)).at(-1), `ollie link: ${expected}`);
+  });
+}

@@ -54,9 +54,26 @@ Deno.test("ollie sub exits with 1 after an unreadable event, also after its time
   ]);
   assert.deepEqual([late.code, late.stdout], [1, "red\n"]);
   assert.deepEqual([stuck.stdout, closed.stdout], ["status 1\n", "status 1\n"]);
-  for (const { stderr } of [late, stuck, closed]) {
+  for (const { stderr } of [late, closed]) {
     assert.match(stderr, /^ollie sub: cannot read the event "2001-.*_n" in .*\n$/);
   }
+  assert.match(stuck.stderr, /^ollie sub: cannot read the event "2001-.*_n" in .*\nollie sub: cannot print all .*\n$/);
+});
+
+Deno.test("ollie sub fails if its timeout drops events that it has read, and no cursor keeps them", async () => {
+  using directory = temporaryDirectory();
+  await createBus(`${directory.path}/bus`, COLORS);
+  const subscribe = (pipe: string, rest: string) =>
+    shell(`mkfifo ${pipe}; exec 3<>${pipe}; head -c 65536 /dev/zero >&3; ollie sub -m -W 3s bus >&3 ${rest}`, {
+      cwd: directory.path,
+    });
+  const [plain, durable, muted] = await Promise.all([
+    subscribe("a", ""),
+    subscribe("b", "--cursor cursor"),
+    subscribe("c", "2>&3"),
+  ]);
+  assert.match(plain.stderr, /^ollie sub: cannot print all events before the timeout: .*\n$/);
+  assert.deepEqual([plain.code, muted.code, durable.code, durable.stderr], [1, 1, 124, ""]);
 });
 
 Deno.test("a cursor that begins with --new or --after misses no event from then on", async () => {
