@@ -1,14 +1,15 @@
 /**
  * An open database. It reads and commits on the event loop, through one connection.
  *
- * A commit of events only appends to the log, and is answered only if the files are still in place after it. Now and
- * then, it also checks that a reserve holds enough disk space. On a full disk, even a removal needs space in the write-ahead log (WAL),
- * and a checkpoint needs space in the file.
+ * A commit of events only appends to the log, and is answered only if the files still have names after it. Now and
+ * then, it also checks their paths, and that a reserve holds enough disk space. On a full disk, even a removal needs
+ * space in the write-ahead log (WAL), and a checkpoint needs space in the file.
  *
  * @module
  */
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
+import { lstatIfExists } from "../../platform/files/paths.ts";
 import { openRegularFile } from "../../platform/files/regular_file.ts";
 import { createSystemError, hasCode, isSystemError, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import { isLastingThread, onExit, type OpenFile, system } from "../../platform/runtime/system.ts";
@@ -113,6 +114,9 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   /** The files for writing, or the reason why this process may only read. */
   readonly #writeAccess: WriteAccess | Error;
   readonly #files: DatabaseFiles;
+  readonly #wal: OpenFile;
+  /** The link counts of the files, and the version of the database's, when a commit has last checked them. */
+  #checkedFileState: string | undefined;
   readonly #resources: DisposableStack;
   /** The events that a failed commit may have stored, with the error to report if no retry stores them. */
   readonly #unknownOutcomes = new WeakMap<Change<ChangeKind>, unknown>();
@@ -137,7 +141,8 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     // On an overlay file system, this gives the WAL its final inode.
     tryOrUndefined(() => openRegularFile(`${path}-wal`, { write: true }).close());
     // SQLite names no reason if it cannot open a file.
-    this.#files = { file: system.lstatSync(path), wal: resources.use(openRegularFile(`${path}-wal`)).statSync() };
+    this.#wal = resources.use(openRegularFile(`${path}-wal`));
+    this.#files = { file: system.lstatSync(path), wal: this.#wal.statSync() };
     this.#stamps = isLastingThread() ? new StampChecker(path) : undefined;
     if (!(this.#stamps?.verify() ?? verifyIfUnused(path))) {
       throw new Error(
@@ -213,6 +218,17 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
       this.#lastCheck = undefined;
       throw error;
     }
+  }
+
+  /**
+   * Calls {@linkcode checkFiles} if one of the files has lost a name, or the database's has been written. To resolve
+   * their paths after each commit would cost a lone publisher a fifth of its rate.
+   */
+  #checkChangedFiles(): void {
+    const file = this.#stamps?.statFile() ?? lstatIfExists(this.path);
+    const state = `${this.#wal.statSync().nlink} ${file?.ino} ${file?.nlink} ${file?.size} ${file?.mtime?.getTime()}`;
+    if (state !== this.#checkedFileState) this.checkFiles();
+    this.#checkedFileState = state;
   }
 
   /** Checks the files, and that no damage has stopped the writes. */
@@ -307,7 +323,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
       }
       return appended;
     }, sync);
-    confirmCommit(() => this.checkFiles());
+    confirmCommit(() => this.#checkChangedFiles());
     if (publish !== undefined) this.commitSignal.send();
     if (movesEnd) this.onCommit?.(appended);
     if (isCheckDue && sql.recycleWal(() => this.checkFiles())) {

@@ -33,6 +33,17 @@ test("a bus acknowledges no event after its log is removed, and names the likely
   await assert.rejects(bus.publish("a", "2"), /log was removed.*better-sqlite3.*node:sqlite/);
 });
 
+test(
+  "a bus acknowledges no event after its log is removed, although a snapshot has a link to it",
+  async (bus, path) => {
+    await bus.publish("a", "1");
+    Deno.linkSync(`${path}-wal`, `${path}.snapshot`);
+    await bus.publish("a", "2");
+    Deno.removeSync(`${path}-wal`);
+    await assert.rejects(bus.publish("a", "3"), /log was removed/);
+  },
+);
+
 test("a bus acknowledges no job after its log is removed", async (bus, path) => {
   await bus.publish("a", "1");
   const job = await takeJob(bus.work("g", "a", { from: "start" }));
