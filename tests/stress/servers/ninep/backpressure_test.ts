@@ -237,6 +237,7 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
       fileMemory: memory,
       stateQuota: { add() {} },
       pendingWrites: { bytes: 0 },
+      onCloseError() {},
       onVersion() {},
       log: (line) => log.push(line),
       onDrop: (reason) => log.push(reason),
@@ -277,6 +278,7 @@ Deno.test("fids, filters and requests that wait count for the memory of a connec
     pendingWrites: { bytes: 0 },
     trace: (direction) => received += direction === "<-" ? 1 : 0,
     onDrop() {},
+    onCloseError() {},
     onVersion() {},
     log() {},
   });
