@@ -144,18 +144,14 @@ export class EventIndex extends EventTable<IndexDatabase> {
         }
         const { headers, via } = sidecars;
         const size = measureStoredEvent({ topic, payload: { length: info.size }, headers, via });
-        const { isRetained, priority, expires } = this.#toHeaderColumns(name, sidecars);
+        const { isRetained, priority, expires: expiry } = readHeaderColumns(this.ids, name, headers);
+        const expires = isComplete(sidecars) ? expiry : UNKNOWN_EXPIRY;
         rows.push({ seq: ++last, key: toSortKey(name), topic, bytes: info.size, size, isRetained, priority, expires });
       }
       this.insert(rows);
       return last;
     });
     return awaitedName;
-  }
-
-  #toHeaderColumns(name: string, sidecars: Sidecars): ReturnType<typeof readHeaderColumns> {
-    const columns = readHeaderColumns(this.ids, name, sidecars.headers);
-    return isComplete(sidecars) ? columns : { ...columns, expires: UNKNOWN_EXPIRY };
   }
 
   /** Returns a page of the incomplete rows after a sequence number. */
@@ -171,7 +167,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
     const updates = rows.flatMap(({ seq, id }) => {
       const sidecars = readSidecars(this.busPath, id);
       if (!isComplete(sidecars)) return [];
-      const { isRetained, priority, expires = null } = this.#toHeaderColumns(id, sidecars);
+      const { isRetained, priority, expires = null } = readHeaderColumns(this.ids, id, sidecars.headers);
       return [[Number(isRetained), priority, expires, seq]];
     });
     if (updates.length === 0) return;

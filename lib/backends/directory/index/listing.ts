@@ -72,11 +72,15 @@ export function isIndexFresh(index: EventIndex): boolean {
  *
  * @throws {Error} If the index stays locked and does not change, or the transaction fails.
  */
-export function writeWhenUnlocked(index: EventIndex, write: () => void, signal?: AbortSignal): Promise<void> {
+export function writeWhenUnlocked<Result>(
+  index: EventIndex,
+  write: () => Result,
+  signal?: AbortSignal,
+): Promise<Result> {
   return retryWhileLocked(write, { timeoutMs: STALL_TIMEOUT_MS, readProgress: () => index.head().seq, signal });
 }
 
-/** Indexes events in order, and waits for their sidecar files. On a full disk, it indexes as many as fit, and then throws. */
+/** Indexes events in order, once their sidecar files are there. On a full disk, it adds as many as fit, and throws. */
 export async function addToIndex(
   index: EventIndex,
   names: readonly string[],
@@ -85,8 +89,7 @@ export async function addToIndex(
 ): Promise<void> {
   try {
     for (let rest = names;;) {
-      let awaitedName: string | undefined;
-      await writeWhenUnlocked(index, () => awaitedName = index.add(rest, loadedEvents), signal);
+      const awaitedName = await writeWhenUnlocked(index, () => index.add(rest, loadedEvents), signal);
       if (awaitedName === undefined) return;
       await awaitSidecars(index.busPath, awaitedName, signal);
       rest = rest.slice(rest.indexOf(awaitedName));
