@@ -134,7 +134,7 @@ export class Hub {
       filterQuota: new FilterQuota(Math.max(MAX_FILTERS, 100 * maxSubscriptions), () => this.#clients.values()),
       messageQuota: new Quota({
         max: MAX_INBOUND_BYTES,
-        clients: () => [...this.#clients.values(), ...this.#drainingClients],
+        clients: () => this.#listClients(),
         measureUsage: ({ pendingBytes }) => pendingBytes,
         findUser: ({ user }) => user,
         drop: (client) => client.dropMessages(),
@@ -302,13 +302,16 @@ export class Hub {
 
   /** Whether the hub has received events over a connection that the bus has yet to store, within rate limits. */
   get isPublishing(): boolean {
-    return [...this.#clients.values(), ...this.#drainingClients].some((client) => client.isPublishing);
+    return this.#listClients().some((client) => client.isPublishing);
   }
 
   /** Number of events that the bus has yet to store, and that their clients sent without asking for an answer. */
   get unconfirmedCount(): number {
-    return [...this.#clients.values(), ...this.#drainingClients]
-      .reduce((sum, client) => sum + client.unconfirmedCount, 0);
+    return this.#listClients().reduce((sum, client) => sum + client.unconfirmedCount, 0);
+  }
+
+  #listClients(): ClientRequests[] {
+    return [...this.#clients.values(), ...this.#drainingClients];
   }
 
   /** Why the hub cannot use its bus now, as `GET /readyz` reports it; `undefined` if it can. It names no address. */
@@ -351,7 +354,7 @@ export class Hub {
     this.#isClosed = true;
     this.#closing.resolve();
     this.#fanOut.finishPublishing();
-    await Promise.all([...this.#clients.values(), ...this.#drainingClients].map((client) => client.drain()));
+    await Promise.all(this.#listClients().map((client) => client.drain()));
     this.#context.scheduler.flush();
     this.#closeAll(1001, "the hub is ending");
     // Further clients may have left meanwhile.
