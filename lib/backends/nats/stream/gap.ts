@@ -56,7 +56,7 @@ export function findLastRemoved({ first, last, purges }: StreamState): number {
 }
 
 /** The result of a read after an offset. */
-export interface ReadResult {
+interface ReadResult {
   /** The subjects of the reader. */
   readonly subjects: readonly string[];
   readonly arrivals: readonly (BusEvent | GapError)[];

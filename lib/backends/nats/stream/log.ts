@@ -92,7 +92,7 @@ export class NatsLog implements Log<Offset> {
     while (unchecked !== undefined) {
       const state = await this.#readState(unchecked);
       const { after, gap } = await findResumption(this.#stream, state, unchecked, this.#query.signal);
-      yield this.#toPage(after, gap, undefined);
+      yield this.#toGapPage(after, gap);
       // The old end may be lost, too, so its time does not count.
       end = gap === undefined && end.passed < state.last ? createOffset(this.#stream.id, end.passed) : state.head;
       unchecked = yield* this.#scanRange(after, end, false);
@@ -129,7 +129,7 @@ export class NatsLog implements Log<Offset> {
     if (isEndNewer) yield { entries: [], reached: { ...end, purges: after.purges } };
   }
 
-  #toPage(after: Offset, gap: GapError | undefined, purges: Purges | undefined): Page<Offset> {
+  #toGapPage(after: Offset, gap?: GapError, purges?: Purges): Page<Offset> {
     const subjects = this.#options.listSubjects();
     return toPage(this.#stream, after, { subjects, arrivals: gap === undefined ? [] : [gap], purges });
   }
@@ -183,7 +183,7 @@ export class NatsLog implements Log<Offset> {
     const state = await this.#readState(position);
     const { purges } = state;
     const resume = (after: Offset, gap?: GapError) => {
-      const page = this.#toPage(after, gap, purges);
+      const page = this.#toGapPage(after, gap, purges);
       const snapshot = page.entries.length === 0
         ? { before: { ...position, purges }, pages: [] }
         : { before: position, pages: [page] };

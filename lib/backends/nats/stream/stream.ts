@@ -76,10 +76,7 @@ export interface StreamState {
  * The first event that a consumer delivers: the one after a sequence, the first one stored since a time, or the last
  * one of each subject.
  */
-export type ConsumerStart =
-  | { readonly after: number }
-  | { readonly since: string }
-  | "latest";
+export type ConsumerStart = { readonly after: number } | { readonly since: string } | "latest";
 
 /** Maximum number of replay requests at the same time. After an outage, a thousand subscriptions may resume at once. */
 const MAX_CONCURRENT_READS = 32;
