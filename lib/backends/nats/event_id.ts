@@ -5,8 +5,8 @@
  * A position is such an id, with the sequence 0 before the first event. `@` and the time when the server stored the
  * event follow, if that is known. The time shows whether the server has lost the event and given its number to another
  * one. `~` and a sequence may follow. No event up to that sequence matches the subscriber's filters, so their
- * removal is not a gap. While the position is within a purged range, it ends with `_` and the version of the purges that
- * are no gap either.
+ * removal is not a gap. While the position is within a purged range, it ends with `_` and the version of the purges
+ * that are no gap either.
  *
  * @module
  */

@@ -2,8 +2,8 @@
  * A table of events as a log: its rows, in the order of their sequence numbers. An event is loaded when the subscriber
  * asks for it.
  *
- * The tombstone of a removed event may lie anywhere after it, also beyond the end of a read. So a live subscription reads
- * on to the last tombstone before it takes events from memory, and any other reports the tombstones beyond its end.
+ * The tombstone of a removed event may lie anywhere after it, also beyond the end of a read. So a live subscription
+ * reads on to the last tombstone before it takes events from memory, and any other reports those beyond its end.
  *
  * @module
  */
@@ -388,7 +388,7 @@ export interface Offset extends TableHead {
   readonly selection?: ReplayRange;
   /**
    * Whether the subscriber may have passed removed events whose tombstone is still ahead. Its position then ends with
-   * `.0`. It must not equal that of a reader which has the events ahead in memory, or a hub would hand it over to those.
+   * `.0`. It must not equal that of a reader with the events ahead in memory, or a hub would hand it over to those.
    */
   readonly isBeforeTombstone?: boolean;
 }

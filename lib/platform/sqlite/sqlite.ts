@@ -2,8 +2,8 @@
  * A connection to a SQLite database, and the kinds of its errors.
  *
  * No code may close a descriptor of a database or of its shared memory, except through SQLite or in
- * {@linkcode runIfUnused}. That would release the locks that any thread of this process has on the file. The next program
- * to close the database would then take itself for the last one, and remove a write-ahead log (WAL) that is in use.
+ * {@linkcode runIfUnused}. That would release the locks that any thread of this process has on the file. The next
+ * program to close the database would then count as the last one, and remove a write-ahead log (WAL) that is in use.
  *
  * @see https://sqlite.org/howtocorrupt.html#posix_close_bug
  * @module
@@ -282,7 +282,7 @@ export class Sqlite {
 
 /**
  * Calls a function while no connection of any thread or process has a database in WAL mode open, and none of this
- * process can open it. The function may therefore close a descriptor of the file. No file changes but the shared memory.
+ * process can open it. The function may therefore close a descriptor of the file. Only the shared memory changes.
  *
  * @returns `undefined` if the database is in use, or this process may not write it
  */

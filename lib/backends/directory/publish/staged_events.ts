@@ -3,8 +3,8 @@
  *
  * The files of a batch are synced in `tmp/`. One transaction then changes the ledger, and lists the files that it has
  * accepted in the table `staged`. From then on any process may do their renames. So a process calls
- * {@linkcode StagedEvents.finish} before it removes another process's file from `tmp/`. Neither an event nor a repeat of
- * it is acknowledged before its rename.
+ * {@linkcode StagedEvents.finish} before it removes another process's file from `tmp/`. Neither an event nor a repeat
+ * of it is acknowledged before its rename.
  *
  * @module
  */
@@ -69,8 +69,8 @@ export class StagedEvents implements BatchLedger {
         const files = JSON.stringify(staged);
         return { id: sql.insert("INSERT INTO staged VALUES (NULL, ?, ?)", Number(sync), files), files };
       }, sync);
-      // Events appear in the order of their commits, and the original of a repeat is there when that is answered.
       isCommitted = true;
+      // Events appear in the order of their commits, and the original of a repeat is there when that is answered.
       const { remaining } = this.#renameAll(sql, id);
       this.#finishedFiles = files;
       return decisions.map((decision) => {

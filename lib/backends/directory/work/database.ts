@@ -351,7 +351,7 @@ function createEmptyDatabase(path: string, workDirectory: FileInfo): void {
   syncParent(path);
 }
 
-/** Finds out why SQLite cannot open a file, since it names no reason. To open and close the file could release locks. */
+/** Finds out why SQLite cannot open a file, since it names no reason. A trial open could release locks. */
 function explainOpenError(error: unknown, bus: PinnedPath, path: string, { uid }: FileInfo): unknown {
   if (!isFailedOpen(error) || measureUtf8(path) > MAX_DATABASE_PATH_BYTES) return error;
   try {

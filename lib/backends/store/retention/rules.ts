@@ -178,7 +178,7 @@ export class RuleEvents {
     return this.#latest.has(row.seq) || (row.bytes > 0 && this.#table.isEffectiveRetained(row));
   }
 
-  /** Returns the latest event of the topic of a retained event. It stays for as long as that event does. */
+  /** Returns the latest event of a row's topic, if that topic has a retained event. It stays as long as that one. */
   *findLatestOfRetained({ topicId }: Row): Generator<undefined, Row | undefined> {
     if (this.#latestOfRetained === undefined) {
       const retained = yield* this.#table.findLatest(this.rule.filters, this.#end.upTo, "retained");

@@ -84,8 +84,8 @@ export interface OpenFile {
    *
    * @param mode `"clunk"` if the client clunked the fid, `"hangup"` if the connection closed or was reset, and
    *   `"shutdown"` if the server stops
-   * @throws {NinepError} If written data is lost. The server logs the error, and answers a Tclunk with it. The fid is gone
-   *   all the same.
+   * @throws {NinepError} If written data is lost. The server logs the error, and answers a Tclunk with it. The fid is
+   *   gone all the same.
    */
   close(mode: CloseCause): void | Promise<void>;
 }
