@@ -13,19 +13,17 @@ import { lstatIfExists } from "../../platform/files/paths.ts";
 import { openRegularFile } from "../../platform/files/regular_file.ts";
 import { createSystemError, hasCode, isSystemError, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import { isLastingThread, onExit, type OpenFile, system } from "../../platform/runtime/system.ts";
+import { DurableSqlite, MAX_KEPT_WAL_BYTES, resizeReserve } from "../../platform/sqlite/durable_sqlite.ts";
+import { FileLock } from "../../platform/sqlite/file_lock.ts";
+import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import {
   checkFilesInPlace,
   confirmCommit,
   createUnknownOutcomeError,
   type DatabaseFiles,
-  DurableSqlite,
-  MAX_KEPT_WAL_BYTES,
   registerFiles,
   ReplacedFilesError,
-  resizeReserve,
-} from "../../platform/sqlite/durable_sqlite.ts";
-import { FileLock } from "../../platform/sqlite/file_lock.ts";
-import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
+} from "../../platform/sqlite/replaced_files.ts";
 import {
   isCorrupt,
   isFailedSync,
@@ -212,7 +210,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     if (this.#resources.disposed) throw new Error("the bus was closed");
     try {
       const { wal } = checkFilesInPlace(this.path, this.#files);
-      if (this.#stamps?.verify() === false) throw new ReplacedFilesError(false);
+      if (this.#stamps?.verify() === false) throw new ReplacedFilesError("database");
       return { walBytes: wal.size };
     } catch (error) {
       this.#lastCheck = undefined;

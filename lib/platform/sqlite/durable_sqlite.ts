@@ -10,12 +10,11 @@
  * @module
  */
 import { writeAllSync } from "../encoding/bytes.ts";
-import type { ErrorCode } from "../errors/bus_error.ts";
-import { ignoreNotFound, lstatIfExists } from "../files/paths.ts";
-import { isSameInode, openRegularFile } from "../files/regular_file.ts";
+import { ignoreNotFound } from "../files/paths.ts";
+import { openRegularFile } from "../files/regular_file.ts";
 import { createLockFile, removeQuietly } from "../files/writer.ts";
-import { createSystemError, errorReason, tryOrUndefined } from "../runtime/errors.ts";
-import { type FileInfo, type OpenFile, SEEK, system } from "../runtime/system.ts";
+import { createSystemError, tryOrUndefined } from "../runtime/errors.ts";
+import { type OpenFile, SEEK, system } from "../runtime/system.ts";
 import { isIoError, Sqlite } from "./sqlite.ts";
 
 /** The layout of a WAL, in bytes. See https://sqlite.org/fileformat.html, section 4.1. */
@@ -30,79 +29,6 @@ const CHECKPOINT_BACKOFF = 1.25;
 
 /** Time after which the failure marker is opened again by its name, in milliseconds. */
 const MARKER_REOPEN_MS = 100;
-
-/** The error for an open database whose files were removed, replaced or overwritten. A commit would be lost. */
-export class ReplacedFilesError extends Error {
-  override name = "ReplacedFilesError";
-
-  /** @param isWalLost whether the database is still in place, but not its WAL */
-  constructor(isWalLost: boolean) {
-    super(
-      isWalLost
-        ? "its write-ahead log was removed or replaced while it was open, most likely since this process has also " +
-          "opened the file by other means, such as better-sqlite3 or a copy; query it with node:sqlite or from " +
-          "another process, and start this program again"
-        : "its files were removed or replaced while they were open; start this program again",
-    );
-  }
-}
-
-/**
- * Returns the error for changes that the database may or may not have stored. The caller wraps it in a `BusError`, which
- * names the database and keeps the code `unknown-outcome`.
- */
-export function createUnknownOutcomeError(reason: string, cause: unknown): Error {
-  return Object.assign(new Error(reason, { cause }), { code: "unknown-outcome" satisfies ErrorCode });
-}
-
-/**
- * Checks the files after a commit, before its answer. A commit into a WAL that has lost its name succeeds, and is lost.
- *
- * @throws {Error} With the code `unknown-outcome`: the program that has removed the WAL may have applied it first.
- */
-export function confirmCommit(checkFiles: () => void): void {
-  try {
-    checkFiles();
-  } catch (error) {
-    throw createUnknownOutcomeError(errorReason(error), error);
-  }
-}
-
-/** The files of an open database, as `lstat` reports them. */
-export interface DatabaseFiles {
-  readonly file: FileInfo;
-  readonly wal: FileInfo;
-}
-
-/**
- * Checks that a database and its WAL still have their names, and returns their state.
- *
- * @throws {ReplacedFilesError} If one of them is not the file that was opened.
- */
-export function checkFilesInPlace(path: string, opened: DatabaseFiles): DatabaseFiles {
-  const [file, wal] = [lstatIfExists(path), lstatIfExists(`${path}-wal`)];
-  if (!file?.size || !isSameInode(file, opened.file)) throw new ReplacedFilesError(false);
-  if (wal === undefined || !isSameInode(wal, opened.wal)) throw new ReplacedFilesError(true);
-  return { file, wal };
-}
-
-/** The files of this thread's connections that may write. */
-const openFiles = new Set<DatabaseFiles>();
-
-/**
- * Records the files of a connection that has read its database, and has yet to write. The connections of a process share
- * one index of the WAL. So while one still has a lost WAL, a new one would write with that index into the next WAL.
- *
- * @returns an object to dispose with the connection
- * @throws {ReplacedFilesError} If this process still has a lost WAL open.
- */
-export function registerFiles(path: string, files: DatabaseFiles): Disposable {
-  const hasOtherWal = ({ file, wal }: DatabaseFiles) => isSameInode(file, files.file) && !isSameInode(wal, files.wal);
-  // If the old connection is in another thread, the file of the index stays empty.
-  if (openFiles.values().some(hasOtherWal) || !lstatIfExists(`${path}-shm`)?.size) throw new ReplacedFilesError(true);
-  openFiles.add(files);
-  return { [Symbol.dispose]: () => void openFiles.delete(files) };
-}
 
 /** Options of a {@linkcode DurableSqlite}. */
 export interface DurableSqliteOptions {

@@ -21,15 +21,14 @@ import {
 } from "../../../platform/files/writer.ts";
 import { errorMessage, errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo, OpenFile } from "../../../platform/runtime/system.ts";
+import { DurableSqlite, resizeReserve } from "../../../platform/sqlite/durable_sqlite.ts";
+import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
 import {
   checkFilesInPlace,
   confirmCommit,
-  DurableSqlite,
   registerFiles,
   ReplacedFilesError,
-  resizeReserve,
-} from "../../../platform/sqlite/durable_sqlite.ts";
-import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
+} from "../../../platform/sqlite/replaced_files.ts";
 import {
   CorruptDatabaseError,
   isCorrupt,
