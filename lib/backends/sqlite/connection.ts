@@ -1,15 +1,14 @@
 /**
  * An open database. It reads and commits on the event loop, through one connection.
  *
- * A commit of events only appends to the log, and is answered only if the files still have names after it. Now and
- * then, it also checks their paths, and that a reserve holds enough disk space. On a full disk, even a removal needs
- * space in the write-ahead log (WAL), and a checkpoint needs space in the file.
+ * A commit of events only appends to the log, and is answered only if the files are still in place after it. Now and
+ * then, it also checks that a reserve holds enough disk space. On a full disk, even a removal needs space in the
+ * write-ahead log (WAL), and a checkpoint needs space in the file.
  *
  * @module
  */
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
-import { lstatIfExists } from "../../platform/files/paths.ts";
 import { openRegularFile } from "../../platform/files/regular_file.ts";
 import { createSystemError, hasCode, isSystemError, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import { isLastingThread, onExit, type OpenFile, system } from "../../platform/runtime/system.ts";
@@ -21,8 +20,8 @@ import {
   confirmCommit,
   createUnknownOutcomeError,
   type DatabaseFiles,
-  registerFiles,
   ReplacedFilesError,
+  WriterFiles,
 } from "../../platform/sqlite/replaced_files.ts";
 import {
   isCorrupt,
@@ -112,9 +111,9 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   /** The files for writing, or the reason why this process may only read. */
   readonly #writeAccess: WriteAccess | Error;
   readonly #files: DatabaseFiles;
-  readonly #wal: OpenFile;
-  /** The link counts of the files, and the version of the database's, when a commit has last checked them. */
-  #checkedFileState: string | undefined;
+  #writerFiles: WriterFiles | undefined;
+  /** The size and the time of the database's file when a commit has last checked its content. */
+  #checkedFileVersion: string | undefined;
   readonly #resources: DisposableStack;
   /** The events that a failed commit may have stored, with the error to report if no retry stores them. */
   readonly #unknownOutcomes = new WeakMap<Change<ChangeKind>, unknown>();
@@ -139,8 +138,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     // On an overlay file system, this gives the WAL its final inode.
     tryOrUndefined(() => openRegularFile(`${path}-wal`, { write: true }).close());
     // SQLite names no reason if it cannot open a file.
-    this.#wal = resources.use(openRegularFile(`${path}-wal`));
-    this.#files = { file: system.lstatSync(path), wal: this.#wal.statSync() };
+    this.#files = { file: system.lstatSync(path), wal: resources.use(openRegularFile(`${path}-wal`)).statSync() };
     this.#stamps = isLastingThread() ? new StampChecker(path) : undefined;
     if (!(this.#stamps?.verify() ?? verifyIfUnused(path))) {
       throw new Error(
@@ -173,7 +171,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
       // Reading joins the new WAL. Otherwise `sql` would be its last connection, and remove it.
       checkSchema(this.readOnlySql);
     }
-    resources.use(registerFiles(this.path, this.#files));
+    this.#writerFiles = resources.use(new WriterFiles(this.path, this.#files));
     // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.
     if (recovers && this.#files.wal.size > 0 && lock.tryLock("exclusive")) emptyWal(access, "publish");
     if (!lock.tryLock("shared")) throw createSystemError("Busy");
@@ -218,15 +216,12 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     }
   }
 
-  /**
-   * Calls {@linkcode checkFiles} if one of the files has lost a name, or the database's has been written. To resolve
-   * their paths after each commit would cost a lone publisher a fifth of its rate.
-   */
-  #checkChangedFiles(): void {
-    const file = this.#stamps?.statFile() ?? lstatIfExists(this.path);
-    const state = `${this.#wal.statSync().nlink} ${file?.ino} ${file?.nlink} ${file?.size} ${file?.mtime?.getTime()}`;
-    if (state !== this.#checkedFileState) this.checkFiles();
-    this.#checkedFileState = state;
+  /** Checks the files after a commit. It reads them only if the database's has been written. */
+  #checkCommit(): void {
+    const file = this.#writerFiles?.check();
+    const version = `${file?.size} ${file?.mtime?.getTime()}`;
+    if (version !== this.#checkedFileVersion) this.checkFiles();
+    this.#checkedFileVersion = version;
   }
 
   /** Checks the files, and that no damage has stopped the writes. */
@@ -321,7 +316,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
       }
       return appended;
     }, sync);
-    confirmCommit(() => this.#checkChangedFiles());
+    confirmCommit(() => this.#checkCommit());
     if (publish !== undefined) this.commitSignal.send();
     if (movesEnd) this.onCommit?.(appended);
     if (isCheckDue && sql.recycleWal(() => this.checkFiles())) {

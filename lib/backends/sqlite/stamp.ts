@@ -13,7 +13,7 @@
 import { computeHashPair } from "../../platform/encoding/hash.ts";
 import { openRegularFile } from "../../platform/files/regular_file.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import { type FileInfo, type OpenFile, system } from "../../platform/runtime/system.ts";
+import { type OpenFile, system } from "../../platform/runtime/system.ts";
 import { FRAME_HEADER, readAt, readUint32, WAL_HEADER } from "../../platform/sqlite/durable_sqlite.ts";
 import { runIfUnused, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { PAGE_BYTES } from "./schema.ts";
@@ -144,19 +144,9 @@ export class StampChecker {
     return ids.size === 0;
   }
 
-  /** Returns the metadata of the file, without resolving its path. */
-  statFile(): FileInfo {
-    return this.#openFile().statSync();
-  }
-
-  #openFile(): OpenFile {
+  #readFileState(): FileState {
     const file = descriptors.get(this.#descriptorKey) ?? openRegularFile(this.#path);
     descriptors.set(this.#descriptorKey, file);
-    return file;
-  }
-
-  #readFileState(): FileState {
-    const file = this.#openFile();
     const header = readAt(file, 0, FILE_HEADER.bytes);
     return {
       id: parseStamp(readAt(file, STAMP_PAGE * PAGE_BYTES - MAX_STAMP_BYTES, MAX_STAMP_BYTES))?.id ?? "0",

@@ -4,10 +4,10 @@
  * @module
  */
 import type { ErrorCode } from "../errors/bus_error.ts";
-import { lstatIfExists } from "../files/paths.ts";
+import { ignoreNotFound, lstatIfExists } from "../files/paths.ts";
 import { isSameInode } from "../files/regular_file.ts";
 import { errorReason } from "../runtime/errors.ts";
-import type { FileInfo } from "../runtime/system.ts";
+import { type FileInfo, system } from "../runtime/system.ts";
 
 /** The error for an open database whose files were removed, replaced or overwritten. A commit would be lost. */
 export class ReplacedFilesError extends Error {
@@ -58,26 +58,64 @@ export interface DatabaseFiles {
  * @throws {ReplacedFilesError} If one of them is not the file that was opened.
  */
 export function checkFilesInPlace(path: string, opened: DatabaseFiles): DatabaseFiles {
-  const [file, wal] = [lstatIfExists(path), lstatIfExists(`${path}-wal`)];
-  if (!file?.size || !isSameInode(file, opened.file)) throw new ReplacedFilesError("database");
+  const file = checkDatabaseInPlace(path, opened);
+  const wal = lstatIfExists(`${path}-wal`);
   if (wal === undefined || !isSameInode(wal, opened.wal)) throw new ReplacedFilesError("wal");
   return { file, wal };
+}
+
+function checkDatabaseInPlace(path: string, opened: DatabaseFiles): FileInfo {
+  const file = lstatIfExists(path);
+  if (!file?.size || !isSameInode(file, opened.file)) throw new ReplacedFilesError("database");
+  return file;
 }
 
 /** The files of this thread's connections that may write. */
 const openFiles = new Set<DatabaseFiles>();
 
-/**
- * Records the files of a connection that has read its database, and has yet to write. The connections of a process
- * share one index of the WAL. So while one has a lost WAL, a new one would write with that index into the next WAL.
- *
- * @returns an object to dispose with the connection
- * @throws {ReplacedFilesError} If this process still has a lost WAL open.
- */
-export function registerFiles(path: string, files: DatabaseFiles): Disposable {
-  const hasOtherWal = ({ file, wal }: DatabaseFiles) => isSameInode(file, files.file) && !isSameInode(wal, files.wal);
-  // If the old connection is in another thread, the file of the index stays empty.
-  if (openFiles.values().some(hasOtherWal) || !lstatIfExists(`${path}-shm`)?.size) throw new ReplacedFilesError("wal");
-  openFiles.add(files);
-  return { [Symbol.dispose]: () => void openFiles.delete(files) };
+/** The files of a connection that may write. Dispose of it with the connection. */
+export class WriterFiles implements Disposable {
+  readonly #path: string;
+  readonly #opened: DatabaseFiles;
+  /** The shared memory, which has the index of the WAL. */
+  readonly #shm: FileInfo;
+
+  /**
+   * Records the files of a connection that has read its database, and has yet to write. The connections of a process
+   * share one index of the WAL. So while one has a lost WAL, a new one would write with that index into the next WAL.
+   *
+   * @throws {ReplacedFilesError} If this process still has a lost WAL open.
+   */
+  constructor(path: string, opened: DatabaseFiles) {
+    const hasOtherWal = ({ file, wal }: DatabaseFiles) =>
+      isSameInode(file, opened.file) && !isSameInode(wal, opened.wal);
+    const shm = lstatIfExists(`${path}-shm`);
+    // If the old connection is in another thread, the file of the index stays empty.
+    if (openFiles.values().some(hasOtherWal) || !shm?.size) throw new ReplacedFilesError("wal");
+    this.#path = path;
+    this.#opened = opened;
+    this.#shm = shm;
+    openFiles.add(opened);
+  }
+
+  /**
+   * Checks that the files still have their names, and returns the state of the database's.
+   *
+   * It suits each commit, since it does not stat the WAL. From Linux 6.13 on, the write after a stat changes the times
+   * of a file, and its sync then takes half as long again. SQLite removes the shared memory before it removes a WAL, so
+   * that file shows whether the WAL is a new one.
+   *
+   * @throws {ReplacedFilesError} If one of them was removed or replaced.
+   */
+  check(): FileInfo {
+    const file = checkDatabaseInPlace(this.#path, this.#opened);
+    const hasWal = ignoreNotFound(() => system.realPathSync(`${this.#path}-wal`)) !== undefined;
+    const shm = lstatIfExists(`${this.#path}-shm`);
+    if (!hasWal || shm === undefined || !isSameInode(shm, this.#shm)) throw new ReplacedFilesError("wal");
+    return file;
+  }
+
+  [Symbol.dispose](): void {
+    openFiles.delete(this.#opened);
+  }
 }

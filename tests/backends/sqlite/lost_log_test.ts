@@ -44,6 +44,25 @@ test(
   },
 );
 
+for (const [name, suffix] of [["file", ""], ["log", "-wal"]]) {
+  test(`a bus acknowledges no event after its ${name} is renamed`, async (bus, path) => {
+    await bus.publish("a", "1");
+    await bus.publish("a", "2");
+    Deno.renameSync(path + suffix, `${path}.old`);
+    await assert.rejects(bus.publish("a", "3"), /removed or replaced/);
+  });
+}
+
+test("a bus acknowledges no event after SQLite has removed its log, and made a new one", async (bus, path) => {
+  await bus.publish("a", "1");
+  await bus.publish("a", "2");
+  for (const suffix of ["-shm", "-wal"]) {
+    Deno.removeSync(path + suffix);
+    Deno.writeTextFileSync(path + suffix, "");
+  }
+  await assert.rejects(bus.publish("a", "3"), /log was removed/);
+});
+
 test("a bus acknowledges no job after its log is removed", async (bus, path) => {
   await bus.publish("a", "1");
   const job = await takeJob(bus.work("g", "a", { from: "start" }));

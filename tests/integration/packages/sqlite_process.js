@@ -44,6 +44,19 @@ const ROLES = {
     for await (const event of bus.subscribe("n", { from: "start", cursor: name })) console.log(event.text());
   },
 
+  /** Prints each acknowledged payload. On the way, it reads the database with another copy of SQLite. */
+  async query(bus) {
+    const { default: Database } = await import("better-sqlite3");
+    for (let number = 0; number < 100; number++) {
+      await bus.publish("n", `${number}`);
+      console.log(number);
+      if (number !== 10) continue;
+      const database = new Database(address.slice("sqlite:".length));
+      database.prepare("SELECT count(*) FROM events").get();
+      database.close();
+    }
+  },
+
   /** Publishes an empty event, and exits without closing the bus. */
   async forget(bus) {
     await bus.publish("n", "");

@@ -23,12 +23,7 @@ import { errorMessage, errorReason, isOutOfDescriptors, tryOrUndefined } from ".
 import type { FileInfo, OpenFile } from "../../../platform/runtime/system.ts";
 import { DurableSqlite, resizeReserve } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
-import {
-  checkFilesInPlace,
-  confirmCommit,
-  registerFiles,
-  ReplacedFilesError,
-} from "../../../platform/sqlite/replaced_files.ts";
+import { confirmCommit, ReplacedFilesError, WriterFiles } from "../../../platform/sqlite/replaced_files.ts";
 import {
   CorruptDatabaseError,
   isCorrupt,
@@ -154,15 +149,14 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   readonly sql: DurableSqlite;
   readonly #path: string;
   readonly #file: FileInfo;
-  /** The WAL, once the tables exist. */
-  #wal: FileInfo | undefined;
-  #registration: Disposable | undefined;
+  /** The files, once the tables exist. */
+  #files: WriterFiles | undefined;
   readonly #reserve: DiskReserve;
   readonly #queue = new CommitQueue<"publish" | "work">(async (changes) => {
     const sync = changes.some(({ sync }) => sync);
     const commit = () => this.sql.commit(() => changes.forEach(({ apply }) => apply()), sync);
     await this.#retry(commit, changes.every(({ kind }) => kind === "work"));
-    confirmCommit(() => this.#checkFiles());
+    confirmCommit(() => this.#files?.check());
     this.sql.recycleWal();
     this.#reserve.fill();
   });
@@ -228,18 +222,13 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     if (sql.readSchema() !== SCHEMA.toSorted().join()) {
       throw new CorruptDatabaseError("the database in work/ has other tables than Ollie writes");
     }
-    this.#wal = Deno.lstatSync(`${this.#path}-wal`);
-    this.#registration = registerFiles(this.#path, { file: this.#file, wal: this.#wal });
-  }
-
-  #checkFiles(): void {
-    if (this.#wal !== undefined) checkFilesInPlace(this.#path, { file: this.#file, wal: this.#wal });
+    this.#files = new WriterFiles(this.#path, { file: this.#file, wal: Deno.lstatSync(`${this.#path}-wal`) });
   }
 
   /** Whether the database's file or its WAL has been removed or replaced. */
   get isRemoved(): boolean {
     try {
-      this.#checkFiles();
+      this.#files?.check();
       return false;
     } catch (error) {
       if (error instanceof ReplacedFilesError) return true;
@@ -280,7 +269,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   [Symbol.dispose](): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#registration?.[Symbol.dispose]();
+    this.#files?.[Symbol.dispose]();
     let readOnlyConnection: Sqlite | undefined;
     try {
       // The last connection removes these files, unless it can only read.
