@@ -38,6 +38,8 @@ export interface SpokeHistoryPage<Detail = unknown> {
   readonly events: readonly SpokeEvent<Detail>[];
   /** Whether there are older events. To read them, pass the first of `events` as `before`. */
   readonly hasMore: boolean;
+  /** Number of events that belong on this page, but that the hub cannot read. */
+  readonly unreadable: number;
 }
 
 /** Reads a page, as {@linkcode Spoke.history} describes it. */
@@ -52,5 +54,6 @@ export async function fetchHistoryPage(
   if (!events.every((event) => event !== undefined)) {
     throw new BusError("failed", `${client.name} sent a page without envelopes, so it is not a hub`);
   }
-  return { events: events.map((event) => toSpokeEvent(name, event)), hasMore: page.has_more };
+  const { has_more: hasMore, unreadable } = page;
+  return { events: events.map((event) => toSpokeEvent(name, event)), hasMore, unreadable };
 }

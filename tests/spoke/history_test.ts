@@ -40,6 +40,26 @@ testWithHistory("a page ends at its cursor when that event was removed", async (
   assert.equal(formatPage(await spoke.history("chat:garden", { before: events[2] })), "12");
 });
 
+testWithHistory("each unreadable event is counted on one page, if the token may receive it", async (hub, directory) => {
+  const publishOversized = async (topic: string) => {
+    const { id } = await hub.bus.publish(topic, "");
+    await Deno.truncate(`${directory}/events/${id}`, 11 * 1024 * 1024);
+  };
+  await publishOversized("chat:garden");
+  await hub.bus.publish("chat:garden", "6");
+  for (const topic of ["chat:garden", "direct:bob", "chat:garden"]) await publishOversized(topic);
+  const spoke = hub.connect("ana");
+  const newest = await spoke.history(">", { limit: 1 });
+  const middle = await spoke.history(">", { limit: 2, before: newest.events[0] });
+  const oldest = await spoke.history(">", { before: middle.events[0] });
+  assert.deepEqual([oldest, middle, newest].map((page) => `${formatPage(page)}+${page.unreadable}`), [
+    "123+0",
+    "…45+1",
+    "…6+2",
+  ]);
+  assert.equal((await (await hub.get("bob", "/history/chat:garden")).json()).unreadable, 3);
+});
+
 testWithHistory("a page counts only events that the token may receive", async (hub) => {
   for (const payload of "abcdefg") await hub.bus.publish("direct:bob", payload);
   assert.equal(formatPage(await hub.connect("ana").history(">", { limit: 2 })), "…45");

@@ -92,7 +92,7 @@ const HUB_MESSAGES = {
     position: "text?",
   },
   __revoked: { code: "code", reason: "text", topic: "text" },
-  __page: { ref: "any", has_more: "boolean", events: "list" },
+  __page: { ref: "any", has_more: "boolean", unreadable: "number", events: "list" },
 
   // Presence.
   __presence: { topic: "text", members: "members?", joined: "members?", left: "members?" },

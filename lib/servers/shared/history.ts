@@ -4,10 +4,11 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { Bus, Subscription } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
-import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
-import type { BusEvent } from "../../core/event/event.ts";
+import { estimateQueuedBytes, REJECT_ON_LOSS } from "../../core/bus/subscription/subscription.ts";
+import { UnreadableEventError } from "../../core/event/errors.ts";
+import type { BusEvent, EventHead } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 
@@ -20,7 +21,7 @@ const MAX_PAGE_BYTES = 512 * 1024;
 /** Maximum number of events that the search for a page covers. Under steady pruning, it never finds the oldest one. */
 const MAX_WINDOW_EVENTS = 2 ** 26;
 
-const READ_OPTIONS = { until: "now", resumable: true, onGap() {}, onUnreadable() {} } as const;
+const READ_OPTIONS = { until: "now", resumable: true, ...REJECT_ON_LOSS, onGap() {} } as const;
 
 /** A request for a page. */
 export interface HistoryQuery {
@@ -29,8 +30,8 @@ export interface HistoryQuery {
   readonly before: string | undefined;
   /** Maximum number of events. */
   readonly limit: number;
-  /** Whether the client may receive an event. Other events do not count. */
-  readonly mayReceive: (event: BusEvent) => boolean;
+  /** Whether the client may receive an event, or learn that it is `"lost"`. Other events do not count. */
+  readonly mayReceive: (topic: string, payload: Uint8Array | "lost") => boolean;
   readonly signal: AbortSignal;
 }
 
@@ -40,10 +41,15 @@ export interface HistoryPage {
   readonly events: readonly BusEvent[];
   /** Whether the bus has an older event for this client. */
   readonly hasMore: boolean;
+  /** Number of events that belong on this page, but cannot be read. */
+  readonly unreadable: number;
 }
 
+/** An event, or as much as the bus knows of one that it cannot read. */
+type Entry = BusEvent | (Partial<EventHead> & { readonly payload: "lost" });
+
 /**
- * Reads one page. It omits events that were removed or cannot be read.
+ * Reads one page of the events that the bus has now.
  *
  * @throws {BusError} If the bus keeps no events, or `before` is not an id of this bus.
  * @throws The reason of the signal, if that is aborted.
@@ -51,50 +57,68 @@ export interface HistoryPage {
 export async function readHistoryPage(bus: Bus, query: HistoryQuery): Promise<HistoryPage> {
   // One event beyond the limit shows that there are more. If some do not count, the window doubles.
   for (let windowSize = query.limit + 1;; windowSize *= 2) {
-    const { events, hasMore, firstId } = await readWindow(bus, query, windowSize);
+    const { firstId, ...page } = await readWindow(bus, query, windowSize);
     // A short window does not mark the start: the bus also counts events that it then withholds, or finds removed.
-    const isComplete = hasMore || firstId === (await findFirst(bus, query, "start"))?.id;
+    const isComplete = page.hasMore || firstId === (await findFirst(bus, query, "start"))?.id;
     query.signal.throwIfAborted();
-    if (isComplete || windowSize > MAX_WINDOW_EVENTS) return { events, hasMore };
+    if (isComplete || windowSize > MAX_WINDOW_EVENTS) return page;
   }
 }
 
 /** Reads the last events before the cursor, and keeps the newest ones that fit on a page. */
 async function readWindow(bus: Bus, query: HistoryQuery, last: number) {
   const { filters, before, limit, mayReceive, signal } = query;
-  const page = { events: new Array<BusEvent>(), hasMore: false };
-  const stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from: { last, before } });
-  try {
-    await stored.ready;
-    // The event of the cursor may have been removed, or have another topic. Then its successor ends the page.
-    const successor = before === undefined ? undefined : await findFirst(bus, query, { after: before });
-    let firstId: string | undefined;
-    let bytes = 0;
-    for await (const event of stored) {
-      firstId ??= event.id;
-      if (event.id === before || event.id === successor?.id) break;
-      // The successor may have expired since. Then only its date is left.
-      if (successor !== undefined && event.time >= successor.time && isExpired(successor)) break;
-      if (isTurnOver()) await waitForTurn();
-      if (!mayReceive(event)) continue;
-      page.events.push(event);
-      bytes += estimateQueuedBytes(event);
-      while (page.events.length > (bytes > MAX_PAGE_BYTES ? 1 : limit)) {
-        bytes -= estimateQueuedBytes(page.events[0]);
-        page.events.shift();
-        page.hasMore = true;
-      }
+  await using stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from: { last, before } });
+  await stored.ready;
+  // The event of the cursor may have been removed, or have another topic. Then its successor ends the page.
+  const successor = before === undefined ? undefined : await findFirst(bus, query, { after: before });
+  const kept: { readonly event: BusEvent; readonly unreadableBefore: number }[] = [];
+  let firstId: string | undefined;
+  let bytes = 0;
+  let unreadable = 0;
+  let hasMore = false;
+  for (let entry; (entry = await readEntry(stored)) !== undefined;) {
+    firstId ??= entry.id;
+    if (isBeyondPage(entry, before, successor)) break;
+    if (isTurnOver()) await waitForTurn();
+    if (entry.topic !== undefined && !mayReceive(entry.topic, entry.payload)) continue;
+    if (entry.payload === "lost") {
+      unreadable++;
+      continue;
     }
-    return { ...page, firstId };
-  } finally {
-    await stored.return();
+    kept.push({ event: entry, unreadableBefore: unreadable });
+    bytes += estimateQueuedBytes(entry);
+    while (kept.length > (bytes > MAX_PAGE_BYTES ? 1 : limit)) {
+      bytes -= estimateQueuedBytes(kept[0].event);
+      kept.shift();
+      hasMore = true;
+    }
+  }
+  // The next page counts those before the first event of this one.
+  if (hasMore) unreadable -= kept[0].unreadableBefore;
+  return { events: kept.map(({ event }) => event), hasMore, unreadable, firstId };
+}
+
+function isBeyondPage({ id, time }: Entry, before: string | undefined, successor: Entry | undefined): boolean {
+  if (id === undefined || time === undefined) return false;
+  if (id === before || id === successor?.id) return true;
+  // The successor may have expired since. Then only its date is left.
+  return successor !== undefined && successor.payload !== "lost" && time >= successor.time && isExpired(successor);
+}
+
+/** Returns the first entry that has an id. */
+async function findFirst(bus: Bus, { filters, signal }: HistoryQuery, from: StartPosition): Promise<Entry | undefined> {
+  await using stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from });
+  for (let entry; (entry = await readEntry(stored)) !== undefined;) {
+    if (entry.id !== undefined) return entry;
   }
 }
 
-async function findFirst(
-  bus: Bus,
-  { filters, signal }: HistoryQuery,
-  from: StartPosition,
-): Promise<BusEvent | undefined> {
-  for await (const event of bus.subscribe(filters, { ...READ_OPTIONS, signal, from })) return event;
+async function readEntry(stored: Subscription): Promise<Entry | undefined> {
+  try {
+    return (await stored.next()).value;
+  } catch (error) {
+    if (!(error instanceof UnreadableEventError)) throw error;
+    return { ...error.event, payload: "lost" };
+  }
 }

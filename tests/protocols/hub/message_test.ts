@@ -23,7 +23,7 @@ Deno.test("a misspelled message or member does not compile", () => {
 });
 
 Deno.test("an invalid answer fails its request", () => {
-  assert.deepEqual(parseHubMessage("__page", { ref: 7, has_more: false, events: 5 }), {
+  assert.deepEqual(parseHubMessage("__page", { ref: 7, has_more: false, unreadable: 0, events: 5 }), {
     type: "__error",
     payload: { ref: 7, reason: 'it sent __page without a valid "events", so it is not a hub' },
   });

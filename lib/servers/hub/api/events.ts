@@ -418,6 +418,7 @@ export const GET_HISTORY = {
         "application/json": defineModel("HistoryPage", "Consecutive events.", {
           events: describe(createList(EVENT), "The oldest comes first."),
           has_more: describe(v.boolean(), "Whether there are older events."),
+          unreadable: describe(COUNT, "Number of events that belong on this page, but cannot be read."),
         }),
       },
     },

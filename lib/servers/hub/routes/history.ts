@@ -16,7 +16,7 @@ import type { RequestContext } from "./stream.ts";
 const utf8 = new TextDecoder();
 
 /**
- * Responds with `{ events, has_more }`.
+ * Responds with `{ events, has_more, unreadable }`.
  *
  * @throws {HttpError} If the client may not subscribe to the filter.
  * @throws {BusError} If the bus keeps no events, or `before` is not one of its ids.
@@ -26,9 +26,10 @@ export async function serveHistory(
   { params: { filter }, query }: Input<typeof GET_HISTORY>,
 ): Promise<Response> {
   const { before, limit, payload } = query;
-  const { events, hasMore } = await readPage(filter, { before, limit }, context);
+  const { events, hasMore, unreadable } = await readPage(filter, { before, limit }, context);
   const objects = events.map((event) => utf8.decode(encodeEventJson(event, payload)));
-  return createUncachedResponse(`{"events":[${objects.join()}],"has_more":${hasMore}}\n`, "application/json");
+  const page = `{"events":[${objects.join()}],"has_more":${hasMore},"unreadable":${unreadable}}\n`;
+  return createUncachedResponse(page, "application/json");
 }
 
 /** Reads a page as an open response, which counts as a connection and ends with the client's permission. */
@@ -48,7 +49,7 @@ async function readPage(
     return await readHistoryPage(bus, {
       ...range,
       filters,
-      mayReceive: ({ topic, payload }) => access?.mayReceive(topic, payload) ?? true,
+      mayReceive: (topic, payload) => access?.mayReceive(topic, payload) ?? true,
       signal: controller.signal,
     });
   } finally {

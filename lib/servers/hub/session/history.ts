@@ -3,7 +3,6 @@
  *
  * @module
  */
-import type { BusEvent } from "../../../core/event/event.ts";
 import { checkFilter } from "../../../core/filter/filter.ts";
 import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -61,14 +60,15 @@ export class SessionHistory {
   async #answer({ topic, before, limit }: HistoryRequest, ref: unknown): Promise<void> {
     const session = this.#session;
     const { signal } = this.#closeController;
-    const mayReceive = (event: BusEvent) => session.access?.mayRead(event.topic, event.payload) ?? true;
+    const mayReceive = (topic: string, payload: Uint8Array | "lost") => session.access?.mayRead(topic, payload) ?? true;
     if (signal.aborted) return;
     try {
       const page = await readHistoryPage(this.#context.bus, { filters: [topic], before, limit, mayReceive, signal });
       await session.waitForCapacity();
       // The permissions may have changed meanwhile.
       session.checkMaySubscribe(topic);
-      session.deliverPage({ ...page, events: page.events.filter(mayReceive) }, ref);
+      const events = page.events.filter((event) => mayReceive(event.topic, event.payload));
+      session.deliverPage({ ...page, events }, ref);
     } catch (error) {
       const reason = error instanceof EnvelopeError ? error.message : formatPublicError(error);
       if (!signal.aborted) session.sendError(toErrorCode(error), reason, topic, ref);

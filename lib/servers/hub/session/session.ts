@@ -208,13 +208,13 @@ export class ClientSession implements HubConnection {
   }
 
   /** Answers a `__history`. The caller awaits {@linkcode waitForCapacity} first. */
-  deliverPage({ events, hasMore }: HistoryPage, ref: unknown): void {
+  deliverPage({ events, hasMore, unreadable }: HistoryPage, ref: unknown): void {
     if (!this.#isOpen) return;
     const envelopes = events.filter((event) => !isExpired(event))
       .map((event) => this.#context.frameCache.event(event).formatNested("position"));
     for (const envelope of envelopes) this.#countDelivered(1, measureUtf8(envelope));
-    const page = formatHubMessageWithJson("__page", { ref, has_more: hasMore }, ["events", `[${envelopes.join()}]`]);
-    this.#push(createFrame(page));
+    const members = { ref, has_more: hasMore, unreadable };
+    this.#push(createFrame(formatHubMessageWithJson("__page", members, ["events", `[${envelopes.join()}]`])));
   }
 
   /**
