@@ -176,11 +176,12 @@ async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): 
   failure.signal.throwIfAborted();
   if (!hasBacklog && transfers.size === 0) return;
   if (cursor !== undefined) return log(`stopped while ${target.name} was behind; the next run resumes at the cursor`);
-  const dropped = `${transfers.size} ${transfers.size === 1 ? "event" : "events"} in flight`;
+  const unconfirmed = `${transfers.size} unacknowledged ${transfers.size === 1 ? "event" : "events"}`;
+  const lost = [...transfers.size > 0 ? [unconfirmed] : [], ...hasBacklog ? ["the unread events"] : []].join(" and ");
   throw new BusError(
     "failed",
-    `cannot copy all events from ${source.name} to ${target.name}: the link has stopped, and dropped ${dropped}` +
-      `${hasBacklog ? " and the unread ones" : ""}; use a cursor, so that the next run resumes`,
+    `cannot copy all events from ${source.name} to ${target.name}: the link has stopped, and may have lost ${lost}; ` +
+      "use a cursor, so that the next run resumes",
   );
 }
 
@@ -192,18 +193,18 @@ async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): 
 async function followSource(source: LinkEnd, transfers: Transfers, options: CopyOptions): Promise<boolean> {
   const { filter = ">", cursor, signal, onReady, log, onLoss } = options;
   const aborted = waitForAbort(signal);
+  const report = ({ message }: BusError) => onLoss(message);
+  const subscribe = (options: SubscribeOptions | DurableOptions) =>
+    source.bus.subscribe(filter, { ...options, includeExpired: true, onGap: report, onUnreadable: report });
   let state: "new" | "there" | "away" = "new";
   for (let failures = 0; !signal.aborted;) {
     // A source that is closed cancels the subscription, but must keep the cursor open for the events in flight.
     const drained = Promise.withResolvers<void>();
     const drain = () => waitAtMost(DRAIN_TIMEOUT_MS, drained.promise);
-    const subscription = source.bus.subscribe(filter, {
-      // Without a cursor, the subscription outlasts the signal, for its backlog.
-      ...cursor === undefined ? {} : { cursor, from: "start", ack: "manual", drain, signal } satisfies DurableOptions,
-      includeExpired: true,
-      onGap: ({ message }) => onLoss(message),
-      onUnreadable: ({ message }) => onLoss(message),
-    });
+    // Without a cursor, the subscription outlasts the signal, for its backlog.
+    const subscription = subscribe(
+      cursor === undefined ? { resumable: true } : { cursor, from: "start", ack: "manual", drain, signal },
+    );
     let stoppedAt: number | undefined;
     try {
       await Promise.race([subscription.ready, aborted]);
@@ -220,7 +221,12 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
       using reader = new SourceReader(subscription, transfers);
       await Promise.race([reader.finished, aborted]);
       stoppedAt = performance.now();
-      return cursor === undefined ? !await reader.finishBacklog(DRAIN_TIMEOUT_MS) : !transfers.hasCapacity;
+      if (cursor !== undefined) return !transfers.hasCapacity;
+      // The source was closed.
+      if (!signal.aborted) return false;
+      let hasBacklog = true;
+      await waitAtMost(DRAIN_TIMEOUT_MS, reader.readBacklog(source.bus, subscribe).then(() => hasBacklog = false));
+      return hasBacklog;
     } catch (error) {
       if (state === "new" || !(error instanceof BusError)) throw error;
       if (state === "there" && cursor !== undefined) log(`${error.message}; retrying until it works`);

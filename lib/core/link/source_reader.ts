@@ -1,65 +1,72 @@
 /**
- * Reads the events of a link's source, as fast as its target takes them.
+ * Reads the events of a link's source as fast as its target takes them, and its backlog when the link stops.
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
-import { waitAtMost } from "../../platform/async/timers.ts";
+import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
-import type { Subscription } from "../bus/bus.ts";
+import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import type { Transfers } from "./transfers.ts";
-
-/**
- * Time without an event after which the backlog counts as empty, in milliseconds. A server does not report that its
- * subscriber is caught up, and the watch of a directory reports a file a moment late.
- */
-const QUIET_MS = 100;
 
 /** Adds the events of a subscription to the transfers, until it is disposed of. */
 export class SourceReader implements Disposable {
   /** Resolves when the reader has stopped. Rejects if the subscription fails. */
   readonly finished: Promise<void>;
   readonly #subscription: Subscription;
+  readonly #transfers: Transfers;
+  readonly #stop = new AbortController();
   /** The call of `next()` that waits. */
   #pendingRead: Promise<unknown> | undefined;
-  /** The reader stops after the first event that is dated later than this. */
-  #endTime: string | undefined;
-  #isStopped = false;
+  /** The time of the last event that was read. */
+  #lastTime = "";
 
+  /** @param subscription a resumable subscription */
   constructor(subscription: Subscription, transfers: Transfers) {
     this.#subscription = subscription;
-    this.finished = this.#transferAll(transfers).finally(() => this.#isStopped = true);
+    this.#transfers = transfers;
+    this.finished = this.#transferAll(subscription);
   }
 
-  async #transferAll(transfers: Transfers): Promise<void> {
-    while (await transfers.waitForCapacity() && !this.#isStopped) {
-      const { value, done } = await (this.#pendingRead = this.#subscription.next());
+  async #transferAll(subscription: Subscription): Promise<void> {
+    const { signal } = this.#stop;
+    while (await this.#transfers.waitForCapacity() && !signal.aborted) {
+      const { value, done } = await (this.#pendingRead = subscription.next());
       this.#pendingRead = undefined;
-      if (done || this.#isStopped) return;
-      transfers.add(value);
-      if (this.#endTime !== undefined && value.time > this.#endTime) return;
+      if (done || signal.aborted) return;
+      this.#transfers.add(value);
+      this.#lastTime = value.time;
       // While the link copies stored events to a directory, each `await` above continues in the same macrotask.
       if (isTimeSliceOver()) await yieldToEventLoop();
     }
   }
 
   /**
-   * Waits until the reader has read the events that were published before this call.
+   * Reads the events that were published before this call.
    *
-   * @returns false if the time did not suffice
+   * @param subscribe subscribes to the source as the link does, with further options
    */
-  async finishBacklog(timeoutMs: number): Promise<boolean> {
-    this.#endTime = formatTime(systemClock());
-    for (const deadline = performance.now() + timeoutMs; performance.now() < deadline;) {
+  async readBacklog(source: Bus, subscribe: (options: SubscribeOptions) => Subscription): Promise<void> {
+    const { position } = this.#subscription;
+    if (position === undefined) return await Promise.race([this.finished, this.#waitUntilDrained(source)]);
+    await this.#subscription.return();
+    await this.finished;
+    await this.#transferAll(subscribe({ from: { after: position }, until: "now", signal: this.#stop.signal }));
+  }
+
+  /** Waits for the events that are on their way from a bus that keeps none. A ping returns after them. */
+  async #waitUntilDrained(source: Bus): Promise<void> {
+    const endTime = formatTime(systemClock());
+    while (await this.#transfers.waitForCapacity() && !this.#stop.signal.aborted) {
       const read = this.#pendingRead;
-      await waitAtMost(QUIET_MS, this.finished);
-      const isQuiet = read !== undefined && read === this.#pendingRead && this.#subscription.caughtUp !== false;
-      if (this.#isStopped || isQuiet) return true;
+      await source.ping();
+      await new Promise<void>(queueMacrotask);
+      if (this.#pendingRead === undefined || this.#subscription.caughtUp === false) continue;
+      // A 9P server sends only what a client asks for, so events that keep coming may still be old ones.
+      if (this.#pendingRead === read || this.#lastTime > endTime) return;
     }
-    return false;
   }
 
   [Symbol.dispose](): void {
-    this.#isStopped = true;
+    this.#stop.abort();
   }
 }

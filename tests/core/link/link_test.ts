@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { generateIdentity, MAX_HOPS } from "../../../lib/core/bus/identity.ts";
-import { type Bus, BusError, type BusEvent, link, MemoryBus, RefusedEventError } from "../../../mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import { type Bus, BusError, type BusEvent, link, MemoryBus, openBus, RefusedEventError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { take, takeTexts } from "../../support/reading.ts";
+import { startTcpProxy } from "../../support/tcp_proxy.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Links two buses until the end of the block. */
@@ -253,6 +255,46 @@ Deno.test("a link without a cursor copies its backlog when it closes", async () 
   await b.publish("n", "last");
   assert.deepEqual(await takeTexts(copies, 1501), [...payloads, "last"]);
 });
+
+Deno.test("a link that closes copies the backlog behind an event that is dated in the future", async () => {
+  using directory = temporaryDirectory();
+  await using a = new DirectoryBus(directory.path, { sync: false });
+  await using b = new MemoryBus();
+  await using copies = b.subscribe("n");
+  const answer = holdAnswers(b);
+  const running = await link(a, b);
+  // These fill the link's window.
+  await a.publishBatch([0, 1].map(() => ({ topic: "large", payload: new Uint8Array(3_000_000) })));
+  await a.publish("n", "ahead", { time: "2999-01-01T00:00:00Z" });
+  await a.publish("n", "behind");
+  const closed = running.close();
+  setTimeout(answer);
+  await closed;
+  await b.publish("n", "last");
+  assert.deepEqual(await takeTexts(copies, 2), ["ahead", "behind"]);
+});
+
+for (const store of ["mem:", "sqlite:"]) {
+  Deno.test(`a link that closes copies the events that are on their way from a distant hub on ${store}`, async () => {
+    using directory = temporaryDirectory();
+    await using a = await openBus(store === "mem:" ? store : `${store}${directory.path}/bus.db`);
+    await using hub = await serveHub(a, { port: 0 });
+    let latencyMs = 0;
+    using proxy = await startTcpProxy(Number(new URL(hub.url).port), (client, server) => {
+      client.pipe(server);
+      server.on("data", (chunk) => setTimeout(() => client.write(chunk), latencyMs));
+    });
+    await using distant = await openBus(`ws://127.0.0.1:${proxy.port}`);
+    await using b = new MemoryBus();
+    await using copies = b.subscribe("n");
+    const running = await link(distant, b);
+    latencyMs = 200;
+    await a.publish("n", "late");
+    await running.close();
+    await b.publish("n", "last");
+    assert.deepEqual(await takeTexts(copies, 1), ["late"]);
+  });
+}
 
 Deno.test("a link closes without an error while its source publishes on", async () => {
   await using a = new MemoryBus();

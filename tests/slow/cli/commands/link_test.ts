@@ -204,8 +204,8 @@ for (const hasCursor of [false, true]) {
     assert.match(await link.stderr.next() ?? "", /does not answer/);
     const expected = hasCursor
       ? `stopped while ${address} was behind; the next run resumes at the cursor`
-      : `cannot copy all events from ${a} to ${address}: the link has stopped, and dropped 1 event in flight; ` +
-        "use a cursor, so that the next run resumes";
+      : `cannot copy all events from ${a} to ${address}: the link has stopped, and may have lost ` +
+        "1 unacknowledged event; use a cursor, so that the next run resumes";
     assert.equal((await end(link, hasCursor ? 0 : 1)).at(-1), `ollie link: ${expected}`);
   });
 }
