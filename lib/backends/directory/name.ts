@@ -17,9 +17,8 @@ export interface EventName {
 }
 
 /**
- * The output of `date --iso-8601=ns` in UTC, in all versions of coreutils. Other programs write `Z`, `.` or fewer
- * digits. A `/` does not match: with it, a name that another user has written into a file could lead out of the
- * directory.
+ * The output of `date --iso-8601=ns` in UTC, with each spelling of that zone. Other programs write `.` or fewer digits.
+ * A `/` does not match: with it, a name that another user has written into a file could lead out of the directory.
  */
 const NAME_PATTERN =
   /^(\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])T(?:[01]\d|2[0-3]):[0-5]\d:(?:[0-5]\d|60))(?:[,.](\d{1,9}))?(?:\+00:?00|Z)_([^/\0]{0,255})$/;

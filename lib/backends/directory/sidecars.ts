@@ -37,7 +37,7 @@ export const INCOMPLETE_EVENT_REMEDY = "restore that file, or rename the event s
 export interface Sidecars extends Pick<EventParts, "headers" | "via"> {
   /** Why the event must not be delivered, with a remedy. */
   readonly fault?: string;
-  /** Whether a file is missing or partial, so that a running copy may yet complete it. */
+  /** Whether the fault is a missing or partial file, so that a running copy may yet complete it. */
   readonly isPending?: boolean;
 }
 
@@ -61,9 +61,9 @@ export function readSidecars(busPath: string, name: string): Sidecars {
     if (mayBeCopiedByLink(name)) {
       const text = readSidecar(busPath, subdirectory, name);
       if (text === undefined) {
-        if (!isSpeltByOllie(name)) return NO_SIDECARS;
-        // If no link has ever written to the bus, another program has probably chosen the name.
-        return lstatIfExists(`${busPath}/via`) === undefined ? { isPending: true } : pending("missing");
+        // If no link has ever written to the bus, another program has chosen the name. rsync creates directories first.
+        const isLinked = isSpeltByOllie(name) && lstatIfExists(`${busPath}/via`) !== undefined;
+        return isLinked ? pending("missing") : NO_SIDECARS;
       }
       via = text.trim().split("\n");
       if (!isVia(via)) return pending("damaged");
@@ -86,11 +86,6 @@ function readSidecar(busPath: string, subdirectory: keyof typeof MAX_BYTES, name
   if (lstatIfExists(path) === undefined) return undefined;
   const isShared = isSharedDirectory(checkSubdirectory(busPath, subdirectory));
   return new TextDecoder().decode(readRegularFile(path, isShared, MAX_BYTES[subdirectory]));
-}
-
-/** Whether the sidecar files of an event are all there and sound. */
-export function isComplete({ fault, isPending }: Sidecars): boolean {
-  return fault === undefined && !isPending;
 }
 
 /**

@@ -81,6 +81,7 @@ for (const [first, second] of [["headers", "via"], ["via", "headers"]]) {
   Deno.test(`a linked event waits for its file in ${second}/`, async () => {
     await using scene = await prepareCopy({ bell: { headers, via } });
     using _ = shiftArrivals(() => 0);
+    Deno.mkdirSync(`${scene.path}/${second}`);
     scene.copy("events", first);
     const reading = take(scene.bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }), 1);
     await awaitPolls(second);
@@ -127,9 +128,13 @@ Deno.test("an event is unreadable if its headers are missing, damaged or not a p
 
 Deno.test("a linked event without its file in via/ is unreadable, unless no link has written to the bus", async () => {
   await using scene = await prepareCopy({ linked: { via } });
-  using _ = skipWait();
   scene.copy("events");
-  assert.deepEqual(await readTopics(scene.bus), ["linked"]);
+  {
+    // A wait would never end.
+    using _ = shiftArrivals(() => 0);
+    assert.deepEqual(await readTopics(scene.bus), ["linked"]);
+  }
+  using _ = skipWait();
   Deno.mkdirSync(`${scene.path}/via`);
   assert.deepEqual(await readTopics(scene.bus), ["!linked"]);
 });

@@ -37,7 +37,7 @@ import {
   toLowerBoundKey,
   toSortKey,
 } from "../name.ts";
-import { isAwaited, isComplete, readSidecars, type Sidecars } from "../sidecars.ts";
+import { isAwaited, readSidecars, type Sidecars } from "../sidecars.ts";
 import type { IndexDatabase } from "./database.ts";
 import { type PrunedName, readPrunedNames } from "./last_pruned.ts";
 
@@ -145,7 +145,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
         const { headers, via } = sidecars;
         const size = measureStoredEvent({ topic, payload: { length: info.size }, headers, via });
         const { isRetained, priority, expires: expiry } = readHeaderColumns(this.ids, name, headers);
-        const expires = isComplete(sidecars) ? expiry : UNKNOWN_EXPIRY;
+        const expires = sidecars.fault === undefined ? expiry : UNKNOWN_EXPIRY;
         rows.push({ seq: ++last, key: toSortKey(name), topic, bytes: info.size, size, isRetained, priority, expires });
       }
       this.insert(rows);
@@ -166,7 +166,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
   completeRows(rows: readonly Pick<Row, "seq" | "id">[]): void {
     const updates = rows.flatMap(({ seq, id }) => {
       const sidecars = readSidecars(this.busPath, id);
-      if (!isComplete(sidecars)) return [];
+      if (sidecars.fault !== undefined) return [];
       const { isRetained, priority, expires = null } = readHeaderColumns(this.ids, id, sidecars.headers);
       return [[Number(isRetained), priority, expires, seq]];
     });
