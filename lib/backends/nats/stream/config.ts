@@ -5,6 +5,7 @@
  * @module
  */
 import { sleep } from "../../../platform/async/timers.ts";
+import { warn } from "../../../platform/runtime/errors.ts";
 import { JetStreamApiError, type StreamConfig, type StreamInfo } from "../library.ts";
 import { toUnusedSubject } from "../subject.ts";
 import type { Stream } from "./stream.ts";
@@ -12,6 +13,7 @@ import type { Stream } from "./stream.ts";
 const LOCK_NAME = "ollie-config-lock";
 /** Time until the next attempt to take the lock, in milliseconds. */
 const RETRY_DELAY_MS = 50;
+const ATTEMPTS_BEFORE_WARNING = 40;
 /** JetStream's error code for a consumer that exists with another configuration. */
 const CONSUMER_EXISTS = 10_148;
 
@@ -19,14 +21,24 @@ const CONSUMER_EXISTS = 10_148;
  * Updates the configuration of a stream, and returns the new one.
  *
  * @param change returns the fields to replace
- * @throws {Error} If a request fails.
+ * @param signal ends the wait for the lock
+ * @throws {Error} If a request fails, or the signal is aborted.
  */
 export async function updateConfig(
   stream: Stream,
   change: (info: StreamInfo) => Partial<StreamConfig>,
+  signal?: AbortSignal,
 ): Promise<StreamConfig> {
   const { name, manager } = stream;
-  while (!await tryLock(stream)) await sleep(RETRY_DELAY_MS);
+  for (let attempts = 1; !await tryLock(stream); attempts++) {
+    if (attempts === ATTEMPTS_BEFORE_WARNING) {
+      warn({
+        message: `waiting for another process that changes the stream ${name}; if it was killed, its lock expires`,
+      });
+    }
+    await sleep(RETRY_DELAY_MS, signal);
+    signal?.throwIfAborted();
+  }
   try {
     return (await manager.streams.update(name, change(await manager.streams.info(name)))).config;
   } finally {

@@ -8,6 +8,7 @@
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { StreamInfo } from "../library.ts";
 import { coversSubject } from "../subject.ts";
 
@@ -34,9 +35,20 @@ export interface PurgedRange {
   readonly version: number;
 }
 
-/** Returns the purges of a stream, except those that its first sequence shows. */
+/**
+ * Returns the purges of a stream, except those that its first sequence shows.
+ *
+ * @throws {BusError} If another program has damaged the record.
+ */
 export function parsePurges({ config, state }: StreamInfo): Purges {
-  const ranges: PurgedRange[] = JSON.parse(config.metadata?.[METADATA_KEY] ?? "[]");
+  const ranges = tryOrUndefined<PurgedRange[]>(() => JSON.parse(config.metadata?.[METADATA_KEY] || "[]"));
+  if (!Array.isArray(ranges)) {
+    throw new BusError(
+      "failed",
+      `cannot use the stream ${JSON.stringify(config.name)}: its metadata ${METADATA_KEY} is damaged; ` +
+        'remove that with "nats stream edit"',
+    );
+  }
   return {
     version: Math.max(0, ...ranges.map(({ version }) => version)),
     ranges: ranges.filter(({ until }) => until >= state.first_seq),

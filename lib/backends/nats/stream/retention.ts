@@ -162,7 +162,12 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
   if (deletesEach) return pruned;
   if (signal?.aborted) return purgedCopies;
   if (dryRun || lastEvents.size === 0) return pruned;
-  if (needsRecord) await recordPurge(stream, lastEvents);
+  try {
+    if (needsRecord) await recordPurge(stream, lastEvents, signal);
+  } catch (error) {
+    if (error === signal?.reason) return purgedCopies;
+    throw error;
+  }
   for (const [subject, { id }] of lastEvents) {
     await manager.streams.purge(name, { filter: subject, seq: parseEventId(id).sequence + 1 });
   }
@@ -174,14 +179,18 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
  *
  * @param lastEvents the last event to purge, for each subject
  */
-async function recordPurge(stream: Stream, lastEvents: ReadonlyMap<string, BusEvent>): Promise<void> {
+async function recordPurge(
+  stream: Stream,
+  lastEvents: ReadonlyMap<string, BusEvent>,
+  signal?: AbortSignal,
+): Promise<void> {
   // This removes nothing. A user who may not purge must fail before the record hides any events.
   await stream.manager.streams.purge(stream.name, { filter: toUnusedSubject(stream.prefix) });
   const ranges = Array.from(lastEvents, ([subject, event]) => {
     const { sequence, storedAt = "0" } = toEventOffset(event);
     return { subject, until: sequence, storedAt };
   });
-  await updateConfig(stream, (info) => ({ metadata: addPurge(info, ranges) }));
+  await updateConfig(stream, (info) => ({ metadata: addPurge(info, ranges) }), signal);
 }
 
 /** Returns the topics of each work group, and the sequence up to which it has finished its jobs. */

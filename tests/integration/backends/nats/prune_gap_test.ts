@@ -180,6 +180,25 @@ testOnNats("prunes that run at the same time each leave their gap", STREAM, asyn
   for (const topic of topics) assert.equal(await read(bus, topic, { from: { after } }), "GAP", topic);
 });
 
+testOnNats("a prune that is aborted while it waits for a killed one removes nothing", STREAM, async (bus, server) => {
+  await publish(bus, "a1 b1");
+  await server.administer((manager) => manager.consumers.add("EVENTS", { name: "ollie-config-lock" }));
+  const stop = new AbortController();
+  using proxy = await startTcpProxy(server.port, (client, nats) => {
+    nats.pipe(client).pipe(nats);
+    client.on("data", (bytes) => bytes.includes("ollie-config-lock") && stop.abort());
+  });
+  await using pruner = new NatsBus(`nats://127.0.0.1:${proxy.port}/ollie`, STREAM);
+  assert.equal((await pruner.prune({ filter: "b", keep: 0, signal: stop.signal })).events, 0);
+  assert.deepEqual(await storedTexts(bus), ["a1", "b1"]);
+});
+
+testOnNats("a stream with a damaged record of its prunes says how to mend it", STREAM, async (bus, server) => {
+  await publish(bus, "a1");
+  await server.administer((manager) => manager.streams.update("EVENTS", { metadata: { "ollie.purges": "[{" } }));
+  await assert.rejects(bus.ping(), /ollie\.purges is damaged; remove that/);
+});
+
 testOnNats("a subscriber gets no events of a prune that has yet to purge them", STREAM, async (bus, server) => {
   const isHeld = Promise.withResolvers<void>();
   using proxy = await startTcpProxy(server.port, (client, nats) => {
