@@ -140,7 +140,7 @@ class HandlerFiles {
     this.#directory = directory;
   }
 
-  /** Reads the handlers by their paths. Each group has one: the file that had it before, else the first by name. */
+  /** Reads the handlers by their paths. Each group has one: the file that had it before, else the first listed. */
   read(): Map<string, Handler> {
     const problems = new Map<string, string>();
     function tryRead<Result>(path: string, read: () => Result): Result | undefined {
@@ -175,12 +175,12 @@ class HandlerFiles {
   }
 }
 
-/** Lists the paths of the files that are not hidden, sorted by name. */
+/** Lists the paths of the files that are not hidden. Short ones come first, since a copy has the longer name. */
 function listHandlerFiles(directory: string): string[] {
   caller.uid ??= libc().getuid();
   checkHandlerPath(directory);
   const files = [...Deno.readDirSync(directory)].filter(({ name, isDirectory }) => !isDirectory && name[0] !== ".");
-  return files.map(({ name }) => `${directory}/${name}`).sort();
+  return files.map(({ name }) => `${directory}/${name}`).sort().sort((a, b) => a.length - b.length);
 }
 
 /**
@@ -191,7 +191,7 @@ function readHandlerFile(path: string): Handler | undefined {
   const isExecutable = ((mode ?? 0) & EXECUTABLE) !== 0;
   if (BACKUP_NAME.test(path.slice(path.lastIndexOf("/") + 1))) {
     // A real handler may have such a name, as `order.old` does.
-    if (isExecutable) throw new UsageError("it has the name of a backup");
+    if (isExecutable) throw new UsageError("it has the name of a backup; to run it, rename it");
     return undefined;
   }
   if (!isSymlink && !isExecutable) {

@@ -135,8 +135,8 @@ Deno.test("the backup of a handler is not run", async () => {
   const names = ["#mail#", ...suffixes.map((suffix) => `mail${suffix}`)];
   const backups = names.map((name) => handlers.put(name, mailScript("old"))).sort();
   assert.deepEqual(
-    await handlers.running.stderr.take(backups.length),
-    backups.map((path) => `ollie work: ${path} is not run: it has the name of a backup`),
+    (await handlers.running.stderr.take(backups.length)).sort(),
+    backups.map((path) => `ollie work: ${path} is not run: it has the name of a backup; to run it, rename it`).sort(),
   );
   const path = handlers.put("mail.baker", mailScript("new"));
   assert.equal(await handlers.running.stderr.next(), `ollie work: ${path} works on the group mail`);
@@ -144,7 +144,7 @@ Deno.test("the backup of a handler is not run", async () => {
 
 Deno.test("a second file for a group is refused until the first is removed", async () => {
   await using handlers = new Handlers();
-  const [first, second] = ["b", "c"].map((name) => handlers.put(name, mailScript(name)));
+  const [first, second] = ["b", "a copy of b"].map((name) => handlers.put(name, mailScript(name)));
   const { running, bus } = handlers;
   const expectLine = async (line: string) => assert.equal(await running.stderr.next(), `ollie work: ${line}`);
   const refusal = `is not run: ${first} has the group mail; remove one file, or name another group`;
