@@ -117,7 +117,7 @@ function formatSummary(pruned: Pruned, dryRun: boolean): string {
     formatKept(ahead, "dated in the future") +
     formatKept(unfinished, "that work groups have not finished") +
     formatKept(retained, "published with --retain") +
-    formatKept(latest, "with the latest value of a topic that keeps older ones");
+    formatKept(latest, "needed as a topic's latest value");
 }
 
 function pluralize(count: number, noun: string): string {
