@@ -22,7 +22,8 @@ import { formatEventId, isEventId, parseEventId } from "./event_id.ts";
 import { EXPECTED_SEQUENCE_HEADER, findHeaderValue, ORIGINAL_HEADER, parseStoredHeaders } from "./headers.ts";
 import { fetchStoredEvent } from "./message.ts";
 import type { NatsPublisher } from "./publisher.ts";
-import { findLatest } from "./stream/latest.ts";
+import { createRemovedGap } from "./stream/gap.ts";
+import { findLatest, type LatestEvents } from "./stream/latest.ts";
 import { StreamReplay } from "./stream/replay.ts";
 import { type OpenSideStream, SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
@@ -159,13 +160,24 @@ export class NatsRetainedEvents {
     const last = formatEventId({ sequence: maxSequence, streamId: this.#busStream.id });
     const isAfter = (id: string, otherId: string) => id.endsWith(`-${this.#busStream.id}`) && isNewerId(id, otherId);
     const arrivesLive = ({ id }: BusEvent) => query.isLive && isAfter(id, last);
-    for await (const copies of this.#readCopies(query)) {
+    const { count, batches } = await this.#findCopies(query);
+    const prefix = `${this.#busStream.prefix}.`;
+    let unread = count;
+    for await (const { arrivals } of batches) {
+      // The gaps of that stream include the copies that newer ones have replaced. Only a missing topic is a loss.
+      const events = arrivals.filter((copy) => copy instanceof BusEvent);
+      unread -= events.length;
+      const copies = events.filter(({ topic }) => topic.startsWith(prefix))
+        .map((copy) => new BusEvent({ ...copy, topic: copy.topic.slice(prefix.length) }));
       const stored = copies.filter((copy) => !arrivesLive(copy));
       // The stream of the bus may have removed the newer event while its recent ones were read.
       for (const { id, topic } of stored) if (isAfter(id, recent.get(topic)?.id ?? id)) recent.delete(topic);
       yield toPage(stored.filter(({ topic }) => !recent.has(topic)));
     }
     yield toPage([...recent.values()]);
+    if (unread <= 0 || query.signal.aborted) return;
+    const gap = createRemovedGap(this.#busStream, { after: 0, until: maxSequence, time: formatEpochMs(Date.now()) });
+    yield { entries: [{ offset: undefined, content: gap }], reached: undefined };
   }
 
   /** Returns the retained events whose copies may be in flight, by topic. A live subscriber would never get them. */
@@ -183,16 +195,11 @@ export class NatsRetainedEvents {
     return recent;
   }
 
-  async *#readCopies({ filters, signal }: LogQuery): AsyncGenerator<BusEvent[]> {
+  async #findCopies({ filters, signal }: LogQuery): Promise<Pick<LatestEvents, "count" | "batches">> {
     const stream = (await this.sideStream.open(false))?.stream;
-    if (stream === undefined) return;
-    const prefix = `${this.#busStream.prefix}.`;
-    const prefixed = filters.map((filter) => prefix + (filter === "*" ? ">" : filter));
-    const { batches } = await findLatest(stream, { filters: prefixed, isLive: false, signal });
-    for await (const { arrivals } of batches) {
-      yield arrivals.filter((copy) => copy instanceof BusEvent).filter(({ topic }) => topic.startsWith(prefix))
-        .map((copy) => new BusEvent({ ...copy, topic: copy.topic.slice(prefix.length) }));
-    }
+    if (stream === undefined) return { count: 0, batches: [] };
+    const prefixed = filters.map((filter) => `${this.#busStream.prefix}.${filter === "*" ? ">" : filter}`);
+    return await findLatest(stream, { filters: prefixed, isLive: false, signal });
   }
 
   /** Closes the stream. */

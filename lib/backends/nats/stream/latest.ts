@@ -22,6 +22,8 @@ export interface LatestEvents {
    * sequence.
    */
   readonly maxSequence: number;
+  /** Number of topics when the search began. */
+  readonly count: number;
   readonly batches: Iterable<LatestBatch> | AsyncIterable<LatestBatch>;
 }
 
@@ -30,16 +32,17 @@ export async function findLatest(
   stream: Stream,
   { filters, isLive, signal }: Pick<LogQuery, "filters" | "isLive" | "signal">,
 ): Promise<LatestEvents> {
-  if (filters.length === 0) return { maxSequence: 0, batches: [] };
+  if (filters.length === 0) return { maxSequence: 0, count: 0, batches: [] };
   const found = filters.length === 1 && isLiteral(filters[0]) ? await fetchLastEvent(stream, filters[0]) : undefined;
   if (found !== undefined) {
-    return { maxSequence: found.length === 0 ? 0 : parseEventId(found[0].id).sequence, batches: [{ arrivals: found }] };
+    const maxSequence = found.length === 0 ? 0 : parseEventId(found[0].id).sequence;
+    return { maxSequence, count: found.length, batches: [{ arrivals: found }] };
   }
   const subjects = stream.toFilterSubjects(filters);
   const replay = new StreamReplay(stream, subjects, "latest", { signal });
   const count = await replay.countPending();
   const { last } = await stream.requestWithRetry(() => stream.fetchState(), () => !signal.aborted);
-  if (isLive) return { maxSequence: last, batches: replay.readBatches(last) };
+  if (isLive) return { maxSequence: last, count, batches: replay.readBatches(last) };
 
   async function* readOnePerTopic(): AsyncGenerator<LatestBatch> {
     using _ = replay;
@@ -65,7 +68,7 @@ export async function findLatest(
       return yield { arrivals: fetched.flatMap((last) => last ?? []) };
     }
   }
-  return { maxSequence: last, batches: readOnePerTopic() };
+  return { maxSequence: last, count, batches: readOnePerTopic() };
 }
 
 /**

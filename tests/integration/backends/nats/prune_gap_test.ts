@@ -121,6 +121,20 @@ testOnNats("a read of the latest events gets a gap for a prune with a filter", S
   await assert.rejects(Array.fromAsync(events), { name: "GapError" });
 });
 
+testOnNats("a read of the retained events gets a gap for a prune, but none for new values", STREAM, async (bus) => {
+  const retainAll = () =>
+    Promise.all(Array.from({ length: 700 }, (_, n) => bus.publish(`b.${n}`, "1", { headers: { retain: "true" } })));
+  const readWhile = async (change: () => Promise<unknown>) => {
+    const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "retained", until: "now" });
+    await events.next();
+    await change();
+    return 1 + (await Array.fromAsync(events)).length;
+  };
+  await retainAll();
+  assert.equal(await readWhile(retainAll), 700);
+  await assert.rejects(readWhile(() => bus.prune({ maxBytes: 1000 })), { name: "GapError" });
+});
+
 testOnNats("a subscriber gets a gap for new events that are pruned while it reads the latest", STREAM, async (bus) => {
   await Promise.all(Array.from({ length: 200 }, (_, number) => bus.publish(`a.${number}`, "")));
   await using slow = await awaitReady(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "latest" }));
