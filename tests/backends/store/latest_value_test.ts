@@ -41,6 +41,15 @@ test("the latest event stays while a new copy of an older one is too young to be
   assert.notEqual(await read(bus, "latest"), "open");
 });
 
+test("the latest event stays while an older one does, although its publisher's clock is ahead", async (bus, prune) => {
+  await bus.publish("valve", "open");
+  const time = new Date(Date.now() + 3_600_000).toISOString();
+  await bus.publish("valve", "closed", { time });
+  for (const topic of "abc") await bus.publish(topic, "", { time });
+  await prune({ keep: 2 });
+  assert.doesNotMatch(await read(bus, "latest"), /open/);
+});
+
 test("the latest event stays while one that was dated in the future does", async (bus, prune) => {
   await bus.publish("valve", "open", { time: "2999-01-01T00:00:00Z" });
   await using jobs = bus.work("log", ">", { from: "start" });

@@ -318,7 +318,8 @@ export abstract class Pruner implements PruneRun {
       if (quota !== undefined && quota.removed < quota.present.events) quota.removed++;
     };
     // To look the latest event up for each topic would be slow. Events come by date, so it can hide one that stays only
-    // in these topics. There, each event waits until a later one shows that it is not the latest.
+    // in these topics, or if it is dated in the future. Such an event waits until a later one shows that it is not the
+    // latest.
     const keptTopics = new Set<number>();
     const waiting = new Map<number, Row>();
     // After an event that was dated in the future, the latest one need not come last. It waits for the end.
@@ -354,7 +355,7 @@ export abstract class Pruner implements PruneRun {
         this.hasUnread = true;
         keptTopics.add(row.topicId);
       } else if (skewed.has(row.seq)) lastRows.push(row);
-      else if (keptTopics.has(row.topicId)) waiting.set(row.topicId, row);
+      else if (keptTopics.has(row.topicId) || row.key > events.futureKey) waiting.set(row.topicId, row);
       else remove(row);
     }
     await flush();
