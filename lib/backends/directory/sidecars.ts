@@ -92,8 +92,11 @@ function readSidecar(busPath: string, subdirectory: keyof typeof MAX_BYTES, name
  * Whether readers still wait for the sidecar files of an event. The time counts from the arrival of its file. So the
  * waits for many events run together, and an old event causes none.
  */
-export function isAwaited({ isPending }: Sidecars, { ctime }: FileInfo): boolean {
-  return isPending === true && Math.abs(Date.now() - Number(ctime)) < SIDECAR_TIMEOUT_MS;
+export function isAwaited({ isPending }: Sidecars, { ctime, mtime, birthtime }: FileInfo): boolean {
+  // A write changes `ctime` as a rename does. A program that keeps writing to the file must not stall the bus.
+  const isLastChangeWrite = Number(mtime) >= Number(ctime);
+  const arrivedAt = Math.min(Number(ctime), isLastChangeWrite && birthtime !== null ? Number(birthtime) : Infinity);
+  return isPending === true && Math.abs(Date.now() - arrivedAt) < SIDECAR_TIMEOUT_MS;
 }
 
 /** Resolves when an event is complete or gone, or its time to wait is over. Rejects if the signal aborts. */

@@ -4,7 +4,7 @@ import { cpSync } from "node:fs";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { generateIdentity } from "../../../lib/core/bus/identity.ts";
 import type { Bus, PublishOptions, SubscribeOptions } from "../../../mod.ts";
-import { until } from "../../support/deadline.ts";
+import { until, within } from "../../support/deadline.ts";
 import { awaitReady, REJECT_ON_LOSS, take, takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { listNames, make, nameAt } from "./bus_files.ts";
@@ -132,11 +132,22 @@ Deno.test("a linked event without its file in via/ is unreadable, unless no link
   {
     // A wait would never end.
     using _ = shiftArrivals(() => 0);
-    assert.deepEqual(await readTopics(scene.bus), ["linked"]);
+    assert.deepEqual(await within(readTopics(scene.bus), "the event"), ["linked"]);
   }
   using _ = skipWait();
   Deno.mkdirSync(`${scene.path}/via`);
   assert.deepEqual(await readTopics(scene.bus), ["!linked"]);
+});
+
+Deno.test("writes to an event without its headers do not prolong the wait", async () => {
+  await using scene = await prepareCopy({ log: { headers }, plain: {} });
+  scene.copy("events");
+  const { lstatSync } = Deno;
+  using _ = replace("lstatSync", (path) => {
+    const [info, now] = [lstatSync(path), new Date()];
+    return info.isFile ? { ...info, birthtime: new Date(Date.now() - 60_000), mtime: now, ctime: now } : info;
+  });
+  assert.deepEqual(await within(readTopics(scene.bus), "the end of the wait"), ["!log", "plain"]);
 });
 
 Deno.test("the names that other programs write with a dot promise no sidecar file", async () => {
