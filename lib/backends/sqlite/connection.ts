@@ -65,6 +65,9 @@ const DISK_FULL_WINDOW_MS = 5000;
 /** Maximum time for which emptying the WAL waits for the transactions of other connections, in milliseconds. */
 const CHECKPOINT_TIMEOUT_MS = 100;
 
+/** Maximum number of attempts to open a database whose side files vanish meanwhile. */
+const MAX_OPEN_ATTEMPTS = 5;
+
 const FAILED_SYNC_REASON =
   "the disk has failed to sync, so the event may or may not be stored; check the disk and its space";
 
@@ -129,7 +132,17 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
 
   /** @param purpose A bus creates a missing database, and completes the commit of a killed process. */
   static open(path: string, purpose: "bus" | "maintenance"): Promise<DatabaseConnection> {
-    return retryWhileLocked(() => new DatabaseConnection(prepareFiles(path, purpose === "bus"), purpose === "bus"));
+    return retryWhileLocked(() => {
+      for (let attempt = 1;; attempt++) {
+        try {
+          return new DatabaseConnection(prepareFiles(path, purpose === "bus"), purpose === "bus");
+        } catch (error) {
+          // Until this connection has its lock, another program that closes the database may remove the side files.
+          const isRemoved = error instanceof ReplacedFilesError || isSystemError(error, "NotFound");
+          if (!isRemoved || attempt === MAX_OPEN_ATTEMPTS) throw error;
+        }
+      }
+    });
   }
 
   private constructor(path: string, recovers: boolean) {
@@ -151,6 +164,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     // A snapshot cannot be retried. It waits only while a connection recovers the WAL. This is Deno's default.
     this.readOnlySql.exec("PRAGMA busy_timeout = 5000");
     checkSchema(this.readOnlySql);
+    checkFilesInPlace(path, this.#files);
     const access = this.#writeAccess = openForWriting(path, resources);
     this.sql = access instanceof Error ? this.readOnlySql : access.sql;
     this.sql.exec("PRAGMA cache_size = -8000; PRAGMA temp_store = MEMORY");
@@ -208,6 +222,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     if (this.#resources.disposed) throw new Error("the bus was closed");
     try {
       const { wal } = checkFilesInPlace(this.path, this.#files);
+      this.#writerFiles?.check();
       if (this.#stamps?.verify() === false) throw new ReplacedFilesError("database");
       return { walBytes: wal.size };
     } catch (error) {

@@ -5,6 +5,7 @@ import { Worker } from "node:worker_threads";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
 import { takeJob } from "../../support/reading.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
 
@@ -61,6 +62,28 @@ test("a bus acknowledges no event after SQLite has removed its log, and made a n
     Deno.writeTextFileSync(path + suffix, "");
   }
   await assert.rejects(bus.publish("a", "3"), /log was removed/);
+});
+
+test("a bus acknowledges no event after its shared memory is removed", async (bus, path) => {
+  await bus.publish("a", "1");
+  Deno.removeSync(`${path}-shm`);
+  await assert.rejects(bus.publish("a", "2"), /log was removed/);
+});
+
+test("a bus opens although another program removes the side files just then", async (bus, path) => {
+  await bus.publish("a", "1");
+  await bus.close();
+  const { openSync } = Deno;
+  let isRemoved = false;
+  using _ = replaceMethod(Deno, "openSync", (name, options) => {
+    const file = openSync(name, options);
+    if (isRemoved || name !== `${path}-wal` || options?.write) return file;
+    for (const suffix of ["-shm", "-wal"]) Deno.removeSync(path + suffix);
+    isRemoved = true;
+    return file;
+  });
+  await bus.publish("a", "2");
+  assert.deepEqual([isRemoved, await readTexts(bus)], [true, ["1", "2"]]);
 });
 
 test("a bus acknowledges no job after its log is removed", async (bus, path) => {
