@@ -205,6 +205,7 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
     const subscription = subscribe(
       cursor === undefined ? { resumable: true } : { cursor, from: "start", ack: "manual", drain, signal },
     );
+    let reader: SourceReader | undefined;
     let stoppedAt: number | undefined;
     try {
       await Promise.race([subscription.ready, aborted]);
@@ -218,7 +219,7 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
       }
       state = "there";
       failures = 0;
-      using reader = new SourceReader(subscription, transfers);
+      reader = new SourceReader(subscription, transfers);
       await Promise.race([reader.finished, aborted]);
       stoppedAt = performance.now();
       if (cursor !== undefined) return !transfers.hasCapacity;
@@ -236,6 +237,7 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
       await Promise.race([aborted, transfers.drain()]);
       await waitAtMost(computeBackoffMs(failures++), aborted);
     } finally {
+      reader?.stop();
       // The cursor is closed with the subscription, so the last events are acknowledged before.
       const elapsedMs = stoppedAt === undefined ? 0 : performance.now() - stoppedAt;
       await waitAtMost(Math.max(0, DRAIN_TIMEOUT_MS - elapsedMs), transfers.drain());

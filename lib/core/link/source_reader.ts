@@ -8,8 +8,8 @@ import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import type { Transfers } from "./transfers.ts";
 
-/** Adds the events of a subscription to the transfers, until it is disposed of. */
-export class SourceReader implements Disposable {
+/** Adds the events of a subscription to the transfers, until it is stopped. */
+export class SourceReader {
   /** Resolves when the reader has stopped. Rejects if the subscription fails. */
   readonly finished: Promise<void>;
   readonly #subscription: Subscription;
@@ -66,7 +66,8 @@ export class SourceReader implements Disposable {
     }
   }
 
-  [Symbol.dispose](): void {
+  /** Adds no further event. */
+  stop(): void {
     this.#stop.abort();
   }
 }

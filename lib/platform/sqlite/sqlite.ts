@@ -287,23 +287,29 @@ export class Sqlite {
  * @returns `undefined` if the database is in use, or this process may not write it
  */
 export function runIfUnused<Result>(path: string, action: () => Result): Result | undefined {
-  using connections = new DisposableStack();
   // The last connection to close would apply the WAL and remove it, unless it can only read.
-  const last = connections.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
-  const owner = tryOrUndefined(() => connections.adopt(new Sqlite(path), (sql) => sql.close()));
-  connections.defer(() => {
+  const last = new Sqlite(path, { readOnly: true });
+  const owner = tryOrUndefined(() => new Sqlite(path));
+  // Node 22, in which this may be loaded, does not read `using`.
+  try {
+    return owner !== undefined && tryLockExclusively(owner) ? action() : undefined;
+  } finally {
     // The end of the transaction takes the shared lock anew, after the function has released it.
     owner?.tryExec("PRAGMA locking_mode = NORMAL; ROLLBACK");
     last.tryExec(`PRAGMA busy_timeout = ${LOCK_TIMEOUT_MS}; PRAGMA schema_version`);
-  });
-  if (owner === undefined) return undefined;
+    owner?.close();
+    last.close();
+  }
+}
+
+function tryLockExclusively(sql: Sqlite): boolean {
   try {
-    const version = owner.readPragma("user_version");
+    const version = sql.readPragma("user_version");
     // A write takes the exclusive lock. Unlike BEGIN EXCLUSIVE, it fails on a connection that can only read.
-    owner.exec(`PRAGMA locking_mode = EXCLUSIVE; BEGIN; PRAGMA user_version = ${version}`);
+    sql.exec(`PRAGMA locking_mode = EXCLUSIVE; BEGIN; PRAGMA user_version = ${version}`);
+    return true;
   } catch (error) {
     if (isCorrupt(error)) throw error;
-    return undefined;
+    return false;
   }
-  return action();
 }

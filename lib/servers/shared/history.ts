@@ -68,35 +68,39 @@ export async function readHistoryPage(bus: Bus, query: HistoryQuery): Promise<Hi
 /** Reads the last events before the cursor, and keeps the newest ones that fit on a page. */
 async function readWindow(bus: Bus, query: HistoryQuery, last: number) {
   const { filters, before, limit, mayReceive, signal } = query;
-  await using stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from: { last, before } });
-  await stored.ready;
-  // The event of the cursor may have been removed, or have another topic. Then its successor ends the page.
-  const successor = before === undefined ? undefined : await findFirst(bus, query, { after: before });
-  const kept: { readonly event: BusEvent; readonly unreadableBefore: number }[] = [];
-  let firstId: string | undefined;
-  let bytes = 0;
-  let unreadable = 0;
-  let hasMore = false;
-  for (let entry; (entry = await readEntry(stored)) !== undefined;) {
-    firstId ??= entry.id;
-    if (isBeyondPage(entry, before, successor)) break;
-    if (isTurnOver()) await waitForTurn();
-    if (entry.topic !== undefined && !mayReceive(entry.topic, entry.payload)) continue;
-    if (entry.payload === "lost") {
-      unreadable++;
-      continue;
+  const stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from: { last, before } });
+  try {
+    await stored.ready;
+    // The event of the cursor may have been removed, or have another topic. Then its successor ends the page.
+    const successor = before === undefined ? undefined : await findFirst(bus, query, { after: before });
+    const kept: { readonly event: BusEvent; readonly unreadableBefore: number }[] = [];
+    let firstId: string | undefined;
+    let bytes = 0;
+    let unreadable = 0;
+    let hasMore = false;
+    for (let entry; (entry = await readEntry(stored)) !== undefined;) {
+      firstId ??= entry.id;
+      if (isBeyondPage(entry, before, successor)) break;
+      if (isTurnOver()) await waitForTurn();
+      if (entry.topic !== undefined && !mayReceive(entry.topic, entry.payload)) continue;
+      if (entry.payload === "lost") {
+        unreadable++;
+        continue;
+      }
+      kept.push({ event: entry, unreadableBefore: unreadable });
+      bytes += estimateQueuedBytes(entry);
+      while (kept.length > (bytes > MAX_PAGE_BYTES ? 1 : limit)) {
+        bytes -= estimateQueuedBytes(kept[0].event);
+        kept.shift();
+        hasMore = true;
+      }
     }
-    kept.push({ event: entry, unreadableBefore: unreadable });
-    bytes += estimateQueuedBytes(entry);
-    while (kept.length > (bytes > MAX_PAGE_BYTES ? 1 : limit)) {
-      bytes -= estimateQueuedBytes(kept[0].event);
-      kept.shift();
-      hasMore = true;
-    }
+    // The next page counts those before the first event of this one.
+    if (hasMore) unreadable -= kept[0].unreadableBefore;
+    return { events: kept.map(({ event }) => event), hasMore, unreadable, firstId };
+  } finally {
+    await stored.return();
   }
-  // The next page counts those before the first event of this one.
-  if (hasMore) unreadable -= kept[0].unreadableBefore;
-  return { events: kept.map(({ event }) => event), hasMore, unreadable, firstId };
 }
 
 function isBeyondPage({ id, time }: Entry, before: string | undefined, successor: Entry | undefined): boolean {
@@ -108,9 +112,13 @@ function isBeyondPage({ id, time }: Entry, before: string | undefined, successor
 
 /** Returns the first entry that has an id. */
 async function findFirst(bus: Bus, { filters, signal }: HistoryQuery, from: StartPosition): Promise<Entry | undefined> {
-  await using stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from });
-  for (let entry; (entry = await readEntry(stored)) !== undefined;) {
-    if (entry.id !== undefined) return entry;
+  const stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from });
+  try {
+    for (let entry; (entry = await readEntry(stored)) !== undefined;) {
+      if (entry.id !== undefined) return entry;
+    }
+  } finally {
+    await stored.return();
   }
 }
 
