@@ -21,8 +21,9 @@ Deno.test("ollie sub exits with 124 after its timeout, and has printed the event
 Deno.test("ollie sub exits after its timeout even if its output is not read", async () => {
   using directory = temporaryDirectory();
   await createBus(directory.path, Array.from({ length: 10 }, () => ["n", "x".repeat(100_000)]));
+  // Without a cursor, the status would depend on whether it has read an event by then.
   const { stdout } = await shell(
-    `mkfifo pipe; exec 3<>pipe; ollie sub -m -W 300ms "$BUS" >&3; echo "status $?"`,
+    `mkfifo pipe; exec 3<>pipe; ollie sub -m -W 300ms --cursor cursor "$BUS" >&3; echo "status $?"`,
     { env: { BUS: directory.path }, cwd: directory.path },
   );
   assert.equal(stdout, "status 124\n");

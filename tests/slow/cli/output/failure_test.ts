@@ -82,7 +82,7 @@ Deno.test("ollie reports that Deno does not allow it to use /dev, /proc and /sys
   assert.match(stderr, /^ollie pub: cannot publish to .*: Deno lets no program into \/dev, \/proc and \/sys .*\n$/);
 });
 
-Deno.test("ollie pub reports that a relative BUS is gone when the working directory is removed", async () => {
+Deno.test("ollie pub keeps the path of a relative BUS when the working directory is removed", async () => {
   using directory = temporaryDirectory();
   const { stdout, stderr } = await shell(
     `mkdir gone; cd gone; mkfifo ../lines
@@ -91,12 +91,18 @@ Deno.test("ollie pub reports that a relative BUS is gone when the working direct
      rm -r ../gone; echo two >&3; exec 3>&-; wait $!; echo "status $?"`,
     { cwd: directory.path },
   );
-  assert.match(stdout, /^\S+_event\nstatus 1\n$/);
-  assert.equal(
-    stderr,
-    "ollie pub: line 2: cannot publish to ./bus: the working directory has been removed; change to another one; " +
-      "the lines before it were published\n",
-  );
+  assert.match(stdout, /^\S+_event\nstatus 0\n$/);
+  assert.equal(stderr, "");
+  assert.equal((await shell("ollie events gone/bus", { cwd: directory.path })).stdout, "two\n");
+});
+
+Deno.test("a bus with a relative path reports that the working directory was removed before it opened", async () => {
+  using directory = temporaryDirectory();
+  const program = `import { DirectoryBus } from "${import.meta.resolve("../../../../lib/backends/directory/mod.ts")}";
+    Deno.chdir("${directory.path}"); Deno.mkdirSync("gone"); Deno.chdir("gone"); Deno.removeSync("${directory.path}/gone");
+    await new DirectoryBus("./bus").publish("n", "").catch((error) => console.log(error.message));`;
+  const { stdout } = await new Deno.Command(Deno.execPath(), { args: ["eval", program] }).output();
+  assert.match(new TextDecoder().decode(stdout), /the working directory has been removed; change to another one/);
 });
 
 Deno.test("ollie sub continues with an absolute BUS when the working directory is removed", async () => {

@@ -18,6 +18,9 @@ Deno.test("a client that is far behind gets one gap for 2000 removed events, wit
   for (let i = 0; i < 2000; i++) await bus.publish("n", "");
   await prune(directory.path, { keep: 2 });
   const left = listNames(directory.path);
+  // Its watch may still be reporting the removed files, and those looks must not count.
+  await bus.close();
+  await using reader = new DirectoryBus(directory.path);
 
   let looks = 0;
   const lstatSync = Deno.lstatSync;
@@ -25,7 +28,7 @@ Deno.test("a client that is far behind gets one gap for 2000 removed events, wit
     looks++;
     return lstatSync(path);
   });
-  await using resumed = bus.subscribe("n", { ...REJECT_ON_LOSS, from });
+  await using resumed = reader.subscribe("n", { ...REJECT_ON_LOSS, from });
   const [missed, ...events] = await told(resumed, 3);
   assert.match(String(missed), /^gap /);
   assert.deepEqual(events, left);
