@@ -266,6 +266,8 @@ Deno.test("a link that closes copies the backlog behind an event that is dated i
   // These fill the link's window.
   await a.publishBatch([0, 1].map(() => ({ topic: "large", payload: new Uint8Array(3_000_000) })));
   await a.publish("n", "ahead", { time: "2999-01-01T00:00:00Z" });
+  // A directory numbers the files that it finds together by their dates. A read gives this one its number first.
+  await Array.fromAsync(a.subscribe("n", { from: "start", until: "now" }));
   await a.publish("n", "behind");
   const closed = running.close();
   setTimeout(answer);
