@@ -272,6 +272,20 @@ function testCapabilities(backend: Backend): void {
     await assert.rejects(() => bus.publish("n", "", { producer: forgotten }), { code: "unknown-outcome" });
   });
 
+  testOn(backend, "a retry of an overdue event spares a later schedule with its key", async (bus) => {
+    await bus.ping();
+    if (!bus.capabilities.producers || !bus.capabilities.scheduling) return;
+    const overdue = {
+      due: "2020-01-01T00:00:00Z",
+      deduplicationId: "k",
+      producer: { id: "p", sequence: 0, oldest: 0 },
+    };
+    const first = await bus.publish("n", "overdue", overdue);
+    const { id } = await bus.publish("n", "later", { due: "2100-01-01T00:00:00Z", deduplicationId: "k" });
+    assert.deepEqual(await bus.publish("n", "overdue", overdue), first);
+    if (bus.later !== undefined) assert.deepEqual((await bus.later.list()).map(({ id }) => id), [id]);
+  });
+
   testOn(backend, "an empty list of buses is the same as none", async (bus) => {
     await using events = await awaitReady(bus.subscribe("n"));
     await bus.publish("n", "1", { via: [] });

@@ -27,8 +27,10 @@ import { compareByTime, type EventParts } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/headers.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
+import { parseServerTime } from "./event_id.ts";
 import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, readHeaders } from "./headers.ts";
 import { RetentionPolicy, type StoredMsg, type StreamConfig } from "./library.ts";
+import type { NatsPublishOptions } from "./publisher.ts";
 import type { NatsRetainedEvents, NewEvent } from "./retained_events.ts";
 import { updateConfig } from "./stream/config.ts";
 import { SideStream } from "./stream/side_stream.ts";
@@ -110,17 +112,33 @@ export class NatsDelayedEvents implements DelayedEvents {
     });
   }
 
-  /** Removes the schedule with the topic and the key of an event that was due at once, when that is published. */
-  supersede(event: NewEvent, publishing: Promise<Published>): Promise<Published> {
+  /** Publishes an event that was due at once, and then removes the earlier schedule with its topic and key. */
+  supersede(
+    event: NewEvent,
+    publish: (onRepeat: NatsPublishOptions["onRepeat"]) => Promise<Published>,
+  ): Promise<Published> {
+    let firstAttempt: StoredMsg | null | undefined;
+    const publishing = publish((first) => firstAttempt = first);
+    const cancelEarlier = async (id: string) => {
+      // The first attempt may have ended before this step, but a retry must spare what was scheduled since.
+      if (firstAttempt === undefined || await this.#isScheduledBefore(id, firstAttempt)) await this.cancel(id);
+    };
     // The change awaits it only after the earlier ones.
     publishing.catch(() => {});
     return this.#change(`publish ${JSON.stringify(event.topic)}`, event, async () => {
       const published = await publishing;
-      await this.cancel(deriveScheduleId(event.topic, event.payload, event.options)).catch((error) => {
+      await cancelEarlier(deriveScheduleId(event.topic, event.payload, event.options)).catch((error) => {
         throw toUnacknowledgedError(error);
       });
       return published;
     });
+  }
+
+  /** Whether a schedule is known to have been stored before a message of the bus. */
+  async #isScheduledBefore(id: string, message: StoredMsg | null): Promise<boolean> {
+    const stream = await this.#findStream(id);
+    const schedule = stream && await this.#fetchSchedule(stream, id);
+    return !!schedule && !!message && parseServerTime(schedule.timestamp) < parseServerTime(message.timestamp);
   }
 
   /** Runs a change after the earlier ones of the same topic and key. */
@@ -162,7 +180,9 @@ export class NatsDelayedEvents implements DelayedEvents {
     const { via, headers, producer } = options;
     const id = deriveScheduleId(topic, payload, options);
     let firstId: string | undefined;
-    const onRepeat = (subject: string) => firstId = this.#parseId(subject);
+    const onRepeat = (first: StoredMsg | null) => {
+      if (first !== null) firstId = this.#parseId(first.subject);
+    };
     const { prefix } = this.#sideStream;
     const subject = topicToSubject(this.#busStream.prefix, topic);
     const side = await this.#sideStream.open(true);

@@ -39,7 +39,7 @@ import { parsePosition } from "./event_id.ts";
 import { SharedSubscription } from "./live/shared_subscription.ts";
 import { SubscriptionBarrier } from "./live/subscription_barrier.ts";
 import type { NatsOptions } from "./options.ts";
-import { NatsPublisher } from "./publisher.ts";
+import { NatsPublisher, type NatsPublishOptions } from "./publisher.ts";
 import { NatsRetainedEvents } from "./retained_events.ts";
 import { ServerConnection } from "./server_connection.ts";
 import { NatsLog } from "./stream/log.ts";
@@ -252,7 +252,7 @@ export class NatsBus extends AbstractBus {
     const overdue = resolveOverdue(checked);
     // The first attempt may have stored a schedule, which the stream of the bus does not know.
     if (overdue || (options.due && !checked.due)) checkRetryAge(topic, checked.producer, 0);
-    const append = (session: Session, options: PublishOptions) =>
+    const append = (session: Session, options: NatsPublishOptions) =>
       (session.stream === undefined ? session.publisher : session.retained)
         .publish(topicToSubject(this.#address.prefix, topic), bytes, { ...options, isChained });
     const publish = (session: Session) => {
@@ -269,7 +269,7 @@ export class NatsBus extends AbstractBus {
       const event = { topic, payload: bytes, options: { ...checked } };
       // `add` refuses a server without schedules.
       if (overdue === undefined || !delayed.isSupported) return this.#track(delayed.add(event, dueOrRecurrence));
-      return this.#track(delayed.supersede(event, append(session, overdue)));
+      return this.#track(delayed.supersede(event, (onRepeat) => append(session, { ...overdue, onRepeat })));
     };
     return this.#session === undefined ? this.#connect().then(publish) : publish(this.#session);
   }

@@ -33,7 +33,7 @@ import {
   readHeaders,
   toMsgHdrs,
 } from "./headers.ts";
-import { errors, type Msg } from "./library.ts";
+import { errors, type Msg, type StoredMsg } from "./library.ts";
 import type { ServerConnection } from "./server_connection.ts";
 import type { Stream } from "./stream/stream.ts";
 import { createRandomName } from "./subject.ts";
@@ -65,6 +65,12 @@ const MESSAGE_TOO_LARGE = 10_054;
 /** JetStream's error codes for a subject whose last sequence is not the expected one. */
 export const WRONG_LAST_SEQUENCE = [10_071, 10_164];
 
+/** Options of {@linkcode NatsPublisher.publish}. */
+export interface NatsPublishOptions extends QueueOptions {
+  /** Called if the stream had the message id from an earlier call, with that message; `null` if it cannot be read. */
+  readonly onRepeat?: (first: StoredMsg | null) => void;
+}
+
 /** A queued event. */
 interface PendingEvent {
   /** The event's number among those of this publisher. */
@@ -79,8 +85,7 @@ interface PendingEvent {
   readonly hasKey: boolean;
   /** The encoded producer and sequence. */
   readonly producer: string | undefined;
-  /** Receives the subject of the first message, if the stream had the message id from an earlier call. */
-  readonly onRepeat?: (subject: string) => void;
+  readonly onRepeat: NatsPublishOptions["onRepeat"];
   /** When the event was queued, as `performance.now()`. */
   readonly queuedAt: number;
   /** When the event was first sent, also by an earlier call of its producer; `Infinity` until then. */
@@ -170,7 +175,7 @@ export class NatsPublisher {
   publish(
     subject: string,
     payload: Uint8Array,
-    options: QueueOptions & Pick<PendingEvent, "onRepeat"> = {},
+    options: NatsPublishOptions = {},
     reserved: readonly HeaderLine[] = [],
   ): Promise<Published> {
     const { via, headers: eventHeaders, time: originalTime, deduplicationId, isChained = false } = options;
@@ -425,7 +430,7 @@ export class NatsPublisher {
       const message = `published ${id}, but ${this.#connection.address} has stored it before an earlier event`;
       return this.#reject(pending, new BusError("unknown-outcome", message));
     }
-    if (first !== null) pending.onRepeat?.(first.subject);
+    if (time !== pending.time) pending.onRepeat?.(first);
     const isOwn = time === pending.time ||
       (producer !== undefined && findHeaderValue(lines, PRODUCER_HEADER) === producer);
     this.#acknowledge(stream, pending, sequence, {

@@ -9,7 +9,6 @@
  * @module
  */
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
-import type { QueueOptions } from "../../core/bus/publish/batch.ts";
 import type { LogQuery, Page } from "../../core/bus/subscription/log.ts";
 import { BusEvent } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/headers.ts";
@@ -21,7 +20,7 @@ import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
 import { formatEventId, isEventId, parseEventId } from "./event_id.ts";
 import { EXPECTED_SEQUENCE_HEADER, findHeaderValue, ORIGINAL_HEADER, parseStoredHeaders } from "./headers.ts";
 import { fetchStoredEvent } from "./message.ts";
-import type { NatsPublisher } from "./publisher.ts";
+import type { NatsPublisher, NatsPublishOptions } from "./publisher.ts";
 import { createRemovedGap } from "./stream/gap.ts";
 import { findLatest, type LatestEvents } from "./stream/latest.ts";
 import { StreamReplay } from "./stream/replay.ts";
@@ -63,7 +62,7 @@ export class NatsRetainedEvents {
   /**
    * Publishes an event as {@linkcode NatsPublisher.publish} does. If the event is retained, it then stores the copy.
    */
-  publish(subject: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
+  publish(subject: string, payload: Uint8Array, options: NatsPublishOptions = {}): Promise<Published> {
     if (!isRetained(options.headers)) return this.#publisher.publish(subject, payload, options);
     const topic = subjectToTopic(this.#busStream.prefix, subject);
     return this.#copy(this.#publisher.publish(subject, payload, options), { topic, payload, options });

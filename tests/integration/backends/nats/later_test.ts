@@ -125,6 +125,17 @@ Deno.test("NATS does not store a retry after its window, or after its due time",
   assert.deepEqual([await storedTexts(bus), await bus.later?.list()], [[], []]);
 });
 
+Deno.test("a retry of an overdue event on NATS removes the schedule that its first attempt has left", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = new NatsBus(server.url(), STREAM);
+  await bus.publish("n", "replaced", { due: FAR, deduplicationId: "k" });
+  const producer = { id: "p", sequence: 0, oldest: 0 };
+  // Without the key, this does what an attempt does that ends once its event is stored.
+  await bus.publish("n", "overdue", { producer });
+  await bus.publish("n", "overdue", { producer, due: "2020-01-01T00:00:00Z", deduplicationId: "k" });
+  assert.deepEqual([await storedTexts(bus), await bus.later?.list()], [["overdue"], []]);
+});
+
 Deno.test("a recurring event on NATS is replaced, published, listed and cancelled by its key", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), STREAM);
