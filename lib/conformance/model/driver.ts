@@ -372,8 +372,9 @@ class Driver implements AsyncDisposable {
       const { id, time, originalTime, topic, via } = event;
       const { "ttl-ms": ttl, ...others } = event.headers ?? {};
       const headers = ttl === undefined ? event.headers : omitEmpty(others);
-      // A hub subtracts the time for which its client has queued the event.
-      const ttlHours = ttl && toHours(Number(ttl));
+      // A bus subtracts the time since the event was due, and a hub the time for which its client has queued it.
+      const { due = time } = expected.find((it) => it.id === id)?.draft ?? {};
+      const ttlHours = ttl && toHours(Number(ttl) + Date.parse(time) - Date.parse(due));
       return { id, time, originalTime, topic, payload: event.text(), headers, via, ttlHours };
     });
     const wanted = expected.map(({ id, time, draft }) => {
