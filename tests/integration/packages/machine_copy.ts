@@ -1,5 +1,6 @@
 /** A copy of this machine in a container, in which systemd runs. */
 import assert from "node:assert/strict";
+import { homedir } from "node:os";
 import { buildLinuxPackage } from "../../../tools/release/linux_packages.ts";
 import { until } from "../../support/deadline.ts";
 import { OPTIONS, type Podman } from "./podman.ts";
@@ -14,6 +15,8 @@ const REPOSITORY = "https://example.com/ollie";
 const COPY = [
   "--tmpfs=/tmp:notmpcopyup",
   "--tmpfs=/run:notmpcopyup",
+  // Other tests write to the databases of Deno's cache meanwhile, so a copy of them could be torn.
+  `--tmpfs=${homedir()}/.cache:notmpcopyup`,
   "--systemd=always",
   "--cap-add=SYS_ADMIN,SYS_PTRACE,SYS_RESOURCE",
   "--rootfs",
