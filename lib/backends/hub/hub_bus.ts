@@ -171,7 +171,8 @@ export class HubBus extends AbstractBus {
   ): Promise<Published> {
     checkTopic(topic);
     // The server refuses the options that its own bus cannot honour, but it ignores a producer.
-    checkCapabilities(topic, options, { ...PROTOCOL_CAPABILITIES, producers: this.capabilities.producers });
+    checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
+    if (options.producer) checkCapabilities(topic, { producer: options.producer }, this.capabilities);
     // A character takes three bytes at most, so a short text need not be encoded to check its length.
     const isValidText = typeof payload === "string" && 3 * payload.length <= MAX_PAYLOAD_BYTES &&
       payload.isWellFormed();

@@ -122,7 +122,8 @@ export class NinepBus extends AbstractBus {
   async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<Published> {
     checkTopic(topic);
     // The server refuses the options that its own bus cannot honour, but it ignores a producer.
-    checkCapabilities(topic, options, { ...PROTOCOL_CAPABILITIES, producers: this.#capabilities.producers });
+    checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
+    if (options.producer) checkCapabilities(topic, { producer: options.producer }, this.#capabilities);
     const payload_base64 = validatePayload(topic, payload).toBase64();
     const { headers, time, due, via, ttlMs } = normalizePublishOptions(topic, options);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
