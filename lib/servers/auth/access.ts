@@ -4,48 +4,44 @@
  *
  * @module
  */
-import type { Bus, ProducerSequence } from "../../core/bus/bus.ts";
-import { REPLY_TO } from "../../core/bus/request.ts";
-import type { EventHeaders } from "../../core/event/event.ts";
-import { MAX_PRIORITY, parsePriority, PRIORITY_HEADER, PUBLISHED_BY } from "../../core/event/headers.ts";
+import { MAX_PRIORITY } from "../../core/event/headers.ts";
 import { DIRECT_TOPIC, REPLY_PREFIX, RESERVED_PREFIX, typeAndIdToTopic } from "../../core/event/topic.ts";
 import { compileFilters, filterCovers, toFilterList } from "../../core/filter/filter.ts";
 import { findAnnouncedTopic, isAnnouncement } from "../../core/work/announcements.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
 
-/** Options of {@linkcode Access}. */
+/** Options of {@linkcode Access}. The client may do only what they list. */
 export interface AccessOptions {
   /** The name of the client. Only this client receives events of the type `direct` whose id is this name. */
   readonly name?: string;
   /**
    * Filters of the topics that the client may publish.
    *
-   * @default {[">"]}
+   * @default {[]}
    */
   readonly publish?: readonly string[];
   /**
    * Filters of the topics that the client may also publish later or repeatedly. Such an event outlasts its token.
    *
-   * @default none if `publish` is given, else all topics
+   * @default {[]}
    */
   readonly schedule?: readonly string[];
   /**
    * The highest priority that the client may give an event, from 0 to 100.
    *
-   * @default 0 if `publish` is given, else 100
+   * @default {0}
    */
   readonly priority?: number;
   /**
-   * Filters that the client may subscribe to.
+   * Filters that the client may subscribe to. A client with a name needs none for its private events.
    *
-   * @default {[">"]}
+   * @default {[]}
    */
   readonly subscribe?: readonly string[];
   /**
    * Names of the work groups that the client may work in, list and change. `"*"` stands for every group. The client
    * also needs the permission to subscribe to the filters of the group.
    *
-   * @default {["*"]}
+   * @default {[]}
    */
   readonly work?: readonly string[];
   /**
@@ -73,6 +69,9 @@ export interface AccessOptions {
 /** The name of all clients without a token, on a server that has tokens. No token can have it. */
 export const ANONYMOUS = "anonymous";
 
+/** The permissions that together imply all others. */
+export const ALL_PERMISSIONS = { publish: [">"], subscribe: [">"], work: ["*"], link: true } as const;
+
 /** Maximum number of filters that an error names. */
 const MAX_LISTED_FILTERS = 5;
 
@@ -91,7 +90,7 @@ function parseRecipient(topic: string): string | undefined {
 }
 
 /**
- * The permissions of one client.
+ * The permissions of one client. They allow only what they list, as the line of a restricted token does.
  *
  * @example
  * ```ts
@@ -102,6 +101,7 @@ function parseRecipient(topic: string): string | undefined {
  * assert(alice.maySubscribe("session.*.state"));
  * assert(alice.maySubscribe("direct:alice"));
  * assert(!alice.maySubscribe("direct:bob"));
+ * assert(!alice.mayPublish("session.abc123.state"));
  * ```
  */
 export class Access {
@@ -128,12 +128,11 @@ export class Access {
   /**
    * Checks and compiles the filters.
    *
-   * @param options the name and the filters; without any, the client may do everything, with two exceptions: it may not
-   * link buses, and it may not see which others are connected
    * @throws {FilterError} If one of the filters is invalid.
    */
   constructor(options: AccessOptions) {
-    const { name, publish = [">"], subscribe = [">"], work = ["*"], link = false, expires, secrets = [] } = options;
+    const { name, publish = [], subscribe = [], schedule = [], work = [], link = false, expires, secrets = [] } =
+      options;
     this.name = name;
     // An event for all anonymous clients would not be private.
     const isUser = name !== undefined && name !== ANONYMOUS;
@@ -145,12 +144,17 @@ export class Access {
     this.#maySubscribeTo = compileFilters(subscribe);
     this.#groups = work;
     this.#secrets = secrets;
-    this.#maySchedule = compileFilters(options.schedule ?? (options.publish === undefined ? [">"] : []));
+    this.#maySchedule = compileFilters(schedule);
     // Only a filter for all topics matches a reserved one.
     const coversAllTopics = [">", "*"].some((all) => this.#subscribeFilters.includes(all)) &&
       this.#mayPublish(RESERVED_PREFIX);
     this.mayDoEverything = coversAllTopics && this.mayWork("*") && link;
-    this.maxPriority = options.priority ?? (this.mayDoEverything || options.publish === undefined ? MAX_PRIORITY : 0);
+    this.maxPriority = options.priority ?? (this.mayDoEverything ? MAX_PRIORITY : 0);
+  }
+
+  /** Returns the permissions of a full token, which allows everything and has no limits. */
+  static full(options: Pick<AccessOptions, "name" | "expires"> = {}): Access {
+    return new Access({ ...options, ...ALL_PERMISSIONS });
   }
 
   /** The secrets with which the client signs its webhooks. A getter keeps them out of JSON and logs. */
@@ -252,25 +256,6 @@ export class Access {
 }
 
 /**
- * Returns an idempotency key that no other client has. Otherwise, a client could send the idempotency key of another
- * one. It could then suppress an event, or discover the id that this event has on the bus.
- *
- * @param access the permissions of the client; `undefined` if the hub does not authenticate clients
- */
-export function scopeDeduplicationId<Id extends string | undefined>(
-  access: Pick<Access, "name"> | undefined,
-  id: Id,
-): Id | string {
-  // The quotes end the name unambiguously.
-  return id === undefined || access === undefined ? id : `${JSON.stringify(access.name ?? "")}${id}`;
-}
-
-/** Returns a producer that no other client has, as {@linkcode scopeDeduplicationId} returns a key. */
-export function scopeProducer(access: Access | undefined, producer: ProducerSequence): ProducerSequence {
-  return { ...producer, id: scopeDeduplicationId(access, producer.id) };
-}
-
-/**
  * Finds the permissions of a client by its token.
  *
  * A file of tokens implements it, and so do the keys of an identity provider.
@@ -299,61 +284,9 @@ export function chainVerifiers(verifiers: readonly TokenVerifier[]): TokenVerifi
   };
 }
 
-/**
- * Returns the headers with which a server publishes the event of a client. They have the name of the client's token in
- * {@linkcode PUBLISHED_BY}, and never a value that the client has sent for it.
- *
- * The name counts towards the size of the headers. If it does not fit, the bus refuses the event: a client cannot hide
- * its name by sending long headers.
- *
- * @param headers the client's headers, whose names may be in any letter case
- * @param access the permissions of the client; `undefined` if the server has no tokens
- * @returns `undefined` if the event has no headers
- * @throws {BusError} If the client may not read the topic in {@linkcode REPLY_TO}, or not use the priority.
- */
-export function setPublisherHeader(
-  headers: EventHeaders | undefined,
-  access: Access | undefined,
-  bus: Pick<Bus, "capabilities">,
-): EventHeaders | undefined {
-  const name = bus.capabilities.publishedBy ? access?.name : undefined;
-  if (headers === undefined) return name === undefined ? undefined : { [PUBLISHED_BY]: name };
-  const entries = Object.entries(headers).filter(([header]) => header.toLowerCase() !== PUBLISHED_BY);
-  for (const [header, value] of entries) if (header.toLowerCase() === REPLY_TO) checkReplyTopic(value, access);
-  const refusal = findPriorityRefusal(headers, access);
-  if (refusal !== undefined) throw new BusError("forbidden", refusal);
-  if (name !== undefined) entries.push([PUBLISHED_BY, name]);
-  return entries.length === 0 ? undefined : Object.fromEntries(entries);
-}
-
-/** Returns why a client may not use the priority in some headers, whose names may be in any letter case. */
-export function findPriorityRefusal(headers: EventHeaders | undefined, access: Access | undefined): string | undefined {
-  for (const header in headers) {
-    const priority = header.toLowerCase() === PRIORITY_HEADER ? parsePriority(headers[header]) ?? 0 : 0;
-    if (access === undefined || priority <= access.maxPriority) continue;
-    return `${formatClientName(access)} may not use the priority ${priority}: its token needs priority=${priority}`;
-  }
-}
-
-/** Returns why a client may not subscribe to a filter, if it may not. */
-export function findSubscribeRefusal(access: Access | undefined, filter: string): string | undefined {
-  if (access?.maySubscribe(filter) !== false) return undefined;
-  return `${formatClientName(access)} may not subscribe to ${JSON.stringify(filter)}${access.suggestFilters(filter)}`;
-}
-
 /** Names a client in an error. */
 export function formatClientName({ name = ANONYMOUS }: { readonly name?: string }): string {
-  return name === ANONYMOUS ? "a client without a token" : name;
-}
-
-/**
- * Checks that a client may name a reply topic. A responder publishes with its own rights, so it could otherwise be made
- * to answer the request of another client.
- */
-function checkReplyTopic(topic: string, access: Access | undefined): void {
-  if (access === undefined || access.mayLink || access.mayRead(topic)) return;
-  throw new BusError(
-    "forbidden",
-    `cannot publish the request: the client may not read the topic in ${REPLY_TO}; begin that with ${access.inbox}`,
-  );
+  if (name === ANONYMOUS) return "a client without a token";
+  // `formatPublicError` would take a name such as `user:17` for an address.
+  return /[:/\\]/.test(name) ? JSON.stringify(name) : name;
 }

@@ -10,7 +10,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { normalizeTime } from "../../platform/time/parse.ts";
-import { Access, type AccessOptions, ANONYMOUS, type TokenVerifier } from "./access.ts";
+import { Access, type AccessOptions, ALL_PERMISSIONS, ANONYMOUS, type TokenVerifier } from "./access.ts";
 import { decodeStandardKey, STANDARD_SECRET_PREFIX } from "./webhook_signature.ts";
 
 /**
@@ -164,7 +164,7 @@ function parseAccess(name: string, words: readonly string[]): Access {
   const expires = expiryWords.map((word) => parseExpiry(word.slice("expires=".length))).at(0);
   const secrets = extractValues("secret", words).map(parseSecret);
   const permissions = selectPermissions(words);
-  const allowed = permissions.length === 0 ? { link: true } : parsePermissions(permissions);
+  const allowed = permissions.length === 0 ? ALL_PERMISSIONS : parsePermissions(permissions);
   const access = new Access({ name, expires, secrets, ...allowed });
   if (access.mustSign && !access.mayOnlyPublish) {
     throw new TokensError(

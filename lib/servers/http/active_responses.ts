@@ -7,8 +7,7 @@
 import type { BusEvent } from "../../core/event/event.ts";
 import { createDropLog, type DropLog } from "../../platform/network/drop_log.ts";
 import { formatEpochMs, type Timer } from "../../platform/time/clock.ts";
-import type { Access } from "../auth/access.ts";
-import type { ClientAccess } from "../auth/client_access.ts";
+import type { Visitor } from "../auth/visitor.ts";
 import { type ConnectionKind, type ConnectionStatus, truncateFilterList } from "../shared/connection_status.ts";
 import { FILTER_QUOTA_REASON, FilterQuota, MAX_FILTERS } from "../shared/filter_quota.ts";
 import { LatencyHistogram } from "../shared/latency_histogram.ts";
@@ -27,10 +26,8 @@ export interface ActiveResponse {
 
 /** The client that a response is for. */
 export interface ResponseClient {
-  /** The client's request. */
-  readonly request: Request;
-  /** Permissions of the client; `undefined` allows everything. */
-  readonly access: Access | undefined;
+  /** Decides what the client may read. */
+  readonly visitor: Visitor;
   /** The client's IP address, if it is known. */
   readonly address?: string;
   /** How the client reads events. */
@@ -42,11 +39,11 @@ export interface ResponseClient {
   /**
    * Whether the response may stay open under new permissions. By default, they must allow all of the client's filters.
    */
-  readonly mayRead?: (access: Access) => boolean;
+  readonly isPermitted?: () => boolean;
 }
 
 /** The fields of a client that `GET /connections` reports. */
-type ClientSummary = Pick<ResponseClient, "access" | "address" | "kind" | "filters" | "group">;
+type ClientSummary = Pick<ResponseClient, "address" | "kind" | "filters" | "group"> & Pick<Visitor, "name">;
 
 /** A client, with its response while one is open. */
 interface TrackedClient {
@@ -56,6 +53,8 @@ interface TrackedClient {
   response: ActiveResponse | undefined;
   /** Number of filters of the response. */
   filters: number;
+  /** The user that the filters count for. */
+  user: Visitor["user"];
   /** Stops watching for permission changes, and counting the response towards the limit of its name. */
   release: () => void;
   /** Grace timer between two polls. When it fires, the client counts as disconnected. */
@@ -82,9 +81,9 @@ export class ActiveResponses {
     () =>
       Array.from(
         this.#clientsByResponse,
-        ([response, { filters, reader }]) => ({
+        ([response, { filters, user }]) => ({
           filters,
-          user: this.#access.limiter.findUser(reader.access),
+          user,
           dropFilters: () => this.#drop(response, FILTER_QUOTA_REASON),
         }),
       ),
@@ -93,7 +92,6 @@ export class ActiveResponses {
   readonly #clients = new Set<TrackedClient>();
   /** Clients between two requests, by client key. */
   readonly #idleClients = new Map<string, TrackedClient[]>();
-  readonly #access: ClientAccess;
   readonly #checkCapacity: () => void;
   readonly #pollGraceMs: number;
   readonly #logDrop: DropLog;
@@ -106,13 +104,11 @@ export class ActiveResponses {
    * milliseconds. `log` receives why a response was ended
    */
   constructor(
-    access: ClientAccess,
     checkCapacity: () => void,
     { pollGraceMs = POLL_GRACE_MS, log }: { readonly pollGraceMs?: number; readonly log?: (message: string) => void } =
       {},
   ) {
     this.#logDrop = createDropLog(log);
-    this.#access = access;
     this.#checkCapacity = checkCapacity;
     this.#pollGraceMs = pollGraceMs;
   }
@@ -146,16 +142,17 @@ export class ActiveResponses {
    * @param open creates the response; called only if the hub has capacity for it
    */
   add<Active extends ActiveResponse>(reader: ResponseClient, open: () => Active): Active {
-    this.#access.limiter.checkConnections(reader.access);
+    const { visitor, filters, isPermitted = () => filters.every((filter) => visitor.maySubscribe(filter)) } = reader;
+    visitor.checkConnections();
     this.#checkCapacity();
-    this.#filterQuota.add(reader.filters.length);
+    this.#filterQuota.add(filters.length);
     const response = open();
     const client = this.#registerClient(summarizeClient(reader), response);
-    client.filters = reader.filters.length;
-    const removeConnection = this.#access.limiter.addConnection(reader.access);
-    const { request, filters, mayRead = (access) => filters.every((filter) => access.maySubscribe(filter)) } = reader;
-    const watch = this.#access.watchAccess(request, (changed, reason = "the permissions of the token have changed") => {
-      if (changed === undefined || !mayRead(changed)) this.#drop(response, reason);
+    client.filters = filters.length;
+    client.user = visitor.user;
+    const removeConnection = visitor.addConnection();
+    const watch = visitor.watch((changed, reason = "the permissions of the token have changed") => {
+      if (changed === undefined || !isPermitted()) this.#drop(response, reason);
     });
     client.release = () => {
       watch.stop();
@@ -172,8 +169,8 @@ export class ActiveResponses {
 
   /** Logs why the server ends an open response. */
   logDrop(response: ActiveResponse, reason: string): void {
-    const { access, address } = this.#clientsByResponse.get(response)?.reader ?? {};
-    this.#logDrop({ name: access?.name, address }, reason);
+    const { name, address } = this.#clientsByResponse.get(response)?.reader ?? {};
+    this.#logDrop({ name, address }, reason);
   }
 
   /** Records that a response has ended. */
@@ -182,7 +179,7 @@ export class ActiveResponses {
     if (client === undefined) return;
     client.release();
     this.#clientsByResponse.delete(response);
-    // Release the request: it takes up to 64 KB, and thousands of clients may be idle.
+    // Release the visitor: its token takes up to 64 KB, and thousands of clients may be idle.
     client.release = () => {};
     client.response = undefined;
     const { size } = this.#clients;
@@ -215,6 +212,7 @@ export class ActiveResponses {
       reader,
       response,
       filters: 0,
+      user: undefined,
       release: () => {},
       graceTimer: undefined,
     };
@@ -237,7 +235,7 @@ export class ActiveResponses {
    * its permission, and when the hub closes
    */
   async waitForEvent<Found extends BusEvent>(
-    reader: ResponseClient,
+    reader: ResponseClient & { readonly request: Request },
     timeoutMs: number,
     find: (signal: AbortSignal) => Promise<Found | undefined>,
   ): Promise<Found | undefined> {
@@ -273,20 +271,20 @@ export class ActiveResponses {
 }
 
 /** Returns a key that two clients share if their names, their addresses and their subscriptions are equal. */
-function toClientKey({ access, address, kind, filters, group }: ClientSummary): string {
-  return JSON.stringify([access?.name, address, kind, filters, group]);
+function toClientKey({ name, address, kind, filters, group }: ClientSummary): string {
+  return JSON.stringify([name, address, kind, filters, group]);
 }
 
-function summarizeClient({ access, address, kind, filters, group }: ResponseClient): ClientSummary {
-  return { access, address, kind, filters: truncateFilterList(filters), group };
+function summarizeClient({ visitor: { name }, address, kind, filters, group }: ResponseClient): ClientSummary {
+  return { name, address, kind, filters: truncateFilterList(filters), group };
 }
 
 function toConnectionStatus({ id, since, reader, response }: TrackedClient): ConnectionStatus {
-  const { access, address, kind, filters, group } = reader;
+  const { name, address, kind, filters, group } = reader;
   return {
     id,
     kind,
-    name: access?.name,
+    name,
     address,
     since,
     filters,

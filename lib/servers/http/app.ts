@@ -10,8 +10,8 @@ import { BusError, ERROR_CODE_HEADER, ERROR_CODES } from "../../platform/errors/
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
-import { LimitError } from "../auth/limiter.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
+import { LimitError } from "../auth/usage.ts";
 import { type Context, Hono } from "./hono.ts";
 import type { Peer } from "./transports/transport.ts";
 

@@ -12,8 +12,7 @@ import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { createOverloadError, HttpError } from "../../platform/network/http_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { type MemoryBudget, ReassemblyBuffer } from "../../platform/runtime/memory_budget.ts";
-import type { Access } from "../auth/access.ts";
-import type { ClientLimiter } from "../auth/limiter.ts";
+import type { Visitor } from "../auth/visitor.ts";
 import { SMALL_BODY_BYTES } from "./transports/transport.ts";
 
 /** Begins the name of a header that is only for the event: `ollie-header-NAME`. */
@@ -96,8 +95,6 @@ export interface BodyLimits {
   readonly maxBytes: number;
   /** The memory budget that incomplete bodies share. */
   readonly memory: MemoryBudget;
-  /** The limits of the clients. */
-  readonly limiter: ClientLimiter;
 }
 
 /**
@@ -109,14 +106,12 @@ export interface BodyLimits {
  */
 export function readBody(
   request: Request,
-  access: Access | undefined,
+  visitor: Visitor,
   limits: BodyLimits,
   verify?: (rawBody: Uint8Array) => Promise<void>,
 ): Promise<Uint8Array> {
   const read = () => readAndDecode(request, limits, verify);
-  return hasSmallBody(request) && !request.headers.has("content-encoding")
-    ? read()
-    : limits.limiter.limitUploads(access, read);
+  return hasSmallBody(request) && !request.headers.has("content-encoding") ? read() : visitor.limitUpload(read);
 }
 
 function hasSmallBody({ headers }: Request): boolean {

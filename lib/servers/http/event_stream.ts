@@ -60,14 +60,14 @@ export const NO_POSITION = "__none";
  */
 export function openEventStream(
   responses: ActiveResponses,
-  client: Omit<ResponseClient, "filters" | "mayRead">,
+  client: Omit<ResponseClient, "filters" | "isPermitted">,
   options: StreamSelection & Pick<EventStreamOptions, "bus" | "format" | "accepts" | "warning">,
 ): EventStream {
   const stream: EventStream = responses.add({ ...client, filters: options.filters }, () =>
     new EventStream({
       ...options,
-      mayReceive: (topic, payload) => client.access?.mayReceive(topic, payload) ?? true,
-      isPrivate: client.access !== undefined,
+      mayReceive: (topic, payload) => client.visitor.mayReceive(topic, payload),
+      isPrivate: client.visitor.hasHiddenEvents,
       counters: responses.counters[client.kind],
       onStall: (reason) => responses.logDrop(stream, reason),
       onEnd: () => responses.delete(stream),
@@ -259,7 +259,7 @@ export interface RecordSourceOptions extends StreamSelection {
   readonly bus: Bus;
   /** Formats the events. */
   readonly format: StreamFormat;
-  /** Whether the client may receive an event, as `Access.mayReceive` decides it. */
+  /** Whether the client may receive an event, as `Visitor.mayReceive` decides it. */
   readonly mayReceive: (topic: string, payload: Uint8Array | "lost") => boolean;
   /** Whether the client wants an event that it may receive. `@default all` */
   readonly accepts?: (event: BusEvent) => boolean;

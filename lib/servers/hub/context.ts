@@ -7,7 +7,6 @@ import type { Bus } from "../../core/bus/bus.ts";
 import type { DropLog } from "../../platform/network/drop_log.ts";
 import type { Log } from "../../platform/runtime/callbacks.ts";
 import type { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
-import type { ClientLimiter } from "../auth/limiter.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";
 import type { LatencyHistogram } from "../shared/latency_histogram.ts";
 import type { BusMonitor } from "./bus_monitor.ts";
@@ -30,8 +29,6 @@ export interface HubContext {
   readonly logDrop: DropLog;
   /** Limits of each client. */
   readonly limits: HubLimits;
-  /** The per-user rate limits and quotas. */
-  readonly limiter: ClientLimiter;
   /** For each producer whose events wait for its rate, a function that drops them and closes their connection. */
   readonly throttledProducers: Map<string, () => void>;
   /** The counters of the hub. */

@@ -36,6 +36,7 @@ import { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { Access } from "../auth/access.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
+import { Visitor } from "../auth/visitor.ts";
 import type { ConnectionStatus } from "../shared/connection_status.ts";
 import { FilterQuota, MAX_FILTERS } from "../shared/filter_quota.ts";
 import { LatencyHistogram } from "../shared/latency_histogram.ts";
@@ -88,6 +89,7 @@ export class Hub {
   readonly ready: Promise<void>;
   readonly #context: HubContext;
   readonly #fanOut: FanOut;
+  readonly #limiter: ClientLimiter;
   readonly #retentionReader: Disposable | undefined;
   readonly #batchCache = new BatchCache();
   readonly #clients = new Map<HubSocket, ClientRequests>();
@@ -119,7 +121,6 @@ export class Hub {
       options,
       logDrop: createDropLog(options.log),
       limits: { maxQueueBytes, maxMessageBytes, maxSubscriptions },
-      limiter: options.limiter ?? new ClientLimiter({ log: options.log }),
       throttledProducers: new Map(),
       counters: new HubCounters(),
       deliveryLatency: new LatencyHistogram(),
@@ -145,6 +146,7 @@ export class Hub {
       backlogBudget,
     };
     this.#fanOut = new FanOut(this.#context);
+    this.#limiter = options.limiter ?? new ClientLimiter({ log: options.log });
     this.#retentionReader = options.retention?.addReader(() => this.#fanOut.position);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.ready = promise;
@@ -171,14 +173,14 @@ export class Hub {
       id: ++this.#lastId,
       socket,
       adapter,
-      access,
+      visitor: new Visitor({ bus: this.#context.bus, limiter: this.#limiter, access, link }),
       address,
       batches: protocol === BATCH_PROTOCOL ? this.#batchCache : undefined,
       hasSubprotocol: protocol === BATCH_PROTOCOL || protocol === PLAIN_PROTOCOL,
       onClose: () => this.#removeSession(session),
     });
     const started = this.#isReady ? undefined : this.#started;
-    const client = new ClientRequests(session, this.#fanOut, this.#context, { link, started, renewToken });
+    const client = new ClientRequests(session, this.#fanOut, this.#context, { started, renewToken });
     this.#clients.set(socket, client);
     this.#context.writeBudget.divideAmong(this.#clients.size);
     adapter.listen(
@@ -200,7 +202,7 @@ export class Hub {
     if (client !== undefined && client.pendingBytes > 0) {
       this.#drainingClients.add(client);
       // Otherwise a throttled client could leave ever more queues behind.
-      const removeConnection = this.#context.limiter.addConnection(session.access);
+      const removeConnection = session.visitor.addConnection();
       client.waitUntilPublished().then(() => {
         this.#drainingClients.delete(client);
         removeConnection();

@@ -10,7 +10,8 @@ import type { Timer } from "../../platform/time/clock.ts";
 import { EnvelopeError } from "../../protocols/hub/envelope.ts";
 import { formatHubMessage } from "../../protocols/hub/message.ts";
 import { type PresenceMember, subtractMembers } from "../../protocols/hub/presence.ts";
-import { type Access, ANONYMOUS, formatClientName } from "../auth/access.ts";
+import { ANONYMOUS, formatClientName } from "../auth/access.ts";
+import type { Visitor } from "../auth/visitor.ts";
 import { createFrame, type Frame } from "./delivery/frames.ts";
 
 /**
@@ -23,7 +24,7 @@ const REPORT_DELAY_MS = 50;
 interface PresenceSession {
   readonly id: number;
   readonly name: string | undefined;
-  readonly access: Access | undefined;
+  readonly visitor: Visitor;
   sendFrame(frame: Frame): void;
   sendError(code: ErrorCode, reason: string, topic: string, ref: unknown, refused: boolean): void;
 }
@@ -136,8 +137,8 @@ function toMember({ id, name = ANONYMOUS }: PresenceSession): PresenceMember {
   return name === ANONYMOUS ? { id: `connection:${id}`, name: "" } : { id: `user:${name}`, name };
 }
 
-function findRefusal({ access }: PresenceSession, topic: string): string | undefined {
-  if (access === undefined || access.maySubscribe(topic)) return undefined;
+function findRefusal({ visitor }: PresenceSession, topic: string): string | undefined {
+  if (visitor.maySubscribe(topic)) return undefined;
   const reason = "this needs the permission to subscribe to it";
-  return `${formatClientName(access)} may not enter ${JSON.stringify(topic)}: ${reason}`;
+  return `${formatClientName(visitor)} may not enter ${JSON.stringify(topic)}: ${reason}`;
 }

@@ -11,7 +11,6 @@ import { type ByteStream, closeStream, type DuplexStream } from "../../platform/
 import { HttpError } from "../../platform/network/http_error.ts";
 import { readSubprotocols } from "../../protocols/credentials.ts";
 import { CONNECT } from "../../protocols/mqtt/codec.ts";
-import type { LimitedUser } from "../auth/limiter.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { type App, createApp } from "../http/app.ts";
 import { checkHandshake, isWebSocketUpgrade } from "../http/transports/transport.ts";
@@ -125,7 +124,7 @@ export class MqttClient implements FilterOwner {
     return this.#mqtt?.filters ?? 0;
   }
 
-  get user(): LimitedUser | undefined {
+  get user(): FilterOwner["user"] {
     return this.#mqtt?.user;
   }
 

@@ -5,7 +5,7 @@
  */
 import type { Bus } from "../../core/bus/bus.ts";
 import type { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
-import type { Access } from "../auth/access.ts";
+import type { Visitor } from "../auth/visitor.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { SharedFeeds } from "./feed.ts";
@@ -43,8 +43,8 @@ export interface ConnectedClient {
   readonly packets: PacketStream;
   /** The MQTT client identifier. */
   readonly id: string;
-  /** The client's permissions; `undefined` allows everything. They change with the tokens of the server. */
-  access: Access | undefined;
+  /** Decides what the client may do. */
+  readonly visitor: Visitor;
   /** Its session. */
   readonly session: MqttSession;
   /** Waits until its rates allow a message of so many bytes. Resolves with `false` if the connection closes first. */

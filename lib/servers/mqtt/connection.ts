@@ -9,16 +9,14 @@ import { formatDrop } from "../../platform/network/drop_log.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
-import { MqttError, Reason, toConnectReturnCode, toMqttError } from "../../protocols/mqtt/reason.ts";
+import { MqttError, Reason, toConnectReturnCode } from "../../protocols/mqtt/reason.ts";
 import { toMqttTopicName } from "../../protocols/mqtt/topic.ts";
-import { Access } from "../auth/access.ts";
-import type { AccessListener } from "../auth/client_access.ts";
-import { type ClientLimiter, type LimitedUser, LimitError } from "../auth/limiter.ts";
+import type { Visitor } from "../auth/visitor.ts";
 import type { FilterOwner } from "../shared/filter_quota.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import { Outbox } from "./outbox.ts";
 import { PacketStream, type PacketStreamOptions } from "./packet_stream.ts";
-import { createWill, MqttPublisher, RECEIVE_MAXIMUM, toEvent, TOPIC_ALIAS_MAXIMUM } from "./publisher.ts";
+import { createWill, MqttPublisher, RECEIVE_MAXIMUM, toEvent, TOPIC_ALIAS_MAXIMUM, toRefusal } from "./publisher.ts";
 import type { MqttSession, SessionOwner, Sessions, Will } from "./sessions.ts";
 import { ClientSubscriber } from "./subscriber.ts";
 
@@ -26,33 +24,18 @@ import { ClientSubscriber } from "./subscriber.ts";
 export interface ConnectionHost extends ClientHost, PacketStreamOptions {
   /** The memory budget that the incomplete packets of clients share once these have logged in. */
   readonly memory: MemoryBudget;
-  /** The limits of the clients. */
-  readonly limiter: ClientLimiter;
   /** The sessions of all clients. */
   readonly sessions: Sessions;
   /**
-   * Finds the permissions of a client.
+   * Finds a client by its password.
    *
    * @throws {MqttError} If the server does not know the password.
    */
-  readonly logIn: (password: string | undefined) => Promise<Login>;
+  readonly logIn: (password: string | undefined) => Promise<Visitor>;
   /** Logs why the server has closed the connection. `clientId` is known once the CONNECT has arrived. */
   readonly logDrop: (reason: string, clientId?: string) => void;
   /** Called when a client has logged in. */
   readonly onAuthenticated: () => void;
-}
-
-/** An authenticated client. */
-export interface Login {
-  /** The permissions of the client; `undefined` stands for all. */
-  readonly access: Access | undefined;
-  /**
-   * Watches for permission changes.
-   *
-   * @param listener receives changed permissions, or `undefined` and a reason when there are none any more
-   * @returns a function that removes the listener
-   */
-  readonly watchAccess: (listener: AccessListener) => () => void;
 }
 
 /** Maximum time until the CONNECT of a client has arrived, in milliseconds. */
@@ -69,9 +52,6 @@ const DISCONNECT_TIMEOUT_MS = 1000;
 
 /** Maximum time for which a session outlasts its connection, in milliseconds: a day. */
 const MAX_SESSION_EXPIRY_MS = 86_400_000;
-
-/** The permissions of a client once its token is revoked, until its connection has closed. */
-const NO_ACCESS = new Access({ publish: [], subscribe: [], work: [] });
 
 /** Maximum characters of a client identifier. The server may keep many of them. */
 const MAX_ID_CHARACTERS = 256;
@@ -90,7 +70,7 @@ interface SessionHandlers {
 
 /** The state of one client connection. */
 export class MqttConnection implements FilterOwner, SessionOwner {
-  user: LimitedUser | undefined;
+  user: FilterOwner["user"];
   readonly #host: ConnectionHost;
   readonly #packets: PacketStream;
   readonly #acceptedAt = performance.now();
@@ -219,9 +199,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   readonly #fail = async (error: unknown): Promise<void> => {
     if (this.#isClosing) return;
     this.#stop();
-    const refusal = error instanceof LimitError
-      ? new MqttError(Reason.quotaExceeded, error.message)
-      : toMqttError(error);
+    const refusal = toRefusal(error);
     if (refusal === undefined || refusal.reason === Reason.serverShuttingDown) {
       this.#host.report(formatDrop({ name: this.#clientId }, errorMessage(error)));
     } else this.#host.logDrop(refusal.message, this.#clientId);
@@ -280,24 +258,23 @@ export class MqttConnection implements FilterOwner, SessionOwner {
         `a client identifier has ${MAX_ID_CHARACTERS} characters at most`,
       );
     }
-    const { access, watchAccess } = await this.#host.logIn(password);
+    const visitor = await this.#host.logIn(password);
     if (this.#isClosing) return undefined;
-    if (will !== undefined) toEvent(will, this.#host, access);
+    if (will !== undefined) visitor.checkPublish(toEvent(will, this.#host.capabilities));
     const assignedClientIdentifier = packet.clientId === "" ? crypto.randomUUID() : undefined;
     const id = assignedClientIdentifier ?? packet.clientId;
     // Clients with other tokens cannot take over the session. The name in a token has no space.
-    this.#sessionKey = `${access?.name ?? ""} ${id}`;
-    const { limiter } = this.#host;
+    this.#sessionKey = `${visitor.name ?? ""} ${id}`;
     // A half-open connection of the same client must not lock it out.
     await this.#host.sessions.disconnect(this.#sessionKey);
     if (this.#isClosing) return undefined;
-    limiter.checkConnections(access);
-    this.user = limiter.findUser(access);
-    this.#closed.promise.then(limiter.addConnection(access));
+    visitor.checkConnections();
+    this.user = visitor.user;
+    this.#closed.promise.then(visitor.addConnection());
     this.#packets.memory = this.#host.memory;
     // To resume a thousand subscriptions may take seconds.
     this.#host.onAuthenticated();
-    if (will !== undefined && !await this.#throttle(access, packet.length ?? 0)) return undefined;
+    if (will !== undefined && !await this.#throttle(visitor, packet.length ?? 0)) return undefined;
     const requestedExpirySeconds = protocolVersion === 5
       ? properties.sessionExpiryInterval ?? 0
       : isClean
@@ -312,19 +289,20 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       host: this.#host,
       packets: this.#packets,
       id,
-      access,
+      visitor,
       session,
-      throttle: (bytes) => this.#throttle(client.access, bytes),
+      throttle: (bytes) => this.#throttle(visitor, bytes),
       fail: this.#fail,
     };
     const outbox = new Outbox(client, packet);
     const subscriber = new ClientSubscriber(client, outbox);
     const publisher = new MqttPublisher(client, properties.requestProblemInformation);
-    const unwatchAccess = watchAccess(async (changed, reason = "the permissions of the token have changed") => {
-      client.access = changed ?? NO_ACCESS;
-      if (changed !== undefined && await subscriber.isPermitted()) return;
-      this.#fail(new MqttError(Reason.notAuthorized, reason));
-    });
+    const { stop: unwatchAccess } = visitor.watch(
+      async (changed, reason = "the permissions of the token have changed") => {
+        if (changed !== undefined && await subscriber.isPermitted()) return;
+        this.#fail(new MqttError(Reason.notAuthorized, reason));
+      },
+    );
     this.#handlers = { session, subscriber, publisher, outbox, unwatchAccess, isDurable: requestedExpirySeconds > 0 };
     const startDelivery = await subscriber.resume();
     this.#hasSentConnack = true;
@@ -340,7 +318,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       properties: {
         assignedClientIdentifier,
         responseInformation: properties.requestResponseInformation
-          ? toMqttTopicName(client.access?.inbox ?? "reply")
+          ? toMqttTopicName(visitor.inbox.replace(/\.$/, ""))
           : undefined,
         sessionExpiryInterval: lifetimeMs / 1000,
         receiveMaximum: RECEIVE_MAXIMUM,
@@ -353,8 +331,8 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     return this.#handlers;
   }
 
-  async #throttle(access: Access | undefined, bytes: number): Promise<boolean> {
-    const delayMs = this.#host.limiter.reserveEvent(access, bytes);
+  async #throttle(visitor: Visitor, bytes: number): Promise<boolean> {
+    const delayMs = visitor.reserveRate(bytes);
     if (delayMs > 0) {
       this.#handlers?.publisher.flush();
       await sleep(delayMs, (this.#throttleController ??= new AbortController()).signal);

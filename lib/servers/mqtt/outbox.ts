@@ -127,9 +127,7 @@ export class Outbox {
   /** Returns the event of a message in flight, or `undefined` if it is gone, or the client may no longer have it. */
   async #loadPermittedEvent(delivery: Delivery): Promise<BusEvent | undefined> {
     const event = await this.#loadEvent(delivery);
-    return event !== undefined && this.#client.access?.mayRead(event.topic, event.payload) !== false
-      ? event
-      : undefined;
+    return event !== undefined && this.#client.visitor.mayRead(event.topic, event.payload) ? event : undefined;
   }
 
   async #loadEvent({ eventId, filters, from, onMissed, cached }: Delivery): Promise<BusEvent | undefined> {

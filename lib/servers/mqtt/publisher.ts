@@ -7,14 +7,17 @@ import type { Published } from "../../core/bus/bus.ts";
 import { type BatchEvent, MAX_BATCH_SIZE, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { checkTopic } from "../../core/event/topic.ts";
-import { fitToWindow, runInWindow } from "../../platform/async/semaphore.ts";
+import { Client, runFor } from "../../platform/async/fair_share.ts";
+import { fitToWindow } from "../../platform/async/semaphore.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { flagsToHeaders, type Message, propertiesToHeaders } from "../../protocols/mqtt/message.ts";
 import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
 import { checkLength, toBusTopic } from "../../protocols/mqtt/topic.ts";
-import { type Access, setPublisherHeader } from "../auth/access.ts";
-import type { ClientHost, ConnectedClient } from "./connected_client.ts";
+import { LimitError } from "../auth/usage.ts";
+import type { Visitor } from "../auth/visitor.ts";
+import type { Capabilities } from "./capabilities.ts";
+import type { ConnectedClient } from "./connected_client.ts";
 import type { Will } from "./sessions.ts";
 
 /**
@@ -29,52 +32,47 @@ export const RECEIVE_MAXIMUM = 1000;
 /** Maximum topic alias of a client. */
 export const TOPIC_ALIAS_MAXIMUM = 16;
 
-/** The parts of the server that make an event. They do not refer to a connection. */
-type PublishHost = Pick<ClientHost, "bus" | "capabilities">;
-
 /**
  * Returns the event of a message.
  *
- * @param access permissions of the client; `undefined` allows everything
  * @param origin the client identifier, if the event must name it
- * @throws {MqttError} If the client may not publish on the topic.
- * @throws {BusError} If the client may not send one of the properties.
  * @throws {TopicError} If a bus cannot have the topic.
  */
-export function toEvent(message: Message, host: PublishHost, access: Access | undefined, origin?: string): BatchEvent {
+export function toEvent(message: Message, { hasHeaders }: Capabilities, origin?: string): BatchEvent {
   const topic = toBusTopic(message.topic);
   checkTopic(topic);
-  if (access?.mayPublish(topic) === false) {
-    throw new MqttError(Reason.notAuthorized, `the client may not publish ${JSON.stringify(message.topic)}`);
-  }
-  const flags = host.capabilities.hasHeaders ? flagsToHeaders(message, origin) : {};
-  const headers = setPublisherHeader({ ...propertiesToHeaders(message), ...flags }, access, host.bus);
+  const headers = { ...propertiesToHeaders(message), ...hasHeaders ? flagsToHeaders(message, origin) : {} };
   // A copy, since the payload would keep its whole packet in memory.
   const payload = typeof message.payload === "string" ? message.payload : new Uint8Array(message.payload);
   return { topic, payload, options: { headers } };
+}
+
+/** Converts an error to the one that the client receives, as {@linkcode toMqttError} does. */
+export function toRefusal(error: unknown): MqttError | undefined {
+  return error instanceof LimitError ? new MqttError(Reason.quotaExceeded, error.message) : toMqttError(error);
 }
 
 /**
  * Prepares the will of a client. It may wait for a day, so it does not keep the connection in memory.
  *
  * @param packet the CONNECT
- * @param getCurrentAccess returns the permissions of the client when the will is due, or throws if it has none any more
+ * @param logIn finds the client when the will is due, or throws if its token is not valid any more
  * @returns `undefined` if the client has no will
  */
 export function createWill(
   { will, length = 0 }: Mqtt.IConnectPacket,
-  { host: { bus, capabilities, report }, id, session }: ConnectedClient,
-  getCurrentAccess: () => Promise<{ readonly access: Access | undefined }>,
+  { host: { capabilities, report }, id, session }: ConnectedClient,
+  logIn: () => Promise<Visitor>,
 ): Will | undefined {
   return will && {
     delayMs: (will.properties?.willDelayInterval ?? 0) * 1000,
     bytes: length + estimateMessageBytes(will),
     async publish() {
       try {
-        const { access } = await getCurrentAccess();
-        const origin = session.hasUsedNoLocal ? id : undefined;
-        const { topic, payload, options } = toEvent(will, { bus, capabilities }, access, origin);
-        await bus.publish(topic, payload, options);
+        // The caller may run for another client, whose account the login would change.
+        const visitor = await runFor(new Client(), logIn);
+        const event = toEvent(will, capabilities, session.hasUsedNoLocal ? id : undefined);
+        unwrapResult((await visitor.run(() => visitor.publish([event], { isCharged: true })))[0]);
       } catch (error) {
         report(`cannot publish the will of ${JSON.stringify(id)}: ${errorMessage(error)}`);
       }
@@ -132,8 +130,8 @@ export class MqttPublisher {
   }
 
   async #addToBatch(message: Message): Promise<Published> {
-    const { host, access, id, session } = this.#client;
-    const index = this.#batch.push(toEvent(message, host, access, session.hasUsedNoLocal ? id : undefined)) - 1;
+    const { host, id, session } = this.#client;
+    const index = this.#batch.push(toEvent(message, host.capabilities, session.hasUsedNoLocal ? id : undefined)) - 1;
     return unwrapResult((await this.#results.promise)[index]);
   }
 
@@ -141,16 +139,21 @@ export class MqttPublisher {
   flush(): void {
     if (this.#batch.length === 0) return;
     const batch = this.#batch.splice(0);
-    const { resolve } = this.#results;
-    this.submitted = this.submitted.then(() =>
-      new Promise((onSubmitted) =>
-        resolve(runInWindow(batch.length, () => {
-          onSubmitted();
-          return this.#client.host.bus.publishBatch(batch);
-        }))
-      )
-    );
+    const results = this.#results;
     this.#results = Promise.withResolvers();
+    this.submitted = this.submitted.then(() => this.#submit(batch, results.resolve));
+  }
+
+  /** Resolves once the bus has been given a batch, or all of it is refused. */
+  #submit(batch: readonly BatchEvent[], onResults: (results: Promise<PublishResult[]>) => void): Promise<void> {
+    const { visitor, host: { bus } } = this.#client;
+    return new Promise((onSubmitted) => {
+      const send = (events: readonly BatchEvent[]) => {
+        onSubmitted();
+        return bus.publishBatch(events);
+      };
+      onResults(visitor.publish(batch, { send, isCharged: true }).finally(onSubmitted));
+    });
   }
 
   /** Handles a PUBREL: the client will not send this message with quality of service 2 again. */
@@ -184,7 +187,7 @@ export class MqttPublisher {
       await publishing;
     } catch (error) {
       session.awaitingPubrel.delete(messageId);
-      const refusal = toMqttError(error);
+      const refusal = toRefusal(error);
       // Throwing closes the connection. Version 3.1.1 cannot report a refusal. If the bus has failed, the client must
       // reconnect and send the message again.
       const canReportError = packets.dialect.protocolVersion === 5 && qos > 0;

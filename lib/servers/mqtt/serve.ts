@@ -13,8 +13,9 @@ import { ServerListener } from "../../platform/network/listener.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
-import { ClientAccess } from "../auth/client_access.ts";
+import { Authenticator } from "../auth/authenticator.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
+import type { Visitor } from "../auth/visitor.ts";
 import { WsConnections } from "../http/transports/ws.ts";
 import { FilterQuota } from "../shared/filter_quota.ts";
 import {
@@ -26,7 +27,6 @@ import {
 } from "../shared/listening.ts";
 import { probeCapabilities } from "./capabilities.ts";
 import { createWebSocketApp, MqttClient, type ProtocolHosts } from "./client.ts";
-import type { Login } from "./connection.ts";
 import { SharedFeeds } from "./feed.ts";
 import { Sessions } from "./sessions.ts";
 
@@ -103,12 +103,11 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     return new MemoryBudget(Math.max(bytes, MIN_PACKETS_IN_BUDGET * maxMessageBytes));
   });
   const { limiter = new ClientLimiter({ maxConnections, log }) } = options;
-  const access = new ClientAccess(tokens, anonymous, limiter);
+  const authenticator = new Authenticator({ bus, limiter, tokens, anonymous });
   const host = {
     bus,
     capabilities,
     sessions,
-    limiter,
     sharedFeeds: new SharedFeeds(),
     memory,
     preAuthMemory: preAuthMemory,
@@ -116,7 +115,7 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     maxPacketBytes: maxMessageBytes,
     maxSubscriptions,
     filters: new FilterQuota(Math.max(MAX_FILTERS, MIN_CLIENTS_IN_FILTER_QUOTA * maxSubscriptions), () => clients),
-    logIn: (password: string | undefined) => logIn(access, password),
+    logIn: (password: string | undefined) => logIn(authenticator, password),
     warn: throttleLog(log),
     report: onReport ?? (() => {}),
   };
@@ -172,24 +171,19 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
   const close = () => closed ??= shutDown();
   return {
     url: `${tls === undefined ? "mqtt" : "mqtts"}://${listenAddress}`,
-    changeTokens: (tokens) => access.replaceVerifier(tokens),
+    changeTokens: (tokens) => authenticator.replaceVerifier(tokens),
     changeCertificate: (certificate) => changeCertificate(listener, certificate),
     close,
     [Symbol.asyncDispose]: close,
   };
 }
 
-/** Finds the permissions of a client by its password, as a hub finds them by the token in a request. */
-async function logIn(clients: ClientAccess, password: string | undefined): Promise<Login> {
+/** Finds a client by its password. */
+async function logIn(authenticator: Authenticator, password: string | undefined): Promise<Visitor> {
   try {
-    // A password may have characters that no token has, and that a header cannot have.
+    // A password may have characters that no token has. It then counts as missing.
     const token = password?.trim() ?? "";
-    const headers = /^[!-\xff]+$/.test(token) ? { authorization: `Bearer ${token}` } : undefined;
-    const request = new Request("http://localhost/", { headers });
-    return {
-      access: await clients.authenticate(request),
-      watchAccess: (listener) => clients.watchAccess(request, listener).stop,
-    };
+    return await authenticator.authenticatePassword(/^[!-\xff]+$/.test(token) ? token : undefined);
   } catch (error) {
     if (!(error instanceof HttpError)) throw error;
     throw new MqttError(

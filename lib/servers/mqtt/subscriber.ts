@@ -163,10 +163,9 @@ export class ClientSubscriber {
 
   /** A client of a shared subscription takes messages from the others, as a worker does in its group. */
   #mayRead({ filters, shareName }: BusFilters): boolean {
-    const { access } = this.#client;
-    if (access === undefined) return true;
-    return filters.every((filter) => access.maySubscribe(filter)) &&
-      (shareName === undefined || access.mayWork(shareName));
+    const { visitor } = this.#client;
+    return filters.every((filter) => visitor.maySubscribe(filter)) &&
+      (shareName === undefined || visitor.mayWork(shareName));
   }
 
   /** Subscribes to the bus for the new ones among some subscriptions. Returns a function that begins to send events. */

@@ -132,9 +132,9 @@ export class MqttSubscription implements FeedReceiver, Sender {
   }
 
   #shouldDeliver(event: BusEvent): boolean {
-    const { id, access } = this.#client;
+    const { id, visitor } = this.#client;
     const { feed, options } = this.state;
-    if (!feed.options.filters.matches(event.topic) || access?.mayReceive(event.topic, event.payload) === false) {
+    if (!feed.options.filters.matches(event.topic) || !visitor.mayReceive(event.topic, event.payload)) {
       return false;
     }
     return !(options.noLocal && isPublishedBy(event, id));

@@ -10,8 +10,7 @@ import type { EventParts } from "../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
 import { toErrorCode } from "../../platform/errors/bus_error.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
-import type { Access } from "../auth/access.ts";
-import { mayManageSchedule } from "../auth/client_access.ts";
+import type { Visitor } from "../auth/visitor.ts";
 import { SEQUENCE_HEADER } from "./message.ts";
 
 /**
@@ -54,20 +53,20 @@ export async function* readScheduledEvents(
 /**
  * Finds the scheduled messages that a new message replaces.
  *
- * @param access the permissions of the publishing client
+ * @param visitor the publishing client
  * @returns the ids of the replaced messages that the client may cancel
  */
 export async function findReplacedIds(
   bus: Bus,
   topic: string,
   sequenceId: string,
-  access: Access | undefined,
+  visitor: Visitor,
 ): Promise<string[]> {
   if (!await canReadScheduled(bus)) return [];
   const ids: string[] = [];
   for await (const { id, headers = {} } of readScheduledEvents(bus, (other) => other === topic)) {
     const isReplaced = (headers[SEQUENCE_HEADER] ?? id) === sequenceId;
-    if (isReplaced && mayManageSchedule(access, bus, headers[PUBLISHED_BY])) ids.push(id);
+    if (isReplaced && visitor.mayManage(headers[PUBLISHED_BY])) ids.push(id);
   }
   return ids;
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus, Published } from "../../core/bus/bus.ts";
+import type { Published } from "../../core/bus/bus.ts";
 import { unwrapResult } from "../../core/bus/publish/batch.ts";
 import { markText } from "../../core/event/event.ts";
 import { compileFilters, toFilterList } from "../../core/filter/filter.ts";
@@ -13,16 +13,10 @@ import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { throttleLog } from "../../platform/network/accept.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
-import { type Access, setPublisherHeader, type TokenVerifier } from "../auth/access.ts";
-import {
-  checkMayPublish,
-  checkMaySchedule,
-  checkMaySubscribe,
-  ClientAccess,
-  mayReadSchedule,
-} from "../auth/client_access.ts";
-import { type ClientLimiter, measureEvent } from "../auth/limiter.ts";
+import type { TokenVerifier } from "../auth/access.ts";
+import { Authenticator, type AuthenticatorOptions } from "../auth/authenticator.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
+import type { Visitor } from "../auth/visitor.ts";
 import { ActiveResponses } from "../http/active_responses.ts";
 import { type App, createApp, createSizedResponse } from "../http/app.ts";
 import { readBody } from "../http/event_message.ts";
@@ -37,15 +31,7 @@ import { checkCanReadScheduled, findReplacedIds, readScheduledEvents } from "./s
 import { createStreamFormat, isStreamFormatName, readSubscription, sendLines } from "./stream.ts";
 
 /** Options of a {@linkcode NtfyServer}. */
-export interface NtfyServerOptions {
-  /** The bus that has the events. */
-  readonly bus: Bus;
-  /** The tokens of the clients; without them, every client may do everything. */
-  readonly tokens: TokenVerifier | undefined;
-  /** Whether clients without a token are let in although there are tokens. */
-  readonly anonymous: boolean;
-  /** The limits of the clients. */
-  readonly limiter: ClientLimiter;
+export interface NtfyServerOptions extends AuthenticatorOptions {
   /** Decides which pages may use the server. */
   readonly originPolicy: OriginPolicy;
   /** Maximum bytes of a message. */
@@ -79,15 +65,15 @@ export class NtfyServer {
   readonly #options: NtfyServerOptions;
   readonly #responses: ActiveResponses;
   readonly #memory: MemoryBudget;
-  readonly #access: ClientAccess;
+  readonly #authenticator: Authenticator;
   /** Serializes replacements; otherwise two that replace the same scheduled message would both stay. */
   readonly #replacements = new FairSingleFlight();
 
   constructor(options: NtfyServerOptions) {
     this.#options = options;
-    this.#access = new ClientAccess(options.tokens, options.anonymous, options.limiter);
+    this.#authenticator = new Authenticator(options);
     // The HTTP server limits the connections.
-    this.#responses = new ActiveResponses(this.#access, () => {}, { log: options.log });
+    this.#responses = new ActiveResponses(() => {}, { log: options.log });
     this.#memory = new MemoryBudget(
       Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * options.maxMessageBytes),
     );
@@ -106,7 +92,7 @@ export class NtfyServer {
 
   /** Replaces the tokens. */
   async changeTokens(tokens: TokenVerifier): Promise<void> {
-    await this.#access.replaceVerifier(tokens);
+    await this.#authenticator.replaceVerifier(tokens);
   }
 
   /** Ends all streams. */
@@ -150,13 +136,12 @@ export class NtfyServer {
       if (request.method !== "GET") return await next();
       if (PUBLISH_ACTIONS.includes(action)) return await this.#handleGetPublish(request, topic);
       if (action !== "auth" && !isStreamFormatName(action)) return await next();
-      const authRequest = this.#toBearerRequest(request);
-      const access = await this.#access.authenticate(authRequest);
+      const visitor = await this.#authenticate(request);
       const filters = toFilterList(topic.split(","));
-      for (const filter of filters) checkMaySubscribe(access, filter);
+      for (const filter of filters) visitor.checkSubscribe(filter);
       if (action === "auth") return createJsonResponse({ success: true });
       if (action === "ws") checkWebSocket(request);
-      const { body, contentType } = await this.#subscribe(request, authRequest, filters, topic, action, env.address);
+      const { body, contentType } = await this.#subscribe(request, visitor, filters, topic, action, env.address);
       if (action === "ws") return upgrade(env, body);
       return new Response(body, {
         headers: { "content-type": contentType, "cache-control": "no-store", "x-accel-buffering": "no" },
@@ -168,21 +153,19 @@ export class NtfyServer {
     });
   }
 
-  /**
-   * Returns a request with the token as `Authorization: Bearer`, where {@linkcode ClientAccess} finds it. A server
-   * without tokens ignores the password, which may be for a proxy.
-   */
-  #toBearerRequest(request: Request): Request {
-    const token = this.#options.tokens === undefined ? undefined : extractPassword(request);
-    // A header cannot have such a token.
-    if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) throw new HttpError(401, "the token is not valid");
-    return token === undefined ? request : new Request(request.url, { headers: { authorization: `Bearer ${token}` } });
+  /** A server without tokens ignores the password, which may be for a proxy. */
+  #readPassword(request: Request): string | undefined {
+    return this.#options.tokens === undefined ? undefined : extractPassword(request);
+  }
+
+  #authenticate(request: Request): Promise<Visitor> {
+    return this.#authenticator.authenticate(request, this.#readPassword(request));
   }
 
   async #handleGetPublish(request: Request, topic: string): Promise<Response> {
-    const hasToken = this.#toBearerRequest(request) !== request;
+    const hasToken = this.#readPassword(request) !== undefined;
     if (hasToken) return await this.#handlePublish(request, (body) => readMessage(request, topic, body));
-    await this.#access.authenticate(request);
+    await this.#authenticate(request);
     throw new HttpError(
       403,
       "cannot publish by GET without a token: any web page could make a browser send such a request; use POST",
@@ -191,35 +174,31 @@ export class NtfyServer {
 
   /** Checks the token of a request, and then publishes its event. */
   async #handlePublish(request: Request, read: (body: Uint8Array) => NtfyEvent): Promise<Response> {
-    const authRequest = this.#toBearerRequest(request);
-    const initialAccess = await this.#access.authenticate(authRequest);
-    const { bus, limiter, maxMessageBytes: maxBytes } = this.#options;
+    const visitor = await this.#authenticate(request);
+    const { bus, maxMessageBytes: maxBytes } = this.#options;
     const source = isUnifiedPush(new Parameters(request)) ? stripContentEncoding(request) : request;
-    const event = read(await readBody(source, initialAccess, { maxBytes, memory: this.#memory, limiter }));
+    const event = read(await readBody(source, visitor, { maxBytes, memory: this.#memory }));
     checkNtfyTopic(event.topic);
     // The permissions may have changed while the body arrived.
-    const access = await this.#access.authenticate(authRequest);
-    checkMayPublish(access, event.topic);
-    checkMaySchedule(access, event.topic, event);
-    limiter.admitEvents(access, 1, measureEvent(event.payload, event.headers));
+    await visitor.refresh();
     // A message is text. On a bus without headers it stays unmarked, since ntfy's clients would show the quotes.
-    const marked = bus.capabilities.headers ? markText(tryDecodeUtf8(event.payload), event.headers) : event.headers;
-    const headers = setPublisherHeader(marked, access, bus);
-    const { id, time } = await this.#publish({ ...event, headers }, access);
-    return createJsonResponse(toNtfyMessage({ ...event, headers, id, time: event.due ?? time }));
+    const headers = bus.capabilities.headers ? markText(tryDecodeUtf8(event.payload), event.headers) : event.headers;
+    const { id, time } = await this.#publish({ ...event, headers }, visitor);
+    return createJsonResponse(toNtfyMessage({ ...event, id, time: event.due ?? time }));
   }
 
   /** Publishes an event, and cancels the scheduled messages that it replaces. */
-  async #publish({ topic, payload, headers, due }: NtfyEvent, access: Access | undefined): Promise<Published> {
-    const { bus, limiter } = this.#options;
+  async #publish({ topic, payload, headers, due }: NtfyEvent, visitor: Visitor): Promise<Published> {
+    const { bus } = this.#options;
     const event = { topic, payload, options: { headers, due } };
-    const publish = async () =>
-      unwrapResult((await limiter.limitBatch(access, bus, [event], () => bus.publishBatch([event])))[0]);
+    const publish = async () => unwrapResult((await visitor.publish([event]))[0]);
     const sequenceId = headers?.[SEQUENCE_HEADER];
     if (sequenceId === undefined || headers?.[REMOVAL_HEADER] === "message_clear") return await publish();
+    // A forbidden client must not make the server search the schedules.
+    visitor.checkPublish(event);
     if (due !== undefined) await checkCanReadScheduled(bus, "replace scheduled messages by their sequence id");
     return await this.#replacements.runExclusive(async () => {
-      const replaced = await findReplacedIds(bus, topic, sequenceId, access);
+      const replaced = await findReplacedIds(bus, topic, sequenceId, visitor);
       // If the bus refuses the new message, the old one must stay.
       const published = await publish();
       for (const id of replaced) await bus.later?.cancel(id);
@@ -229,7 +208,7 @@ export class NtfyServer {
 
   async #subscribe(
     request: Request,
-    authRequest: Request,
+    visitor: Visitor,
     filters: readonly string[],
     topics: string,
     formatName: string,
@@ -238,10 +217,10 @@ export class NtfyServer {
     const { bus } = this.#options;
     const { from, isPoll, hasScheduled, accepts } = await readSubscription(request, bus, filters);
     // The permissions may have changed while the bus checked an id.
-    const access = await this.#access.authenticate(authRequest);
-    for (const filter of filters) checkMaySubscribe(access, filter);
+    await visitor.refresh();
+    for (const filter of filters) visitor.checkSubscribe(filter);
     const format = createStreamFormat(formatName, topics, isPoll, this.#warn);
-    const client = { request: authRequest, access, address, kind: isPoll ? "poll" : "stream" } as const;
+    const client = { visitor, address, kind: isPoll ? "poll" : "stream" } as const;
     const until = isPoll ? "now" : undefined;
     const options = { bus, filters, from, until, limit: Infinity, format, accepts } as const;
     const stream = openEventStream(this.#responses, client, options);
@@ -251,12 +230,12 @@ export class NtfyServer {
     if (!hasScheduled) return { body: stream.body, contentType };
     const matches = compileFilters(filters);
     const since = typeof from === "object" && "since" in from ? from.since : "";
-    const clients = this.#access;
     async function* streamStoredThenScheduled(): AsyncGenerator<Uint8Array> {
       yield* stream.body;
       for await (const event of readScheduledEvents(bus, matches)) {
         // The stream has ended, so nothing else watches for permission changes.
-        if (!mayReadSchedule(await clients.authenticate(authRequest), bus, event)) continue;
+        await visitor.refresh();
+        if (!visitor.mayReadSchedule(event)) continue;
         if (event.time >= since && accepts?.(event) !== false) yield format.event(event);
       }
     }

@@ -4,11 +4,5 @@
  * @module
  */
 export type { Certificate } from "../../platform/network/listener.ts";
-export {
-  type ClientEvent,
-  ClientLimiter,
-  type ClientLimiterOptions,
-  type ClientLimits,
-  type LimitedUser,
-} from "../auth/limiter.ts";
+export { ClientLimiter, type ClientLimiterOptions, type ClientLimits } from "../auth/limiter.ts";
 export { Tokens, TokensError } from "../auth/tokens.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { Quota } from "../../platform/runtime/memory_budget.ts";
-import type { LimitedUser } from "../auth/limiter.ts";
+import type { Visitor } from "../auth/visitor.ts";
 
 /**
  * Maximum number of filters of all clients together. `Hub` raises it to a hundred times the maximum of one client, if
@@ -21,7 +21,7 @@ export interface FilterOwner {
   /** Number of the client's filters. */
   readonly filters: number;
   /** The client's user, if that user has limits. */
-  readonly user?: LimitedUser;
+  readonly user?: Visitor["user"];
   /** Closes the client's connection, which drops its filters. */
   dropFilters(): void;
 }

@@ -15,10 +15,11 @@
 import type { Bus } from "../../core/bus/bus.ts";
 import { isAnswer, isLost, type Job, type JobAction, type JobLease, type SettleResult } from "../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../core/work/rules.ts";
-import { FINISHED_JOB_STATES, type Jobs, type WorkRequest } from "../../core/work/work.ts";
+import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { type Access, formatClientName } from "../auth/access.ts";
+import { formatClientName } from "../auth/access.ts";
+import type { Visitor } from "../auth/visitor.ts";
 
 /**
  * Time for which a job waits after a client could not read it, in milliseconds. It doubles with each such job in a row:
@@ -32,8 +33,8 @@ export interface JobClient {
   readonly name: string;
   /** IP address of the client, if it is known. */
   readonly address?: string;
-  /** Returns the client's present permissions; `undefined` stands for all. */
-  access?(): Access | undefined;
+  /** Decides what the client may do; `undefined` on 9P, which has no authentication. */
+  readonly visitor: Visitor | undefined;
   /** Returns the number of jobs that the client wants to have at once. The bus may prefetch up to that many. */
   capacity?(): number;
 }
@@ -68,7 +69,7 @@ export class JobSession {
     this.#client = client;
     this.checkAccess();
     const { group, filters, options } = request;
-    const worker = [client.access?.()?.name, options.worker ?? client.name].filter(Boolean).join(" ");
+    const worker = [client.visitor?.name, options.worker ?? client.name].filter(Boolean).join(" ");
     this.#jobs = bus.work(group, filters, { ...options, worker, address: client.address, proxy: true });
     const { capacity } = client;
     if (capacity && this.#jobs instanceof WorkerJobs) this.#jobs.countSpareCapacity = () => capacity() - this.size - 1;
@@ -96,9 +97,9 @@ export class JobSession {
 
   /** @throws {BusError} If the client's present permissions do not allow this session. */
   checkAccess(): void {
-    const access = this.#client.access?.();
-    const refusal = access && findJoinRefusal(access, this.request);
-    if (access && refusal) throw new BusError("forbidden", `${formatClientName(access)} ${refusal}`);
+    const { visitor } = this.#client;
+    const refusal = visitor?.findJoinRefusal(this.request);
+    if (visitor && refusal) throw new BusError("forbidden", `${formatClientName(visitor)} ${refusal}`);
   }
 
   /**
@@ -113,7 +114,7 @@ export class JobSession {
       const job = await this.#nextJob(signal);
       if (job === undefined) break;
       if (isLost(job)) continue;
-      const mayRead = this.#client.access?.()?.mayRead(job.topic, job.payload) ?? true;
+      const mayRead = this.#client.visitor?.mayRead(job.topic, job.payload) ?? true;
       if (mayRead) return { name: this.#registerJob(job.withoutPayload()), job };
       await job.release({ delayMs });
     }
@@ -183,29 +184,4 @@ export class JobSession {
     for (const name of names) this.settle(name, { type: "abandon", reason: WORKER_LOST_REASON }).catch(() => {});
     await this.close();
   }
-}
-
-/**
- * Finds out why a client may not join a group. Its filters show which events the jobs have, since a group accepts only
- * a worker that names the group's own filters.
- *
- * @returns the reason, in words that can follow the client's name; `undefined` if the client may join
- */
-export function findJoinRefusal(access: Access, { group, filters, options }: WorkRequest): string | undefined {
-  if (!access.mayWork(group)) return `may not work in the group ${JSON.stringify(group)}`;
-  const outcomes = ["dead", ...FINISHED_JOB_STATES];
-  if (options.announce && !outcomes.every((outcome) => access.mayPublish(`ollie.job.${group}.${outcome}`))) {
-    return `may not announce the ends of jobs: its token needs pub=ollie.job.${group}.*`;
-  }
-  if (filters === undefined && !access.maySubscribe(">")) {
-    return "may not read every event: name the filter of the group";
-  }
-  const forbidden = filters?.find((filter) => !access.maySubscribe(filter));
-  return forbidden === undefined ? undefined : `may not subscribe to ${JSON.stringify(forbidden)}`;
-}
-
-/** Whether a client may use a lease. Knowing its secret is not enough. */
-export function mayUseLease(access: Access, group: string, { topic }: JobLease): boolean {
-  // An action on a job shows no payload.
-  return access.mayWork(group) && access.mayRead(topic, "lost");
 }

@@ -47,6 +47,12 @@ export function resolveRecurrence(
   return { cron: cron.trim().replace(/\s+/g, " "), timeZone: zone };
 }
 
+/** Whether a cron expression can match twice in a minute: it has a field for seconds, and that is not one number. */
+export function recursWithinMinute(cron: string): boolean {
+  const fields = cron.trim().split(/\s+/);
+  return fields.length > 5 && !/^\d+$/.test(fields[0]);
+}
+
 /** Returns the error for a recurring event that a bus refuses. */
 export function createRecurrenceError(topic: string, reason: string, code: ErrorCode = "invalid"): RefusedEventError {
   return new RefusedEventError(`cannot publish ${JSON.stringify(topic)} repeatedly: ${reason}`, { code });

@@ -6,7 +6,6 @@
 import { encodeEventJson } from "../../../core/event/json.ts";
 import { toFilterList } from "../../../core/filter/filter.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
-import { checkMaySubscribe } from "../../auth/client_access.ts";
 import { createUncachedResponse } from "../../http/app.ts";
 import { type HistoryPage, type HistoryQuery, readHistoryPage } from "../../shared/history.ts";
 import type { GET_HISTORY } from "../api/events.ts";
@@ -18,8 +17,7 @@ const utf8 = new TextDecoder();
 /**
  * Responds with `{ events, has_more, unreadable }`.
  *
- * @throws {HttpError} If the client may not subscribe to the filter.
- * @throws {BusError} If the bus keeps no events, or `before` is not one of its ids.
+ * @throws {BusError} If the client may not subscribe to the filter, the bus keeps no events, or `before` is not one of its ids.
  */
 export async function serveHistory(
   context: RequestContext,
@@ -36,20 +34,20 @@ export async function serveHistory(
 async function readPage(
   filter: string,
   range: Pick<HistoryQuery, "before" | "limit">,
-  { request, bus, access, address, responses }: RequestContext,
+  { request, bus, visitor, address, responses }: RequestContext,
 ): Promise<HistoryPage> {
   const filters = toFilterList(filter);
-  checkMaySubscribe(access, filter);
+  visitor.checkSubscribe(filter);
   const controller = new AbortController();
   const end = (reason = "this hub is closing") =>
     controller.abort(new HttpError(503, `cannot read the page: ${reason}; retry later`));
-  const response = responses.add({ request, access, address, kind: "poll", filters }, () => ({ end }));
+  const response = responses.add({ visitor, address, kind: "poll", filters }, () => ({ end }));
   request.signal.addEventListener("abort", () => end("the client has left"));
   try {
     return await readHistoryPage(bus, {
       ...range,
       filters,
-      mayReceive: (topic, payload) => access?.mayReceive(topic, payload) ?? true,
+      mayReceive: (topic, payload) => visitor.mayReceive(topic, payload),
       signal: controller.signal,
     });
   } finally {

@@ -15,10 +15,9 @@ import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { createOverloadError, HttpError } from "../../../platform/network/http_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { formatLeaseToken, parseLeaseToken } from "../../../protocols/hub/lease_token.ts";
-import type { Access } from "../../auth/access.ts";
 import { createUncachedResponse } from "../../http/app.ts";
 import { encodeHeader } from "../../http/event_message.ts";
-import { findJoinRefusal, JobSession, mayUseLease } from "../../shared/job_session.ts";
+import { JobSession } from "../../shared/job_session.ts";
 import type { Input } from "../api/operation.ts";
 import type { TAKE_JOB } from "../api/work.ts";
 import { getCloudEventSource } from "./cloud_event.ts";
@@ -60,7 +59,7 @@ export class HttpJobs {
    * @throws {BusError} If the client may not join the group, or the group refuses the worker.
    */
   async take(context: GroupRequest, { query }: Input<typeof TAKE_JOB>): Promise<Response> {
-    const { request, group, address, bus, responses } = context;
+    const { request, group, address, bus, visitor, responses } = context;
     const { filter: filters, wait, lease: leaseMs, format: named, payload: encoding, backoff, grace, ...options } =
       query;
     const workRequest = { group, filters, options: { ...options, backoffMs: backoff, graceMs: grace } };
@@ -71,21 +70,16 @@ export class HttpJobs {
     // It takes a millisecond to open a group.
     if (isTurnOver()) await waitForTurn();
 
-    let { access } = context;
-    const session = new JobSession(bus, workRequest, {
-      name: "HTTP client",
-      address: context.address,
-      access: () => access,
-    });
+    const session = new JobSession(bus, workRequest, { name: "HTTP client", address, visitor });
     this.#waitingSessions.add(session);
     try {
       await session.ready;
       const source = format === "cloudevents" ? await getCloudEventSource(bus) : undefined;
       // The permissions may have changed while the group was opened.
-      access = await context.getCurrentAccess();
+      await visitor.refresh();
       session.checkAccess();
-      const mayRead = (changed: Access) => findJoinRefusal(changed, workRequest) === undefined;
-      const reader = { request, access, address, kind: "worker", filters: filters ?? [], group, mayRead } as const;
+      const isPermitted = () => visitor.findJoinRefusal(workRequest) === undefined;
+      const reader = { request, visitor, address, kind: "worker", filters: filters ?? [], group, isPermitted } as const;
       const secret = crypto.randomUUID();
       const job = await responses.waitForEvent(reader, wait * 1000, async (signal) => {
         const taken = await session.take(signal);
@@ -94,7 +88,7 @@ export class HttpJobs {
       });
       if (job === undefined) return new Response(null, { status: 204 });
       const lease = { id: job.id, topic: job.topic, secret };
-      if (access !== undefined) this.#watchLease(workRequest, lease, leaseMs, context);
+      if (visitor.access !== undefined) this.#watchLease(workRequest, lease, leaseMs, context);
       // To format a large job takes long.
       if (isTurnOver()) await waitForTurn();
       const token = formatLeaseToken(lease);
@@ -114,11 +108,11 @@ export class HttpJobs {
    * @throws {HttpError} If the client does not have the job or should stop it.
    * @throws {BusError} If the group could not record the action.
    */
-  async settle({ group, bus, getCurrentAccess }: GroupRequest, token: string, action: LeaseAction): Promise<Response> {
+  async settle({ group, bus, visitor }: GroupRequest, token: string, action: LeaseAction): Promise<Response> {
     const lease = parseLeaseToken(token);
-    const access = await getCurrentAccess();
+    await visitor.refresh();
     // A client that may not read the job's event must not discover that the job exists.
-    if (lease === undefined || (access !== undefined && !mayUseLease(access, group, lease))) throw jobNotFoundError();
+    if (lease === undefined || !visitor.mayUseLease(group, lease)) throw jobNotFoundError();
     const outcome = await bus.groups?.settle(group, lease, action) ?? "lost";
     if (outcome === "lost") throw jobNotFoundError();
     if (isAnswer(action)) this.#leaseWatches.get(lease.secret)?.end();
@@ -138,10 +132,10 @@ export class HttpJobs {
     { group, options }: WorkRequest,
     lease: JobLease,
     leaseMs: number,
-    { bus, watchAccess }: RequestContext,
+    { bus, visitor }: RequestContext,
   ): void {
-    const stop = watchAccess(async (access) => {
-      if (access !== undefined && mayUseLease(access, group, lease)) return;
+    const { stop } = visitor.watch(async () => {
+      if (visitor.mayUseLease(group, lease)) return;
       end();
       const release = { type: "release", delayMs: options.graceMs, reason: "the worker lost its permission" } as const;
       await bus.groups?.settle(group, lease, release).catch((error) => this.#logFailure(group, error));

@@ -12,7 +12,6 @@ import { type BusEvent, type EventKey, isNewer } from "../../../core/event/event
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
-import { checkMaySubscribe } from "../../auth/client_access.ts";
 import { createSizedResponse } from "../../http/app.ts";
 import { detectContentType, toResponseHeaders } from "../../http/event_message.ts";
 import { matchesEntityTag } from "../../http/static_file.ts";
@@ -37,24 +36,25 @@ export const PAYLOAD_SECURITY_HEADERS = {
 /**
  * Responds to a request for the last event of a topic.
  *
- * @throws {HttpError} If there is no event, it cannot be read, or the client may not read it.
+ * @throws {HttpError} If there is no event.
+ * @throws {BusError} If it cannot be read, or the client may not read it.
  */
 export async function serveLastEvent(
-  { request, address, bus, access: initialAccess, getCurrentAccess, responses }: RequestContext,
+  { request, address, bus, visitor, responses }: RequestContext,
   { params: { topic }, query, headers }: Input<typeof GET_LAST_EVENT>,
 ): Promise<Response> {
-  checkMaySubscribe(initialAccess, topic);
+  visitor.checkSubscribe(topic);
   const asCloudEvent = negotiateFormat(request, query) === "cloudevents";
   const ifNoneMatch = headers["If-None-Match"];
   const waitMs = parsePreferWait(headers.Prefer);
   const stored = await findLastEvent(bus, topic);
   // The permissions may have changed meanwhile.
-  const access = await getCurrentAccess();
-  checkMaySubscribe(access, topic);
-  const mayReceive = ({ payload }: BusEvent) => access?.mayReceive(topic, payload) ?? true;
+  await visitor.refresh();
+  visitor.checkSubscribe(topic);
+  const mayReceive = ({ payload }: BusEvent) => visitor.mayReceive(topic, payload);
   const last = stored !== undefined && mayReceive(stored) ? stored : undefined;
   const isModified = last !== undefined && !matchesEtag(last, ifNoneMatch);
-  const client = { request, access, address, kind: "poll", filters: [topic] } as const;
+  const client = { request, visitor, address, kind: "poll", filters: [topic] } as const;
   const next = isModified || waitMs === 0 ? undefined : await responses.waitForEvent(client, waitMs, async (signal) => {
     // The subscription replays the latest event, so an event published since `findLastEvent` returned is not missed.
     for await (const event of bus.subscribe(topic, { from: "latest", signal, ...REJECT_ON_LOSS })) {

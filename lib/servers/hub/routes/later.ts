@@ -19,7 +19,6 @@ import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery, DelayedSummary } from "../../../protocols/hub/delayed_page.ts";
-import { mayManageSchedule, mayReadSchedule } from "../../auth/client_access.ts";
 import { createUncachedResponse } from "../../http/app.ts";
 import {
   CANCEL_DELAYED,
@@ -71,7 +70,7 @@ function createNotFoundError(verb: string, id: string): HttpError {
 }
 
 async function cancelDelayed(context: RequestContext, id: string): Promise<Response> {
-  const mayCancel = !isRestricted(context) || await readVisibleEvent(context, id) !== undefined;
+  const mayCancel = !context.visitor.isRestricted || await readVisibleEvent(context, id) !== undefined;
   if (!mayCancel || !await requireDelayedEvents(context).cancel(id)) throw createNotFoundError("cancel", id);
   return new Response(null, { status: 204 });
 }
@@ -81,7 +80,7 @@ async function readPage(context: RequestContext, query: DelayedPageQuery): Promi
   const matchesTopic = isLiteral(topic) ? (other: string) => other.includes(topic) : compileFilter(topic);
   const counts = { delayed: 0, recurring: 0, matching: 0 };
   const events: DelayedSummary[] = [];
-  const listing = isRestricted(context) ? listVisibleEvents(context) : requireDelayedEvents(context).list();
+  const listing = context.visitor.isRestricted ? listVisibleEvents(context) : requireDelayedEvents(context).list();
   for (const event of await listing) {
     if (isTurnOver()) await waitForTurn();
     const eventKind = event.cron === undefined ? "delayed" : "recurring";
@@ -109,19 +108,15 @@ function decodePreview(payload: Uint8Array): string | undefined {
   return tryOrUndefined(() => decoder.decode(payload.subarray(0, PREVIEW_BYTES), { stream }));
 }
 
-function isRestricted({ access }: RequestContext): boolean {
-  return access?.mayDoEverything === false;
-}
-
 async function listVisibleEvents(context: RequestContext): Promise<AuthoredEvent[]> {
   requireDelayedEvents(context);
-  const { access, bus } = context;
-  return (await listWithAuthors(bus)).filter(({ author }) => mayManageSchedule(access, bus, author));
+  const { visitor, bus } = context;
+  return (await listWithAuthors(bus)).filter(({ author }) => visitor.mayManage(author));
 }
 
 async function readVisibleEvent(context: RequestContext, id: string): Promise<EventParts | undefined> {
   const event = await requireDelayedEvents(context).read(id);
-  return event && mayReadSchedule(context.access, context.bus, event) ? event : undefined;
+  return event && context.visitor.mayReadSchedule(event) ? event : undefined;
 }
 
 function requireDelayedEvents({ bus }: RequestContext): DelayedEvents {

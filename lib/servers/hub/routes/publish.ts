@@ -1,23 +1,21 @@
 /**
- * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and its idempotency key. It checks the
- * client's permissions, and the signature of a webhook.
+ * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and its idempotency key. It verifies the
+ * signature of a webhook.
  *
  * @module
  */
-import type { PublishOptions } from "../../../core/bus/bus.ts";
+import type { BatchEvent, PublishOptions } from "../../../core/bus/bus.ts";
 import type { Capabilities } from "../../../core/bus/capabilities.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { limitDeduplication } from "../../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
-import { type EventHeaders, markText, TEXT_MARK } from "../../../core/event/event.ts";
+import { adaptTextMark, type EventHeaders, markText, TEXT_MARK } from "../../../core/event/event.ts";
 import { addPriorityHeader, normalizeHeaders } from "../../../core/event/headers.ts";
 import { checkTopic, TopicError } from "../../../core/event/topic.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { readHeaderToken, readUrlToken } from "../../../protocols/credentials.ts";
-import type { Access } from "../../auth/access.ts";
-import { checkMayPublish, checkMaySchedule } from "../../auth/client_access.ts";
-import type { ClientEvent } from "../../auth/limiter.ts";
+import type { Visitor } from "../../auth/visitor.ts";
 import { readDeliveryId, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import { type BodyLimits, parseMediaType, readBody, toEventHeaders } from "../../http/event_message.ts";
 import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
@@ -26,10 +24,11 @@ import { type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_
 import { extractWebhookHeaders, hasWebhookHeader } from "./webhook_headers.ts";
 import "../../../platform/time/register_croner.ts";
 
-/** An event that is to be published. */
-export interface PublishRequest extends ClientEvent {
-  /** The permissions of the client, which allow the event. */
-  readonly access: Access | undefined;
+/** An event that a client asks to publish. */
+export interface PublishRequest {
+  readonly event: BatchEvent;
+  /** Whether the request has a valid signature. */
+  readonly isSigned: boolean;
 }
 
 /** The parameters of a request. Without a topic in the path, the type of the CloudEvent is the topic. */
@@ -39,8 +38,8 @@ export type PublishInput = Omit<Input<typeof PUBLISH>, "params"> & { readonly pa
 export interface ReadPublishOptions extends BodyLimits {
   /** The capabilities of the hub's bus. */
   readonly capabilities: Capabilities;
-  /** Returns the present permissions of the client, which may change while the body arrives. */
-  readonly getCurrentAccess: () => Promise<Access | undefined>;
+  /** Decides what the client may do. */
+  readonly visitor: Visitor;
 }
 
 /** Maximum characters of a delivery id. With the topic and the client's name, it must fit in an idempotency key. */
@@ -50,25 +49,24 @@ const MAX_DELIVERY_ID_LENGTH = 256;
  * Reads a request to publish an event.
  *
  * @param request a `POST` request
- * @param parseInput validates the request's parameters
  * @throws {HttpError} If the event cannot be published, or its body does not arrive.
- * @throws {TopicError} If the topic in the path breaks a rule.
+ * @throws {BusError} If the client may not publish on the topic in the path.
  */
 export async function readPublishRequest(
   request: Request,
-  parseInput: () => PublishInput,
+  { params, query, headers: { "Idempotency-Key": idempotencyKey } }: PublishInput,
   options: ReadPublishOptions,
 ): Promise<PublishRequest> {
-  const initialAccess = await options.getCurrentAccess();
-  const { params, query, headers: { "Idempotency-Key": idempotencyKey } } = parseInput();
+  const { visitor, capabilities } = options;
   const { due, cron, tz, ttl, priority } = query;
   // Refuse at once a topic that no signature would allow.
-  if (params !== undefined) checkMayPublish(initialAccess, params.topic, true);
+  if (params !== undefined) visitor.checkPublish(params, true);
   const contentType = request.headers.get("content-type") ?? "";
   const isStructured = isCloudEvent(contentType);
   let verifiedScheme: WebhookScheme | undefined;
-  const body = await readBody(request, initialAccess, options, async (sent) => {
-    const access = await options.getCurrentAccess();
+  const body = await readBody(request, visitor, options, async (sent) => {
+    await visitor.refresh();
+    const { access } = visitor;
     if (access?.mustSign) verifiedScheme = await verifyWebhook(request.headers, sent, access.secrets);
   });
   const urlToken = readUrlToken(request);
@@ -82,9 +80,6 @@ export async function readPublishRequest(
     ? mergeCloudEventHeaders(sent, parseCloudEvent(body))
     : { payload: body, headers: sent };
   const resolvedTopic = params?.topic ?? parseCloudEventTopic(headers["ce-type"]);
-  const access = await options.getCurrentAccess();
-  checkMayPublish(access, resolvedTopic, verifiedScheme !== undefined);
-  checkMaySchedule(access, resolvedTopic, { due, cron });
   const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
   const deduplication = deliveryId === undefined
     ? { deduplicationId: idempotencyKey }
@@ -96,10 +91,13 @@ export async function readPublishRequest(
   }
   const marked = contentType === TEXT_MARK ? markText(tryDecodeUtf8(body), headers) : headers;
   const validHeaders = normalizeHeaders(resolvedTopic, addPriorityHeader(resolvedTopic, { headers: marked, priority }));
-  const requested = { headers: validHeaders, ...deduplication, ...recurrence, due, ttlMs: ttl };
+  const content = adaptTextMark({ payload, headers: validHeaders }, capabilities);
+  const requested = { headers: content.headers, ...deduplication, ...recurrence, due, ttlMs: ttl };
   // The sender of a webhook cannot leave out its id.
-  const supported = isWebhook ? limitDeduplication(requested, options.capabilities) : requested;
-  return { topic: resolvedTopic, payload, options: supported, access };
+  const supported = isWebhook ? limitDeduplication(requested, capabilities) : requested;
+  await visitor.refresh();
+  const event = { topic: resolvedTopic, payload: content.payload, options: supported };
+  return { event, isSigned: verifiedScheme !== undefined };
 }
 
 /** Returns the options with which a bus publishes a webhook once, however often its sender retries. */

@@ -6,13 +6,13 @@
  *
  * @module
  */
-import type { Published } from "../../../core/bus/bus.ts";
+import type { BatchEvent, Bus, Published } from "../../../core/bus/bus.ts";
 import { MAX_BATCH_SIZE, type PublishResult } from "../../../core/bus/publish/batch.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { EventLineError, extractLineContent } from "../../../core/bus/publish/json_line.ts";
-import { isScheduled } from "../../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
+import { adaptTextMark } from "../../../core/event/event.ts";
 import { addPriorityHeader, normalizeHeaders } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
@@ -23,19 +23,12 @@ import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { parsePlainJson } from "../../../platform/encoding/json.ts";
 import { ERROR_CODE_HEADER } from "../../../platform/errors/bus_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
-import type { Access } from "../../auth/access.ts";
-import { checkMayPublish, checkMaySchedule } from "../../auth/client_access.ts";
-import { measureEvent } from "../../auth/limiter.ts";
+import { toError } from "../../../platform/runtime/errors.ts";
+import { measureEvent } from "../../auth/visitor.ts";
 import { createUncachedResponse, toHttpError } from "../../http/app.ts";
-import {
-  type BodyLimits,
-  createTooLargeError,
-  parseMediaType,
-  readBody,
-  toEventHeaders,
-} from "../../http/event_message.ts";
+import { createTooLargeError, parseMediaType, readBody, toEventHeaders } from "../../http/event_message.ts";
 import { BATCH_LINE, BATCH_SIZE_FACTOR, MAX_BATCH_EVENTS, NDJSON_TYPES } from "../api/events.ts";
-import type { PublishInput, PublishRequest, ReadPublishOptions } from "./publish.ts";
+import type { PublishInput, ReadPublishOptions } from "./publish.ts";
 import * as v from "../api/valibot.ts";
 
 /** Maximum bytes of a payload that shares a batch. A full batch then has a mebibyte at most. */
@@ -45,10 +38,8 @@ const MAX_SHARED_BYTES = 4096;
 export interface BatchOptions extends ReadPublishOptions {
   /** Counts bytes as waiting for the bus while `publish` runs. Rejects if too many wait. */
   readonly withReservation: (bytes: number, publish: () => Promise<Response>) => Promise<Response>;
-  /** Returns an event as the bus gets it. Throws if the client may not publish it. */
-  readonly prepare: (event: PublishRequest) => PublishRequest;
-  /** Publishes events, or one schedule. */
-  readonly publish: (events: readonly PublishRequest[]) => Promise<PublishResult[]>;
+  /** Publishes the events that the visitor has admitted. */
+  readonly send: Bus["publishBatch"];
   /** Receives internal errors. */
   readonly log: (message: string) => void;
 }
@@ -68,23 +59,19 @@ export function isBatch({ headers }: Request): boolean {
  *
  * @returns `{"id","time"}` or `{"error","code"}` for each line that is not blank. The status is the highest of all
  * lines, so a client retries a batch by the same rule as one event
- * @throws {HttpError} If the whole batch is refused. Then no event is published.
+ * @throws {HttpError | BusError} If the whole batch is refused. Then no event is published.
  */
 export async function publishBatch(
   request: Request,
-  parseInput: () => PublishInput,
+  { query, headers: { "Idempotency-Key": key } }: PublishInput,
   options: BatchOptions,
 ): Promise<Response> {
-  const access = await options.getCurrentAccess();
-  const { query, headers: { "Idempotency-Key": key } } = parseInput();
   const headers = toEventHeaders([...request.headers].filter(([name]) => name !== "content-type"));
   const defaults = { ...query, headers, deduplication_id: key };
-  const body = await readBatchBody(request, access, options);
+  const body = await readBatchBody(request, options);
   const lines = splitLines(body);
-  // A batch has no signature, so it must not use up the rate of a webhook's sender.
-  if (!access?.mustSign) {
-    options.limiter.admitEvents(access, lines.length, body.length + lines.length * measureEvent("", headers));
-  }
+  const inheritedBytes = measureEvent({ payload: "", options: { headers, deduplicationId: key } });
+  options.visitor.chargeRate(lines.length, body.length + lines.length * inheritedBytes);
   const bytes = body.length + lines.length * EVENT_OVERHEAD_BYTES;
   return await options.withReservation(bytes, () => publishLines(lines, defaults, options));
 }
@@ -100,15 +87,14 @@ async function publishLines(
   const toFailure = (error: Error) => toHttpError(error, options.log);
   const batchSize = fitToWindow(MAX_BATCH_SIZE);
   for (let start = 0; start < lines.length; start += batchSize) {
-    const group: (PublishRequest | HttpError)[] = [];
+    const group: (BatchEvent | HttpError)[] = [];
     for (const line of lines.slice(start, start + batchSize)) {
       if (isTurnOver()) await waitForTurn();
       const deduplication_id = key && `${key} line ${start + group.length + 1}`;
       group.push(await readLine(line, { ...defaults, deduplication_id }, options).catch(toFailure));
     }
-    // No await between these calls: a batch could overtake those that wait under backpressure.
-    const batches = splitIntoBatches(group.filter((event): event is PublishRequest => !(event instanceof HttpError)));
-    const results = (await Promise.all(batches.map(options.publish))).flat().values();
+    const events = group.filter((event): event is BatchEvent => !(event instanceof HttpError));
+    const results = (await publishGroup(events, options).catch((error) => events.map(() => toError(error)))).values();
     for (const event of group) {
       // The batches have a result for each event that is not an error.
       const outcome = event instanceof HttpError ? event : results.next().value!;
@@ -124,19 +110,19 @@ async function publishLines(
   return response;
 }
 
-/**
- * Splits events into batches. With a schedule or a large event among them, each event is its own batch, since limits
- * apply to whole batches.
- */
-function splitIntoBatches(events: readonly PublishRequest[]): (readonly PublishRequest[])[] {
-  const isAlone = ({ payload, options }: PublishRequest) => isScheduled(options) || payload.length > MAX_SHARED_BYTES;
-  return events.length > 1 && !events.some(isAlone) ? [events] : events.map((event) => [event]);
+async function publishGroup(events: readonly BatchEvent[], { visitor, send }: BatchOptions): Promise<PublishResult[]> {
+  await visitor.refresh();
+  // With a large event among them, each event is its own batch, since the hub's backpressure applies to whole batches.
+  const isShared = events.every(({ payload }) => payload.length <= MAX_SHARED_BYTES);
+  const batches = isShared ? [events] : events.map((event) => [event]);
+  // No await between these calls: a batch could overtake those that wait under backpressure.
+  return (await Promise.all(batches.map((batch) => visitor.publish(batch, { send, isCharged: true })))).flat();
 }
 
-async function readBatchBody(request: Request, access: Access | undefined, limits: BodyLimits): Promise<Uint8Array> {
+async function readBatchBody(request: Request, limits: ReadPublishOptions): Promise<Uint8Array> {
   const maxBytes = BATCH_SIZE_FACTOR * limits.maxBytes;
   try {
-    return await readBody(request, access, { ...limits, maxBytes });
+    return await readBody(request, limits.visitor, { ...limits, maxBytes });
   } catch (error) {
     throw error instanceof HttpError && error.status === 413 ? createBatchLimitError(`${maxBytes} bytes`) : error;
   }
@@ -157,26 +143,24 @@ function splitLines(body: Uint8Array): string[] {
   return lines;
 }
 
-/** Parses a line, and checks its event as that of a single request. */
-async function readLine(line: string, defaults: LineDefaults, options: BatchOptions): Promise<PublishRequest> {
+async function readLine(line: string, defaults: LineDefaults, options: BatchOptions): Promise<BatchEvent> {
   try {
     const members = parseMembers(line);
     const { topic, deduplication_id: deduplicationId, due, cron, tz, ttl } = { ...defaults, ...members };
     checkTopic(topic);
-    const access = await options.getCurrentAccess();
-    checkMayPublish(access, topic);
-    checkMaySchedule(access, topic, { due, cron });
     const declared = normalizeHeaders(topic, {
       ...addPriorityHeader(topic, defaults),
       ...addPriorityHeader(topic, members),
     });
-    const { payload: content, headers } = extractLineContent(line, members, declared);
+    const { payload: content, headers } = adaptTextMark(
+      extractLineContent(line, members, declared),
+      options.capabilities,
+    );
     const payload = toPayloadBytes(topic, content);
     if (payload.length > options.maxBytes) throw createTooLargeError(options.maxBytes);
     const recurrence = resolveRecurrence(topic, { cron, timeZone: tz, due });
     if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);
-    const publishOptions = { headers, deduplicationId, ...recurrence, due, ttlMs: ttl };
-    return options.prepare({ topic, payload, options: publishOptions, access });
+    return { topic, payload, options: { headers, deduplicationId, ...recurrence, due, ttlMs: ttl } };
   } catch (error) {
     if (!(error instanceof EventLineError || error instanceof SyntaxError)) throw error;
     throw new HttpError(400, `cannot read the line: ${error.message}`);

@@ -5,9 +5,7 @@
  * @module
  */
 import type { Bus } from "../../../core/bus/bus.ts";
-import { type PublishResult, unwrapResult } from "../../../core/bus/publish/batch.ts";
-import { adaptTextMark } from "../../../core/event/event.ts";
-import { REPLY_PREFIX } from "../../../core/event/topic.ts";
+import { unwrapResult } from "../../../core/bus/publish/batch.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep, waitAtMost } from "../../../platform/async/timers.ts";
@@ -26,21 +24,11 @@ import {
   TOKEN_PROTOCOL_PREFIX,
 } from "../../../protocols/credentials.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../../protocols/hub/subprotocols.ts";
-import {
-  type Access,
-  scopeDeduplicationId,
-  scopeProducer,
-  setPublisherHeader,
-  type TokenVerifier,
-} from "../../auth/access.ts";
-import {
-  checkMayListConnections,
-  checkMayReadMetrics,
-  ClientAccess,
-  mayReadAddresses,
-} from "../../auth/client_access.ts";
-import { ClientLimiter, measureEvent } from "../../auth/limiter.ts";
+import type { TokenVerifier } from "../../auth/access.ts";
+import { Authenticator } from "../../auth/authenticator.ts";
+import { ClientLimiter } from "../../auth/limiter.ts";
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
+import type { Visitor } from "../../auth/visitor.ts";
 import { ActiveResponses } from "../../http/active_responses.ts";
 import { type App, createApp, createUncachedResponse } from "../../http/app.ts";
 import type { BodyLimits } from "../../http/event_message.ts";
@@ -76,7 +64,7 @@ import { serveHistory } from "./history.ts";
 import { serveLastEvent } from "./last_event.ts";
 import { addDelayedRoutes } from "./later.ts";
 import { formatMetrics, GroupMetrics } from "./metrics.ts";
-import { type PublishInput, type PublishRequest, type ReadPublishOptions, readPublishRequest } from "./publish.ts";
+import { type PublishInput, readPublishRequest } from "./publish.ts";
 import { isBatch, publishBatch } from "./publish_batch.ts";
 import { type Context, createJsonResponse, Router } from "./router.ts";
 import { type RequestContext, serveEventStream } from "./stream.ts";
@@ -108,7 +96,8 @@ export class HubServer {
   readonly #options: HubHandlerOptions;
   readonly #proxies: readonly AddressRange[];
   readonly #sockets = new Set<TextSocket>();
-  readonly #access: ClientAccess;
+  readonly #limiter: ClientLimiter;
+  readonly #authenticator: Authenticator;
   readonly #responses: ActiveResponses;
   readonly #limits: BodyLimits;
   readonly #workRoutes: WorkRoutes;
@@ -128,14 +117,11 @@ export class HubServer {
     this.#options = options;
     const { maxConnections, limiter = new ClientLimiter({ maxConnections, log }) } = options;
     this.hub = new Hub(bus, { ...options, limiter });
-    this.#access = new ClientAccess(tokens, anonymous, limiter);
-    this.#responses = new ActiveResponses(
-      this.#access,
-      () => this.#checkConnectionLimit(),
-      { log },
-    );
+    this.#limiter = limiter;
+    this.#authenticator = new Authenticator({ bus, limiter, tokens, anonymous });
+    this.#responses = new ActiveResponses(() => this.#checkConnectionLimit(), { log });
     const memory = new MemoryBudget(Math.max(MAX_PARTIAL_BODY_BYTES, MIN_PARTIAL_BODIES * maxMessageBytes));
-    this.#limits = { maxBytes: maxMessageBytes, memory, limiter };
+    this.#limits = { maxBytes: maxMessageBytes, memory };
     this.#workRoutes = new WorkRoutes(this.#limits, log);
     this.#groupMetrics = new GroupMetrics(bus, log);
     this.#addRoutes(app);
@@ -151,10 +137,9 @@ export class HubServer {
     const router = new Router((context) => this.#createRequestContext(context));
     router.addUnauthenticated(
       PUBLISH_EVENTS,
-      ({ req }, parseInput) =>
-        isBatch(req.raw) ? this.#publishBatch(req.raw, parseInput) : this.#publish(req.raw, parseInput),
+      ({ req }, parseInput) => this.#publish(req.raw, parseInput, isBatch(req.raw)),
     );
-    router.addUnauthenticated(PUBLISH, ({ req }, parseInput) => this.#publish(req.raw, parseInput));
+    router.addUnauthenticated(PUBLISH, ({ req }, parseInput) => this.#publish(req.raw, parseInput, false));
     router.add(SUBSCRIBE_MANY, serveEventStream);
     router.add(SUBSCRIBE, (context, input) => serveEventStream(context, input, input.params.filter));
     router.add(GET_LAST_EVENT, serveLastEvent);
@@ -187,7 +172,7 @@ export class HubServer {
     if (this.#options.tokens === undefined) {
       throw new BusError("unsupported", "cannot change the tokens: this hub was started without any");
     }
-    await this.#access.replaceVerifier(tokens);
+    await this.#authenticator.replaceVerifier(tokens);
   }
 
   /**
@@ -242,16 +227,16 @@ export class HubServer {
     return createUncachedResponse("ok\n");
   }
 
-  async #serveMetrics({ access }: RequestContext): Promise<Response> {
-    checkMayReadMetrics(access);
-    const groups = await this.#groupMetrics.list((group) => access?.mayWork(group) ?? true);
+  async #serveMetrics({ visitor }: RequestContext): Promise<Response> {
+    visitor.checkReadMetrics();
+    const groups = await this.#groupMetrics.list((group) => visitor.mayWork(group));
     const stats = {
       isReady: this.hub.outage === undefined,
       isRetentionBehind: this.#options.retention?.isBehind ?? false,
       streams: this.#responses.size,
       sockets: this.#sockets.size,
       clients: this.#responses.stats,
-      limitHits: this.#access.limiter.hits,
+      limitHits: this.#limiter.hits,
     };
     return createUncachedResponse(
       formatMetrics(this.hub.stats, stats, groups),
@@ -259,9 +244,9 @@ export class HubServer {
     );
   }
 
-  async #listConnections({ access, address }: RequestContext): Promise<Response> {
-    checkMayListConnections(access);
-    const hasAddresses = mayReadAddresses(access, address);
+  async #listConnections({ visitor, address }: RequestContext): Promise<Response> {
+    visitor.checkListConnections();
+    const hasAddresses = visitor.mayReadAddresses(address);
     const list = await this.#singleFlight.runShared(hasAddresses ? "with addresses" : "", async () => {
       const connections: string[] = [];
       const clients: Output<typeof CONNECTION>[] = [...this.hub.connections, ...this.#responses.clients];
@@ -275,13 +260,12 @@ export class HubServer {
   }
 
   /** Reports the client's permissions and the state of the hub, for the dashboard and `ollie doctor`. */
-  #describeAccess({ access }: RequestContext): Response {
-    const mayListConnections = access?.mayDoEverything ?? true;
+  #describeAccess({ visitor }: RequestContext): Response {
     return createJsonResponse<typeof ACCESS>({
-      name: access?.name,
-      subscribe: access?.readable ?? [">"],
-      inbox: access?.inbox ?? REPLY_PREFIX,
-      clients: mayListConnections ? this.hub.stats.connections + this.#responses.clientCount : undefined,
+      name: visitor.name,
+      subscribe: visitor.readableFilters,
+      inbox: visitor.inbox,
+      clients: visitor.isRestricted ? undefined : this.hub.stats.connections + this.#responses.clientCount,
       outage: this.hub.outage,
       version: VERSION,
       time: formatEpochMs(Date.now()),
@@ -291,46 +275,31 @@ export class HubServer {
   async #login(request: Request): Promise<Response> {
     const token = readHeaderToken(request);
     if (token === undefined) throw new HttpError(401, "the token is missing; send it as Authorization: Bearer TOKEN");
-    await this.#access.authenticate(request);
+    await this.#authenticator.authenticate(request);
     return createLoginResponse(request, token);
   }
 
-  async #publish(request: Request, parseInput: () => PublishInput): Promise<Response> {
-    const reading = readPublishRequest(request, parseInput, this.#createReadOptions(request));
-    const event = await this.#reportRefusal(request, reading);
-    this.#access.limiter.admitEvents(event.access, 1, measureEvent(event.payload, event.options.headers));
-    const publish = () => this.#publishEvents([this.#prepareEvent(event)]);
-    const { id, time, duplicate } = unwrapResult((await this.#withReservation(event.payload.length, publish))[0]);
-    return createJsonResponse<typeof RECEIPT>({ id, time, duplicate }, 201);
-  }
-
-  #publishBatch(request: Request, parseInput: () => PublishInput): Promise<Response> {
-    const response = publishBatch(request, parseInput, {
-      ...this.#createReadOptions(request),
-      withReservation: (bytes, publish) => this.#withReservation(bytes, publish),
-      prepare: (event) => this.#prepareEvent(event),
-      publish: (events) => this.#publishEvents(events),
-      log: (message) => this.#options.log?.(message),
-    });
-    return this.#reportRefusal(request, response);
-  }
-
-  #createReadOptions(request: Request): ReadPublishOptions {
-    const getCurrentAccess = () => this.#access.authenticatePublisher(request);
-    return { capabilities: this.#bus.capabilities, ...this.#limits, getCurrentAccess };
-  }
-
-  /** Adds the name of the client to its event. */
-  #prepareEvent({ topic, payload, options, access }: PublishRequest): PublishRequest {
-    const deduplicationId = scopeDeduplicationId(access, options.deduplicationId);
-    const producer = options.producer && scopeProducer(access, options.producer);
-    const content = adaptTextMark({ payload, headers: options.headers }, this.#bus.capabilities);
-    const headers = setPublisherHeader(content.headers, access, this.#bus);
-    return { topic, payload: content.payload, options: { ...options, headers, deduplicationId, producer }, access };
-  }
-
-  #publishEvents(events: readonly PublishRequest[]): Promise<PublishResult[]> {
-    return this.#access.limiter.limitBatch(events[0].access, this.#bus, events, () => this.hub.publishBatch(events));
+  /** Publishes the event of a request, or with `isBatch`, its lines. */
+  async #publish(request: Request, parseInput: () => PublishInput, isBatch: boolean): Promise<Response> {
+    try {
+      const visitor = await this.#authenticator.authenticatePublisher(request);
+      const options = { ...this.#limits, capabilities: this.#bus.capabilities, visitor };
+      const send: Bus["publishBatch"] = (...batch) => this.hub.publishBatch(...batch);
+      if (isBatch) {
+        return await publishBatch(request, parseInput(), {
+          ...options,
+          send,
+          withReservation: (bytes, publish) => this.#withReservation(bytes, publish),
+          log: (message) => this.#options.log?.(message),
+        });
+      }
+      const { event, isSigned } = await readPublishRequest(request, parseInput(), options);
+      const publish = () => visitor.publish([event], { send, isSigned });
+      const { id, time, duplicate } = unwrapResult((await this.#withReservation(event.payload.length, publish))[0]);
+      return createJsonResponse<typeof RECEIPT>({ id, time, duplicate }, 201);
+    } catch (error) {
+      throw this.#reportRefusal(request, error);
+    }
   }
 
   async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {
@@ -345,18 +314,14 @@ export class HubServer {
     }
   }
 
-  /** Awaits the result of a publisher's request. Reports a refusal to the operator, and adapts it for the client. */
-  async #reportRefusal<Result>(request: Request, result: Promise<Result>): Promise<Result> {
-    try {
-      return await result;
-    } catch (error) {
-      if (!(error instanceof HttpError) || (error.status !== 401 && error.status !== 403)) throw error;
-      // Few senders of webhooks show the operator a response.
-      this.#options.onRefused?.(error.message);
-      // Some senders wait to be asked for their password. A browser would ask its user.
-      if (error.status === 403 || request.headers.has("origin")) throw error;
-      throw new HttpError(401, error.message, { "www-authenticate": 'Basic realm="ollie", Bearer' });
-    }
+  /** Reports to the operator that a publisher is forbidden. Returns the error for the client. */
+  #reportRefusal(request: Request, error: unknown): unknown {
+    if (!(error instanceof HttpError || error instanceof BusError) || error.code !== "forbidden") return error;
+    // Few senders of webhooks show the operator a response.
+    this.#options.onRefused?.(error.message);
+    // Some senders wait to be asked for their password. A browser would ask its user.
+    if (!(error instanceof HttpError) || error.status !== 401 || request.headers.has("origin")) return error;
+    return new HttpError(401, error.message, { "www-authenticate": 'Basic realm="ollie", Bearer' });
   }
 
   #getClientAddress({ req, env }: Context): string | undefined {
@@ -365,14 +330,11 @@ export class HubServer {
 
   async #createRequestContext(context: Context): Promise<RequestContext> {
     const request = context.req.raw;
-    const getCurrentAccess = () => this.#access.authenticate(request);
     return {
       request,
       address: this.#getClientAddress(context),
       bus: this.#bus,
-      access: await getCurrentAccess(),
-      getCurrentAccess,
-      watchAccess: (listener) => this.#access.watchAccess(request, listener).stop,
+      visitor: await this.#authenticator.authenticate(request),
       responses: this.#responses,
     };
   }
@@ -380,18 +342,19 @@ export class HubServer {
   async #upgrade(context: Context): Promise<Response> {
     const request = context.req.raw;
     checkHandshake(request);
-    const access = await this.#access.authenticate(request);
-    this.#access.limiter.checkConnections(access);
+    const visitor = await this.#authenticator.authenticate(request);
+    visitor.checkConnections();
     this.#checkConnectionLimit();
     const offered = readSubprotocols(request);
     const protocol = [BATCH_PROTOCOL, PLAIN_PROTOCOL].find((name) => offered.includes(name)) ??
       offered.find((name) => !name.startsWith(TOKEN_PROTOCOL_PREFIX)) ?? offered[0];
     // A client without a token may act as a link, unless the hub lets in anonymous clients from other machines.
+    const { access } = visitor;
     const link = access === undefined ? !this.#options.anonymous : undefined;
     const options = { access, address: this.#getClientAddress(context), link, protocol };
     return context.env.upgrade(protocol, (socket) => {
-      this.#trackSocket(socket, access);
-      const open = () => this.#addConnection(socket, request, options);
+      this.#trackSocket(socket, visitor);
+      const open = () => this.#addConnection(socket, visitor, options);
       if (socket.readyState === OPEN) open();
       else socket.addEventListener?.("open", open, { once: true });
     });
@@ -399,8 +362,8 @@ export class HubServer {
 
   // The next two methods are separate, so that their listeners do not keep the request in memory.
 
-  #trackSocket(socket: TextSocket, access: Access | undefined): void {
-    const removeConnection = this.#access.limiter.addConnection(access);
+  #trackSocket(socket: TextSocket, visitor: Visitor): void {
+    const removeConnection = visitor.addConnection();
     this.#sockets.add(socket);
     // If a client has left while its token was checked, a socket of Deno gets no event at all.
     const openTimer = socket.readyState === OPEN ? undefined : setTimeout(() => untrack(), OPEN_TIMEOUT_MS);
@@ -416,11 +379,8 @@ export class HubServer {
     socket.addEventListener?.("error", untrack);
   }
 
-  #addConnection(socket: TextSocket, request: Request, options: AddConnectionOptions): void {
-    const { stop, renewToken } = this.#access.watchAccess(
-      request,
-      (changed, reason) => this.hub.changeAccess(socket, changed, reason),
-    );
+  #addConnection(socket: TextSocket, visitor: Visitor, options: AddConnectionOptions): void {
+    const { stop, renewToken } = visitor.watch((changed, reason) => this.hub.changeAccess(socket, changed, reason));
     this.hub.addConnection(socket, { ...options, renewToken });
     socket.addEventListener?.("close", () => this.hub.waitUntilPublished(socket).then(stop));
   }

@@ -14,8 +14,7 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
-import type { Access } from "../../auth/access.ts";
-import { type AccessListener, checkMaySubscribe } from "../../auth/client_access.ts";
+import type { Visitor } from "../../auth/visitor.ts";
 import type { ActiveResponses } from "../../http/active_responses.ts";
 import { decodeHeader, parseMediaType } from "../../http/event_message.ts";
 import {
@@ -44,16 +43,8 @@ export interface RequestContext {
   readonly address: string | undefined;
   /** The bus that has the events. */
   readonly bus: Bus;
-  /** The permissions of the client; `undefined` allows everything. */
-  readonly access: Access | undefined;
-  /**
-   * Returns the current permissions of the client, for a request whose body or whose response has taken long.
-   *
-   * @throws {HttpError} If the client's token is not valid any more.
-   */
-  readonly getCurrentAccess: () => Promise<Access | undefined>;
-  /** Watches the permissions of the client, until the returned function is called. */
-  readonly watchAccess: (listener: AccessListener) => () => void;
+  /** Decides what the client may do. */
+  readonly visitor: Visitor;
   /** The responses that stay open. */
   readonly responses: ActiveResponses;
 }
@@ -66,20 +57,21 @@ export interface RequestContext {
  * @throws {FilterError} If one of the filters is not a filter.
  */
 export async function serveEventStream(
-  { request, address, bus, access: initialAccess, getCurrentAccess, responses }: RequestContext,
+  { request, address, bus, visitor, responses }: RequestContext,
   { query, headers }: Input<typeof SUBSCRIBE_MANY>,
   filter?: string,
 ): Promise<Response> {
   const streamRequest = resolveStreamRequest(request, query, filter);
-  await checkMaySubscribeAll(initialAccess, streamRequest.filters);
+  const { access: initialAccess } = visitor;
+  await checkMaySubscribeAll(visitor, streamRequest.filters);
   const format = await resolveStreamFormat(streamRequest, bus);
   // The permissions may have changed meanwhile.
-  const access = await getCurrentAccess();
-  if (access !== initialAccess) await checkMaySubscribeAll(access, streamRequest.filters);
+  await visitor.refresh();
+  if (visitor.access !== initialAccess) await checkMaySubscribeAll(visitor, streamRequest.filters);
 
   const open = async (from: typeof streamRequest.from, warning?: string) => {
     const kind = isBounded(streamRequest) ? "poll" : "stream";
-    const client = { request, access, address, kind } as const;
+    const client = { visitor, address, kind } as const;
     const stream = openEventStream(responses, client, { ...streamRequest, bus, from, format, warning });
     // A client that has the head of the response must not miss an event.
     let position: Position | undefined;
@@ -105,11 +97,11 @@ export async function serveEventStream(
   }
 }
 
-/** Checks each filter, as {@linkcode checkMaySubscribe} does, and yields between turns. */
-async function checkMaySubscribeAll(access: Access | undefined, filters: readonly string[]): Promise<void> {
+/** Checks each filter, and yields between turns. */
+async function checkMaySubscribeAll(visitor: Visitor, filters: readonly string[]): Promise<void> {
   for (const filter of filters) {
     if (isTurnOver()) await waitForTurn();
-    checkMaySubscribe(access, filter);
+    visitor.checkSubscribe(filter);
   }
 }
 

@@ -11,7 +11,6 @@ import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
-import { checkMayWork, mayManageSchedule, mayReadAddresses } from "../../auth/client_access.ts";
 import { createSizedResponse, createUncachedResponse } from "../../http/app.ts";
 import { type BodyLimits, readBody } from "../../http/event_message.ts";
 import type { Input } from "../api/operation.ts";
@@ -92,23 +91,23 @@ export class WorkRoutes {
   /** Lists the groups that the client may work in. */
   async #listGroups(context: RequestContext): Promise<Response> {
     const groups = await this.#singleFlight.runShared("", () => requireGroups(context).list());
-    return createJsonResponse<typeof GROUP>(groups.filter(({ name }) => context.access?.mayWork(name) ?? true));
+    return createJsonResponse<typeof GROUP>(groups.filter(({ name }) => context.visitor.mayWork(name)));
   }
 
   /** Lists the workers of a group, with the jobs whose events the client may read. */
   async #listWorkers(context: GroupRequest): Promise<Response> {
-    const { group, access } = context;
+    const { group, visitor } = context;
     const workers = await this.#singleFlight.runShared(`${group}/workers`, () => requireGroups(context).workers(group));
     return createJsonResponse<typeof WORKER>(workers.map((worker) => ({
       ...worker,
-      address: mayReadAddresses(access, context.address) ? worker.address : undefined,
-      jobs: worker.jobs.filter(({ topic }) => access?.mayRead(topic) ?? true),
+      address: visitor.mayReadAddresses(context.address) ? worker.address : undefined,
+      jobs: worker.jobs.filter(({ topic }) => visitor.mayRead(topic)),
     })));
   }
 
   /** Lists the jobs of a group whose events the client may read. */
   async #listJobs(context: GroupRequest, { query }: Input<typeof LIST_JOBS>): Promise<Response> {
-    const { group } = context;
+    const { group, visitor } = context;
     const { state: requested = [], limit = Infinity, order, search } = query;
     const states = JOB_STATES.filter((state) => requested.includes(state));
     let jobs: readonly Output<typeof JOB>[] = await this.#singleFlight.runShared(
@@ -116,19 +115,18 @@ export class WorkRoutes {
       () => requireGroups(context).jobs(group, requested.length === 0 ? undefined : states),
     );
     if (order === "newest") jobs = jobs.toReversed();
-    let { access } = context;
     if (search !== undefined) {
       jobs = await this.#searchJobs(context, jobs, search, limit);
       // The permissions may have changed during the search.
-      access = await context.getCurrentAccess();
-      checkMayWork(access, group);
+      await visitor.refresh();
+      visitor.checkWork(group);
     }
     return await this.#singleFlight.runExclusive(async () => {
       const formattedJobs: string[] = [];
       for (const job of jobs) {
         if (formattedJobs.length >= limit) break;
         if (isTurnOver()) await waitForTurn();
-        if (access?.mayRead(job.topic) ?? true) formattedJobs.push(formatPortableJson(job));
+        if (visitor.mayRead(job.topic)) formattedJobs.push(formatPortableJson(job));
       }
       return createUncachedResponse(`[${formattedJobs.join()}]\n`, "application/json");
     });
@@ -139,11 +137,11 @@ export class WorkRoutes {
    * the others.
    */
   async #searchJobs(context: GroupRequest, jobs: readonly JobStatus[], search: string, limit: number) {
-    const { group, access, request } = context;
+    const { group, visitor, request } = context;
     const found: Output<typeof JOB>[] = [];
     for (let at = 0; at < jobs.length && found.length < limit && !request.signal.aborted; at += JOBS_PER_TURN) {
       if (isTurnOver()) await waitForTurn();
-      const readable = jobs.slice(at, at + JOBS_PER_TURN).filter(({ topic }) => access?.mayRead(topic) ?? true);
+      const readable = jobs.slice(at, at + JOBS_PER_TURN).filter(({ topic }) => visitor.mayRead(topic));
       const payloads = requireGroups(context).payloads(group, readable);
       found.push(...await this.#searches.runExclusive(() => searchJobs(payloads, search, limit - found.length)));
     }
@@ -154,7 +152,7 @@ export class WorkRoutes {
   async #findJob(context: GroupRequest, id: string): Promise<JobDetails> {
     const { group } = context;
     const job = await this.#singleFlight.runShared(`${group}/job/${id}`, () => requireGroups(context).job(group, id));
-    if (job !== undefined && (context.access?.mayRead(job.topic) ?? true)) return job;
+    if (job !== undefined && context.visitor.mayRead(job.topic)) return job;
     throw new HttpError(404, `the group ${group} has no job ${JSON.stringify(id)}, or does not remember it any more`);
   }
 
@@ -178,14 +176,15 @@ export class WorkRoutes {
   }
 
   /** Reads the body as text. That may take hours, in which the client may have lost the permission for the group. */
-  async #readText({ request, access, group, getCurrentAccess }: GroupRequest): Promise<string> {
-    const text = new TextDecoder().decode(await readBody(request, access, this.#limits));
-    checkMayWork(await getCurrentAccess(), group);
+  async #readText({ request, visitor, group }: GroupRequest): Promise<string> {
+    const text = new TextDecoder().decode(await readBody(request, visitor, this.#limits));
+    await visitor.refresh();
+    visitor.checkWork(group);
     return text;
   }
 
   async #changeJobs(context: GroupRequest, action: typeof JOB_CHANGES[number]["action"]): Promise<Response> {
-    const { group, access } = context;
+    const { group, visitor } = context;
     const text = await this.#readText(context);
     const lines = text.trim().split("\n", MAX_IDS + 1);
     if (lines.length > MAX_IDS) {
@@ -202,15 +201,13 @@ export class WorkRoutes {
       throw new HttpError(400, `no job to ${action}: send the ids of jobs, one a line${orAll}`);
     }
     const groups = requireGroups(context);
-    if (!isAll && access?.mayDoEverything !== false) {
+    if (!isAll && !visitor.isRestricted) {
       return createJsonResponse<typeof CHANGED_JOBS>({ jobs: await groups[action](group, ids) });
     }
     const requested = new Set(ids);
     const jobs = await groups.jobs(group, isAll ? ["dead"] : JOB_STATES);
     // A client changes only the jobs that it can see.
-    const visibleJobs = jobs.filter(({ id, topic }) =>
-      (isAll || requested.has(id)) && (access?.mayRead(topic) ?? true)
-    );
+    const visibleJobs = jobs.filter(({ id, topic }) => (isAll || requested.has(id)) && visitor.mayRead(topic));
     return createJsonResponse<typeof CHANGED_JOBS>({
       jobs: await groups[action](group, visibleJobs.map(({ id }) => id)),
     });
@@ -219,7 +216,7 @@ export class WorkRoutes {
 
 /** Refuses a client that may not work in the group of the path. */
 function authorizeGroup(context: RequestContext, { params: { group } }: { params: { group: string } }): GroupRequest {
-  checkMayWork(context.access, group);
+  context.visitor.checkWork(group);
   return { ...context, group };
 }
 
@@ -227,10 +224,10 @@ function authorizeGroup(context: RequestContext, { params: { group } }: { params
  * Looks a job up for its publisher, if that may not work in the group. It omits the workers' names and output, and the
  * further lines of the reason, which quote the output. No error shows whether the group exists.
  */
-async function findOwnJob({ access, bus }: RequestContext, { params: { group }, query }: Input<typeof GET_JOB>) {
-  if (access?.mayWork(group) !== false) return undefined;
+async function findOwnJob({ visitor, bus }: RequestContext, { params: { group }, query }: Input<typeof GET_JOB>) {
+  if (visitor.mayWork(group)) return undefined;
   const job = await bus.groups?.job(group, query.id).catch(() => undefined);
-  if (job === undefined || !mayManageSchedule(access, bus, job.headers?.[PUBLISHED_BY])) return undefined;
+  if (job === undefined || !visitor.mayManage(job.headers?.[PUBLISHED_BY])) return undefined;
   const attempts = job.attempts.map((attempt) => ({ ...attempt, worker: "", output: "", skipped: 0 }));
   return { ...job, worker: undefined, reason: job.reason?.split("\n")[0], attempts };
 }

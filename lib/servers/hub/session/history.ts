@@ -60,7 +60,7 @@ export class SessionHistory {
   async #answer({ topic, before, limit }: HistoryRequest, ref: unknown): Promise<void> {
     const session = this.#session;
     const { signal } = this.#closeController;
-    const mayReceive = (topic: string, payload: Uint8Array | "lost") => session.access?.mayRead(topic, payload) ?? true;
+    const mayReceive = (topic: string, payload: Uint8Array | "lost") => session.visitor.mayRead(topic, payload);
     if (signal.aborted) return;
     try {
       const page = await readHistoryPage(this.#context.bus, { filters: [topic], before, limit, mayReceive, signal });

@@ -15,8 +15,7 @@ import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import type { HubMessageType, HubPayload } from "../../../protocols/hub/message.ts";
 import { parseAction, parseGroup, parseWork } from "../../../protocols/hub/work_request.ts";
-import type { Access } from "../../auth/access.ts";
-import { findJoinRefusal, JobSession } from "../../shared/job_session.ts";
+import { JobSession } from "../../shared/job_session.ts";
 import type { HubContext } from "../context.ts";
 import type { Revocation } from "./renewal.ts";
 import type { ClientSession } from "./session.ts";
@@ -55,10 +54,10 @@ export class SessionJobs {
   }
 
   /** Finds the client's workers that new permissions do not allow. */
-  *findForbidden(access: Access): SlicedTask<Revocation[]> {
+  *findForbidden(): SlicedTask<Revocation[]> {
     const revocations: Revocation[] = [];
     for (const worker of this.#workers.values()) {
-      const refusal = findJoinRefusal(access, worker.jobs.request);
+      const refusal = this.#session.visitor.findJoinRefusal(worker.jobs.request);
       const revoke = (reason: string) => this.#failWorker(worker, new BusError("forbidden", reason));
       if (refusal !== undefined) revocations.push({ refusal, revoke });
       yield;
@@ -92,7 +91,7 @@ export class SessionJobs {
     const client = {
       name: `connection ${this.#session.id}`,
       address: this.#session.address,
-      access: () => this.#session.access,
+      visitor: this.#session.visitor,
       capacity: () => worker.capacity,
     };
     const jobs = new JobSession(this.#context.bus, request, client);

@@ -7,21 +7,23 @@
  *
  * @module
  */
-import { createSkippedError, MAX_BATCH_SIZE } from "../../../core/bus/publish/batch.ts";
-import { isScheduled } from "../../../core/bus/publish/options.ts";
-import { getClient, isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
+import {
+  type BatchEvent,
+  createSkippedError,
+  MAX_BATCH_SIZE,
+  type PublishResult,
+} from "../../../core/bus/publish/batch.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { fitToWindow } from "../../../platform/async/semaphore.ts";
-import { sleep } from "../../../platform/async/timers.ts";
 import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
-import { findPriorityRefusal, formatClientName, scopeDeduplicationId } from "../../auth/access.ts";
-import { type ClientEvent, measureEvent } from "../../auth/limiter.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { ClientSession } from "./session.ts";
+import { Throttle } from "./throttle.ts";
 
 /** Queued bytes beyond which the transport `ws` reads no further event from the client. */
 const HIGH_WATER_BYTES = 1024 * 1024;
@@ -33,7 +35,7 @@ const PONG_INTERVAL_MS = 1000;
 const MAX_BATCH_BYTES = 64 * 1024;
 
 /** An event of a client. */
-export interface QueuedEvent extends ClientEvent {
+export interface QueuedEvent extends BatchEvent {
   /** The reference that the answer repeats. Without it, the client gets no answer. */
   readonly ref: unknown;
   /** The member of the envelope that chains the event to an earlier one. */
@@ -42,27 +44,21 @@ export interface QueuedEvent extends ClientEvent {
   readonly bytes: number;
 }
 
-/** Publishes the events of one client. */
+/** Publishes the events of one client. Each passes the throttle, then the queue, and then goes to the bus in a batch. */
 export class ClientPublisher {
   readonly #session: ClientSession;
   readonly #fanOut: FanOut;
   readonly #context: HubContext;
+  readonly #throttle: Throttle<QueuedEvent>;
+  /** The events that the rate allows, and that wait for their chain or for the bus. */
   readonly #queue = new Queue<QueuedEvent>();
-  #bytes = 0;
-  #unconfirmedCount = 0;
+  readonly #chain = new Chain();
   /** The batches that the bus has not answered. */
   readonly #inFlight = new Set<Promise<unknown>>();
-  /** Resolves with the `ref` that an event may follow; `undefined` if the last chained event has failed. */
-  #chainEnd: Promise<unknown> | undefined;
+  #bytes = 0;
+  #unconfirmedCount = 0;
   #isDraining = false;
-  /** Whether the queued events are beyond the client's rate limit. */
-  exceedsRate = false;
   #drained: Promise<void> | undefined;
-  /**
-   * Controls the client's throttling; set once it has had to wait for its rate limit. Aborting it ends throttling for
-   * good.
-   */
-  #throttle: AbortController | undefined;
   #pongTimer: Timer | undefined;
   #producerId: string | undefined;
   /** Whether the client has several producers, as a chained server has. Not all of them may send their events again. */
@@ -72,6 +68,10 @@ export class ClientPublisher {
     this.#session = session;
     this.#fanOut = fanOut;
     this.#context = context;
+    this.#throttle = new Throttle(session.visitor, (events) => {
+      for (const event of events) this.#queue.push(event);
+      this.flush();
+    });
   }
 
   /** Bytes of events that the bus has not answered. */
@@ -84,20 +84,33 @@ export class ClientPublisher {
     return this.#unconfirmedCount;
   }
 
-  /** Resolves when the bus has taken the client's events; `undefined` while the client may send more. */
+  /** Whether the queued events are beyond the client's rate limit. */
+  get exceedsRate(): boolean {
+    return this.#throttle.exceedsRate;
+  }
+
+  /** Resolves when the client may send more; `undefined` while it may. */
   get backpressure(): Promise<void> | undefined {
-    return this.#bytes > HIGH_WATER_BYTES && this.#isDraining ? this.#drained : undefined;
+    if (this.#bytes <= HIGH_WATER_BYTES) return undefined;
+    return this.#throttle.released ?? (this.#isDraining ? this.#drained : undefined);
   }
 
   /** Resolves when the bus has stored or refused every event that the client has sent so far. */
   async waitUntilSettled(): Promise<void> {
+    await this.#throttle.released;
     await this.#drained;
     await Promise.all(this.#inFlight);
   }
 
   /** Drops the events that the bus has yet to accept. */
   dropQueued(): void {
+    this.dropThrottled();
     for (let event; (event = this.#queue.shift()) !== undefined;) this.#release(event);
+  }
+
+  /** Drops the events beyond the client's rate. They could be published long after its token was revoked. */
+  dropThrottled(): void {
+    for (const event of this.#throttle.drop()) this.#release(event);
   }
 
   #release({ bytes, ref }: QueuedEvent): void {
@@ -107,139 +120,129 @@ export class ClientPublisher {
 
   /** Lets the queued events exceed the client's rate, since the hub stops. */
   stopThrottling(): void {
-    (this.#throttle ??= new AbortController()).abort();
+    this.#throttle.stop();
   }
 
-  /** Drops the queue of a throttled client. It could go on publishing long after its token was revoked. */
-  dropThrottled(): void {
-    if (this.#throttle === undefined) return;
-    this.dropQueued();
-    this.#throttle.abort();
+  /** Queues an event for the next {@linkcode flush}. */
+  add(event: QueuedEvent): void {
+    this.#bytes += event.bytes;
+    if (event.ref === undefined) this.#unconfirmedCount++;
+    const wasThrottled = this.#throttle.released !== undefined;
+    if (!this.#throttle.hold(event)) this.#queue.push(event);
+    else if (!wasThrottled) this.#offerProducer();
+    this.#context.messageQuota.add(event.bytes);
   }
 
-  /**
-   * Records the client's producer id, and takes it over from an earlier connection that is throttled. The client
-   * resends that connection's queue. Otherwise both would share the rate limit, and a bus without producers would store
-   * each event twice.
-   */
+  /** Publishes the queued events as soon as the bus has capacity. */
+  flush(): void {
+    if (!this.#isDraining && this.#queue.size > 0) this.#drained = this.#drainQueue();
+    if (this.backpressure !== undefined && this.#session.visitor.isRestricted) this.#sendPongs();
+  }
+
+  /** The client's pings wait behind its events, which its rate may delay for longer than its heartbeat allows. */
+  #sendPongs(): void {
+    if (this.#pongTimer !== undefined) return;
+    this.#pongTimer = setInterval(() => this.#session.sendHeartbeat(), PONG_INTERVAL_MS);
+    this.waitUntilSettled().then(() => {
+      clearInterval(this.#pongTimer);
+      this.#pongTimer = undefined;
+    });
+  }
+
+  // Takeover. A client that reconnects resends its unanswered events. If its earlier connection is still throttled,
+  // both would share the rate limit, and a bus without producers would store each event twice.
+
+  /** Records the client's producer id, and takes it over from an earlier connection that is throttled. */
   claimProducer(id: string): void {
-    if (!this.#isRestricted) return;
-    const scopedId = scopeDeduplicationId(this.#session.access, id);
+    const { visitor } = this.#session;
+    if (!visitor.isRestricted) return;
+    const scopedId = visitor.scopeKey(id);
     if (this.#producerId === undefined) this.#context.throttledProducers.get(scopedId)?.();
     this.#producerId ??= scopedId;
     this.#hasOtherProducers ||= scopedId !== this.#producerId;
   }
 
-  /** Queues an event for the next {@linkcode flush}. */
-  add(event: QueuedEvent): void {
-    this.#queue.push(event);
-    this.#bytes += event.bytes;
-    if (event.ref === undefined) this.#unconfirmedCount++;
-    this.#context.messageQuota.add(event.bytes);
-  }
-
-  /** Publishes the queued events as soon as the client's limits allow it, and the bus has capacity. */
-  flush(): void {
-    if (!this.#isDraining && this.#queue.size > 0) this.#drained = this.#drainQueue();
-    if (this.backpressure === undefined || !this.#isRestricted) return;
-    // The client's pings wait behind its events, which its rate may delay for longer than its heartbeat allows.
-    this.#pongTimer ??= setInterval(() => this.#session.sendHeartbeat(), PONG_INTERVAL_MS);
-  }
-
-  get #isRestricted(): boolean {
-    return this.#session.access?.mayDoEverything === false;
-  }
-
-  /** Counts the next event towards the client's rate. Returns how long it must wait, in milliseconds. */
-  #reserveEvent({ payload, options }: QueuedEvent): number {
-    if (!this.#isRestricted) return 0;
-    return this.#context.limiter.reserveEvent(this.#session.access, measureEvent(payload, options.headers));
-  }
-
-  async #drainQueue(): Promise<void> {
+  /** Lets another connection take over the client's producer, for as long as the client is throttled. */
+  async #offerProducer(): Promise<void> {
     const { throttledProducers } = this.#context;
+    const id = this.#producerId;
+    if (id === undefined) return;
     const supersede = () => {
       if (this.#hasOtherProducers) return;
-      this.dropThrottled();
+      this.dropQueued();
       this.#session.close(1013, "the client has another connection with this producer");
     };
+    throttledProducers.set(id, supersede);
+    await this.#throttle.released;
+    if (throttledProducers.get(id) === supersede) throttledProducers.delete(id);
+  }
+
+  // Batches.
+
+  async #drainQueue(): Promise<void> {
     this.#isDraining = true;
-    for (let first, delayMs; (first = this.#queue.first) !== undefined;) {
-      delayMs ??= this.#reserveEvent(first);
-      this.exceedsRate = delayMs > 0;
-      if (delayMs > 0) {
-        if (this.#producerId !== undefined) throttledProducers.set(this.#producerId, supersede);
-        await sleep(delayMs, (this.#throttle ??= new AbortController()).signal);
+    for (let first; (first = this.#queue.first) !== undefined;) {
+      // Meanwhile, further events gather into the batch.
+      const wait = this.#chain.waitForPredecessor(first) ?? this.#waitForCapacity();
+      if (wait !== undefined) {
+        await wait;
+        continue;
       }
-      // Meanwhile, the next events of the chain gather into one batch.
-      const isChainBroken = typeof first.follows === "number" && first.follows !== await this.#chainEnd;
-      while (this.#fanOut.isCongested) await this.#fanOut.waitForCapacity();
-      // The events may have been dropped meanwhile.
-      if (this.#queue.first !== first) break;
-      this.#queue.shift();
-      const batch = [first];
-      let { bytes } = first;
-      delayMs = undefined;
-      for (let next; !isChainBroken && (next = this.#queue.first) && this.#canJoin(batch, bytes, next);) {
-        if ((delayMs = this.#reserveEvent(next)) > 0) break;
-        delayMs = undefined;
-        this.#queue.shift();
-        batch.push(next);
-        bytes += next.bytes;
-      }
-      const answered = this.#publishBatch(batch, bytes, isChainBroken);
-      this.#inFlight.add(answered);
-      answered.then(() => this.#inFlight.delete(answered));
-      if (first.follows !== undefined) this.#chainEnd = answered;
-      // The batch may wait for its name's window, or for a count of schedules. No later event may overtake it.
-      if (getClient()?.account.isLimited || (this.#isRestricted && isScheduled(first.options))) await answered;
+      const batch = this.#takeBatch();
+      const answered = this.#publishBatch(batch);
+      // No later event may overtake the batch.
+      if (this.#session.visitor.mayDelay(batch)) await answered;
       // Yield for fairness: other clients may have waited on the same backpressure.
       if (this.#queue.size > 0) await (isTurnOver() ? waitForTurn() : undefined);
     }
-    if (this.#producerId !== undefined && throttledProducers.get(this.#producerId) === supersede) {
-      throttledProducers.delete(this.#producerId);
-    }
-    clearInterval(this.#pongTimer);
-    this.#pongTimer = undefined;
     this.#isDraining = false;
   }
 
-  /** Whether an event may join a batch. A batch holds the events of one chain, or unchained events, or one schedule. */
-  #canJoin(batch: readonly QueuedEvent[], bytes: number, next: QueuedEvent): boolean {
-    const last = batch[batch.length - 1];
-    if (batch.length >= fitToWindow(MAX_BATCH_SIZE) || bytes + next.bytes > MAX_BATCH_BYTES) return false;
-    if ([last, next].some((event) => isScheduled(event.options) || this.#findRefusal(event))) return false;
-    return last.follows === undefined ? next.follows === undefined : next.follows === (last.ref ?? NaN);
+  #waitForCapacity(): Promise<void> | undefined {
+    return this.#fanOut.isCongested ? this.#fanOut.waitForCapacity() : undefined;
   }
 
-  /**
-   * Checks the permissions for an event again. A throttled event can wait for hours, in which the token may lose a
-   * right.
-   */
-  #findRefusal({ topic, options }: QueuedEvent): Error | undefined {
-    const { access } = this.#session;
-    if (this.#throttle === undefined || access === undefined) return undefined;
-    const action = isScheduled(options) ? "schedule" : "publish";
-    const refusal = access.mayPublish(topic) && (action === "publish" || access.maySchedule(topic))
-      ? findPriorityRefusal(options.headers, access)
-      : `${formatClientName(access)} may not ${action} ${JSON.stringify(topic)} any more`;
-    return refusal === undefined ? undefined : new RefusedEventError(refusal, { code: "forbidden" });
+  /** Takes the next events of one chain, or the next unchained events. */
+  #takeBatch(): QueuedEvent[] {
+    const batch: QueuedEvent[] = [];
+    const maxSize = fitToWindow(MAX_BATCH_SIZE);
+    let bytes = 0;
+    for (let next; batch.length < maxSize && (next = this.#queue.first) !== undefined;) {
+      const last = batch.at(-1);
+      bytes += next.bytes;
+      if (last !== undefined && (bytes > MAX_BATCH_BYTES || !continuesBatch(last, next))) break;
+      batch.push(next);
+      this.#queue.shift();
+    }
+    return batch;
   }
 
-  /** Publishes and answers a batch. Returns the `ref` of its last event, unless an event has failed. */
-  async #publishBatch(batch: readonly QueuedEvent[], bytes: number, isChainBroken: boolean): Promise<unknown> {
-    const [first] = batch;
-    const { limiter, bus } = this.#context;
-    const publish = () => this.#fanOut.publishBatch(batch, bytes, { stopOnFailure: first.follows !== undefined });
-    const refusal = isChainBroken ? createSkippedError(first.topic) : this.#findRefusal(first);
-    const results = refusal ? [refusal] : await limiter.limitBatch(this.#session.access, bus, batch, publish);
+  /** Publishes a batch. Resolves once the client has been answered. */
+  #publishBatch(batch: readonly QueuedEvent[]): Promise<unknown> {
+    const isChained = batch[0].follows !== undefined;
+    const bytes = batch.reduce((sum, event) => sum + event.bytes, 0);
+    const results = this.#chain.isBrokenAt(batch[0])
+      ? Promise.resolve(batch.map(({ topic }) => createSkippedError(topic)))
+      : this.#session.visitor.publish(batch, {
+        isCharged: true,
+        stopOnFailure: isChained,
+        send: (events, options) => this.#fanOut.publishBatch(events, bytes, options),
+      });
+    const answered = results.then((settled) => {
+      this.#inFlight.delete(answered);
+      this.#answer(batch, settled);
+    });
+    this.#inFlight.add(answered);
+    if (isChained) this.#chain.extend(batch, results);
+    return answered;
+  }
+
+  #answer(batch: readonly QueuedEvent[], results: readonly PublishResult[]): void {
     for (const event of batch) this.#release(event);
     const receipts: Receipt[] = [];
-    let lastRef = batch[batch.length - 1].ref;
     for (const [index, result] of results.entries()) {
       const { topic, ref } = batch[index];
       if (result instanceof Error) {
-        lastRef = undefined;
         // A client rejects the rest of a series at its first error, so the earlier answers must come first.
         this.#session.sendReceipts(receipts.splice(0));
         const isRefused = result instanceof RefusedEventError;
@@ -251,6 +254,37 @@ export class ClientPublisher {
     this.#session.sendReceipts(receipts);
     // The answers to all batches of one commit share a write.
     if (this.#bytes === 0) this.#session.flushAnswers();
-    return lastRef;
+  }
+}
+
+function continuesBatch(last: QueuedEvent, next: QueuedEvent): boolean {
+  return last.follows === undefined ? next.follows === undefined : next.follows === (last.ref ?? NaN);
+}
+
+/** The chained events of a client. Each names its predecessor in `follows`, and fails if that one has failed. */
+class Chain {
+  /** Resolves when the bus has answered the last batch; `undefined` once it has. */
+  #pending: Promise<void> | undefined;
+  /** The `ref` that an event may follow; `undefined` if the last batch has failed. */
+  #lastRef: unknown;
+
+  /** Resolves when the result of an event's predecessor is known; `undefined` if the event need not wait. */
+  waitForPredecessor({ follows }: QueuedEvent): Promise<void> | undefined {
+    return typeof follows === "number" ? this.#pending : undefined;
+  }
+
+  /** Whether the predecessor of an event has failed, or was never sent. */
+  isBrokenAt({ follows }: QueuedEvent): boolean {
+    return typeof follows === "number" && follows !== this.#lastRef;
+  }
+
+  /** Makes a batch the end of the chain. */
+  extend(batch: readonly QueuedEvent[], results: Promise<readonly PublishResult[]>): void {
+    const pending: Promise<void> = this.#pending = results.then((settled) => {
+      // The client may have begun another chain meanwhile.
+      if (this.#pending !== pending) return;
+      this.#pending = undefined;
+      this.#lastRef = settled.some((result) => result instanceof Error) ? undefined : batch.at(-1)?.ref;
+    });
   }
 }

@@ -9,23 +9,14 @@ import { limitProducer, selectStripe } from "../../../core/bus/publish/options.t
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { adaptTextMark } from "../../../core/event/event.ts";
 import { addTtlHeader, readTtlMs } from "../../../core/event/headers.ts";
-import { checkTopic, REPLY_PREFIX, TopicError, typeAndIdToTopic } from "../../../core/event/topic.ts";
+import { checkTopic, TopicError, typeAndIdToTopic } from "../../../core/event/topic.ts";
 import { FilterError } from "../../../core/filter/filter.ts";
-import {
-  Client,
-  getClient,
-  isTurnOver,
-  LARGE_MESSAGE_BYTES,
-  runFor,
-  waitForLongTurn,
-  waitForTurn,
-} from "../../../platform/async/fair_share.ts";
+import { isTurnOver, LARGE_MESSAGE_BYTES, waitForLongTurn, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { finishSlicedTask, runInTurn, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { copyString, measureUtf8, tryDecodeText } from "../../../platform/encoding/bytes.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
-import { HttpError } from "../../../platform/network/http_error.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import {
@@ -41,16 +32,7 @@ import { isClientMessageType, listClientMessageTypes, readMembers } from "../../
 import { parsePresenceTopic } from "../../../protocols/hub/presence.ts";
 import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";
 import { hasBasicForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
-import {
-  type Access,
-  findPriorityRefusal,
-  formatClientName,
-  scopeDeduplicationId,
-  scopeProducer,
-  setPublisherHeader,
-} from "../../auth/access.ts";
-import { checkMayPublish, checkMaySchedule } from "../../auth/client_access.ts";
-import type { LimitedUser } from "../../auth/limiter.ts";
+import { type Access, formatClientName } from "../../auth/access.ts";
 import { type ConnectionStatus, truncateFilterList } from "../../shared/connection_status.ts";
 import { FILTER_QUOTA_REASON, type FilterOwner } from "../../shared/filter_quota.ts";
 import type { HubContext } from "../context.ts";
@@ -66,11 +48,6 @@ import { SessionSubscriptions } from "./subscriptions.ts";
 
 /** Options of {@linkcode ClientRequests}. */
 export interface ClientRequestsOptions extends Pick<AddConnectionOptions, "renewToken"> {
-  /**
-   * Whether the client may report the buses that an event has been on, and when it was published first; `undefined` if
-   * its permissions decide.
-   */
-  readonly link: boolean | undefined;
   /** Resolves when messages may be handled; `undefined` means at once. */
   readonly started: Promise<void> | undefined;
 }
@@ -82,11 +59,8 @@ const HEADER_OVERHEAD_BYTES = 128;
 export class ClientRequests implements FilterOwner {
   /** The client's session. */
   readonly session: ClientSession;
-  /** The fair-share client. A socket that the hub's caller has accepted has none yet, and gets a new one. */
-  readonly #client = getClient() ?? new Client();
   readonly #publisher: ClientPublisher;
   readonly #context: HubContext;
-  readonly #mayLinkOverride: boolean | undefined;
   readonly #subscriptions: SessionSubscriptions;
   readonly #jobs: SessionJobs;
   readonly #renewal: SessionRenewal;
@@ -103,19 +77,16 @@ export class ClientRequests implements FilterOwner {
   /** Whether the hub is about to close the connection. */
   #isDraining = false;
 
-  /** @param options whether the client is a link, and when to start */
   constructor(session: ClientSession, fanOut: FanOut, context: HubContext, options: ClientRequestsOptions) {
-    const { link, started, renewToken } = options;
+    const { started, renewToken } = options;
     this.session = session;
     this.#publisher = new ClientPublisher(session, fanOut, context);
     this.#context = context;
-    context.limiter.assignAccount(this.#client, session.access);
     this.#assembler = new MessageAssembler(context.limits.maxMessageBytes);
-    this.#mayLinkOverride = link;
     this.#subscriptions = new SessionSubscriptions(session, fanOut, context);
     this.#jobs = new SessionJobs(session, context);
     this.#renewal = new SessionRenewal(session, renewToken);
-    this.#processing = started?.then(() => runFor(this.#client, () => this.#processQueue()));
+    this.#processing = started?.then(() => session.visitor.run(() => this.#processQueue()));
   }
 
   /** Resolves when the client may send more; `undefined` without backpressure. */
@@ -137,13 +108,12 @@ export class ClientRequests implements FilterOwner {
    * Replaces the permissions of the client. Ends the subscriptions and workers that are now forbidden.
    */
   async changeAccess(access: Access): Promise<void> {
-    this.session.access = access;
-    this.#context.limiter.assignAccount(this.#client, access);
+    this.session.visitor.setAccess(access);
     if (!this.session.isOpen) return;
     this.session.areFiltersAuthorized = false;
     this.#context.presence.recheckAccess(this.session);
-    const task = this.#recheckAccess(access);
-    const shouldContinue = () => this.session.isOpen && this.session.access === access;
+    const task = this.#recheckAccess();
+    const shouldContinue = () => this.session.isOpen && this.session.visitor.access === access;
     // Thousands of clients may change at once, and a few steps suffice for most of them.
     if (!runInTurn(task, () => true)) await finishSlicedTask(task, shouldContinue);
   }
@@ -155,14 +125,13 @@ export class ClientRequests implements FilterOwner {
     this.#publisher.dropThrottled();
   }
 
-  *#recheckAccess(access: Access): SlicedTask {
-    const revocations = [
-      ...yield* this.#subscriptions.findForbidden(access),
-      ...yield* this.#jobs.findForbidden(access),
-    ];
+  *#recheckAccess(): SlicedTask {
+    const { visitor } = this.session;
+    const { access } = visitor;
+    const revocations = [...yield* this.#subscriptions.findForbidden(), ...yield* this.#jobs.findForbidden()];
     for (const { refusal, revoke } of revocations) {
       // The permissions may have changed again meanwhile. Then another check is under way.
-      if (this.session.access !== access) return;
+      if (visitor.access !== access) return;
       const reason = `the permissions have changed: ${formatClientName(this.session)} ${refusal}`;
       // Other clients may not know `__revoked`, and would wait for events that never come.
       if (!this.#renewal.isUsed) return this.session.close(CLOSE_UNAUTHORIZED, reason);
@@ -170,7 +139,7 @@ export class ClientRequests implements FilterOwner {
       yield;
     }
     // A request under way can add filters that only the old permissions allow.
-    if (this.session.access === access) this.session.areFiltersAuthorized = !this.#isSubscribing;
+    if (visitor.access === access) this.session.areFiltersAuthorized = !this.#isSubscribing;
   }
 
   /**
@@ -187,8 +156,8 @@ export class ClientRequests implements FilterOwner {
     return this.#subscriptions.count;
   }
 
-  get user(): LimitedUser | undefined {
-    return this.#context.limiter.findUser(this.session.access);
+  get user(): FilterOwner["user"] {
+    return this.session.visitor.user;
   }
 
   /** Whether events of the client wait for the bus. Events beyond its rate limit must not delay a shutdown. */
@@ -264,7 +233,7 @@ export class ClientRequests implements FilterOwner {
    * @param data the message, as text or as the bytes of that text
    */
   receive(data: unknown, bytes: number): void {
-    runFor(this.#client, () => {
+    this.session.visitor.run(() => {
       this.#receiveFrame(data, bytes);
       this.#publisher.flush();
     });
@@ -411,7 +380,7 @@ export class ClientRequests implements FilterOwner {
           this.#identify(ref);
           return;
         case "__inbox":
-          return this.session.sendControl(type, { ref, prefix: this.session.access?.inbox ?? REPLY_PREFIX });
+          return this.session.sendControl(type, { ref, prefix: this.session.visitor.inbox });
         case "__accept":
           return this.session.accept(readMembers<typeof type>(payload));
         default:
@@ -438,9 +407,7 @@ export class ClientRequests implements FilterOwner {
     } finally {
       this.#isSubscribing = false;
       // The permissions may have changed between two slices.
-      if (!this.session.areFiltersAuthorized && this.session.access !== undefined) {
-        yield* this.#recheckAccess(this.session.access);
-      }
+      if (!this.session.areFiltersAuthorized) yield* this.#recheckAccess();
     }
   }
 
@@ -464,46 +431,30 @@ export class ClientRequests implements FilterOwner {
     const topic = typeAndIdToTopic(envelope);
     checkTopic(topic);
     const content = adaptTextMark(decodeEnvelopeContent(envelope), this.#context.bus.capabilities);
-    const { ref, via, due, cron, tz } = envelope;
-    checkMayPublish(this.session.access, topic);
-    checkMaySchedule(this.session.access, topic, { due, cron });
-    if (via !== undefined) {
-      const refusal = this.#mayLink
-        ? findPriorityRefusal(content.headers, this.session.access)
-        : `cannot publish ${JSON.stringify(topic)} with "via": ${formatClientName(this.session)} is not a link; ` +
-          "the operator of this hub can add the word link to its token";
-      // Not refused permanently: the link retries until the operator trusts it, and does not skip the event.
-      if (refusal !== undefined) return this.session.sendError("forbidden", refusal, topic, ref);
-    }
-    const originalTime = this.#mayLink && envelope.time !== undefined ? normalizeTime(envelope.time) : undefined;
-    const deduplicationId = scopeDeduplicationId(this.session.access, envelope.deduplication_id);
+    const { ref, via, due, cron, tz, deduplication_id: deduplicationId } = envelope;
+    const time = envelope.time === undefined ? undefined : normalizeTime(envelope.time);
     const numbered = limitProducer(topic, envelope, this.#context.bus.capabilities);
-    const producer = numbered && selectStripe(scopeProducer(this.session.access, numbered));
+    const producer = numbered && selectStripe(numbered);
     const subtractAge = (ttlMs: number | undefined) => ttlMs && Math.max(0, ttlMs - (envelope.age_ms ?? 0));
     const ttlMs = subtractAge(envelope.ttl_ms);
-    const agedHeaders = addTtlHeader(content.headers, subtractAge(readTtlMs(content.headers)));
-    const headers = setPublisherHeader(agedHeaders, this.session.access, this.#context.bus);
+    const headers = addTtlHeader(content.headers, subtractAge(readTtlMs(content.headers)));
     if (envelope.producer !== undefined) this.#publisher.claimProducer(envelope.producer.id);
     this.#publisher.add({
       topic,
       // A slice would keep its whole frame in memory.
       payload: typeof content.payload === "string" ? copyString(content.payload) : content.payload,
-      options: { via, headers, time: originalTime, deduplicationId, producer, due, cron, timeZone: tz, ttlMs },
+      options: { via, headers, time, deduplicationId, producer, due, cron, timeZone: tz, ttlMs },
       follows: envelope.follows,
       ref,
       bytes: bytes + HEADER_OVERHEAD_BYTES * Object.keys(envelope.headers ?? {}).length,
     });
-  }
-
-  get #mayLink(): boolean {
-    return this.#mayLinkOverride ?? this.session.access?.mayLink ?? true;
   }
 }
 
 /** Whether an error is the client's. Any other is a bug in the hub. */
 function isRefusal(error: unknown): error is Error {
   return error instanceof EnvelopeError || error instanceof TopicError || error instanceof FilterError ||
-    error instanceof BusError || error instanceof HttpError;
+    error instanceof BusError;
 }
 
 /** The topic or filter of a refused message. */

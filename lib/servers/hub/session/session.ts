@@ -21,7 +21,7 @@ import {
   type Receipt,
 } from "../../../protocols/hub/message.ts";
 import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";
-import { type Access, findSubscribeRefusal } from "../../auth/access.ts";
+import type { Visitor } from "../../auth/visitor.ts";
 import { getAgeMs } from "../../shared/connection_status.ts";
 import type { HistoryPage } from "../../shared/history.ts";
 import { REDACTED_UNREADABLE_REASON, toGapReport } from "../../shared/redaction.ts";
@@ -46,8 +46,8 @@ export interface ClientSessionOptions {
   readonly socket: HubSocket;
   /** The adapter that sends to the socket. */
   readonly adapter: SocketAdapter;
-  /** The permissions of the client. Without them, the client may do everything. */
-  readonly access: Access | undefined;
+  /** Decides what the client may do. */
+  readonly visitor: Visitor;
   /** The IP address of the client, if it is known. */
   readonly address: string | undefined;
   /** Joins frames, for a client that accepts batches. */
@@ -72,10 +72,10 @@ export class ClientSession implements HubConnection {
   readonly address: string | undefined;
   /** When the client connected: ISO 8601, UTC. */
   readonly since: string = formatEpochMs(Date.now());
-  /** The current permissions of the client. Without them, the client may do everything. */
-  access: Access | undefined;
+  /** Decides what the client may do. */
+  readonly visitor: Visitor;
   /**
-   * Whether `access` allows every filter of the client. After a change of the permissions, it takes a while to check
+   * Whether the permissions allow every filter of the client. After they have changed, it takes a while to check
    * thousands of filters.
    */
   areFiltersAuthorized = true;
@@ -103,11 +103,11 @@ export class ClientSession implements HubConnection {
   isClosedByClient = false;
 
   constructor(context: HubContext, options: ClientSessionOptions) {
-    const { id, socket, adapter, access, address, batches, hasSubprotocol, onClose } = options;
+    const { id, socket, adapter, visitor, address, batches, hasSubprotocol, onClose } = options;
     this.hasSubprotocol = hasSubprotocol;
     this.id = id;
     this.socket = socket;
-    this.access = access;
+    this.visitor = visitor;
     this.address = address;
     this.#context = context;
     this.#adapter = adapter;
@@ -122,7 +122,7 @@ export class ClientSession implements HubConnection {
   }
 
   get name(): string | undefined {
-    return this.access?.name;
+    return this.visitor.name;
   }
 
   get filters(): Iterable<string> {
@@ -223,14 +223,13 @@ export class ClientSession implements HubConnection {
    * @throws {EnvelopeError} If the client lacks the permission.
    */
   checkMaySubscribe(filter: string): void {
-    const refusal = findSubscribeRefusal(this.access, filter);
+    const refusal = this.visitor.findSubscribeRefusal(filter);
     if (refusal !== undefined) throw new EnvelopeError(refusal, { code: "forbidden", topic: filter });
   }
 
   /** Whether the client may receive an event that one of its filters matches. */
   mayReceive({ topic, payload }: { readonly topic: string; readonly payload?: Uint8Array | "lost" }): boolean {
-    if (this.access === undefined) return true;
-    return this.areFiltersAuthorized ? this.access.mayReceive(topic, payload) : this.access.mayRead(topic, payload);
+    return this.areFiltersAuthorized ? this.visitor.mayReceive(topic, payload) : this.visitor.mayRead(topic, payload);
   }
 
   #countFrame(frame: Frame): Frame {
@@ -349,7 +348,7 @@ export class ClientSession implements HubConnection {
   sendUnreadable(error: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
     const { event } = error;
     if (!this.#isOpen || (event !== undefined && !this.mayReceive({ topic: event.topic, payload: "lost" }))) return;
-    const reason = event === undefined && this.access !== undefined
+    const reason = event === undefined && this.visitor.hasHiddenEvents
       ? REDACTED_UNREADABLE_REASON
       : formatPublicError(error);
     this.#context.counters.errors++;
@@ -366,7 +365,7 @@ export class ClientSession implements HubConnection {
     const topics = matched?.filter((topic) => this.mayReceive({ topic, payload: "lost" }));
     if (topics?.length === 0) return;
     const listedTopics = topics !== undefined && topics.length <= MAX_GAP_TOPICS ? topics : undefined;
-    this.sendControl("__gap", { ...toGapReport(gap, this.access !== undefined), topics: listedTopics, ...members });
+    this.sendControl("__gap", { ...toGapReport(gap, this.visitor.hasHiddenEvents), topics: listedTopics, ...members });
   }
 
   /**

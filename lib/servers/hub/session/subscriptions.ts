@@ -10,7 +10,6 @@ import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";
-import type { Access } from "../../auth/access.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { Revocation } from "./renewal.ts";
@@ -133,12 +132,12 @@ export class SessionSubscriptions {
   }
 
   /** Finds the filters that the client has and may not subscribe to. */
-  *findForbidden(access: Access): SlicedTask<Revocation[]> {
+  *findForbidden(): SlicedTask<Revocation[]> {
     const forbidden = new Set<string>();
     // The filters of a replay can become live during this check, so they come first.
     for (const filters of [this.#replays.filters, this.#session.liveFilters]) {
       for (const filter of filters) {
-        if (!access.maySubscribe(filter)) forbidden.add(filter);
+        if (!this.#session.visitor.maySubscribe(filter)) forbidden.add(filter);
         yield;
       }
     }

@@ -215,7 +215,10 @@ class WorkerFile implements OpenFile, MemoryOwner {
 
   #join(): JobSession {
     const { bus, group } = this.#options;
-    return this.#session ??= new JobSession(bus, { ...this.#request, group }, { name: "9P client" });
+    return this.#session ??= new JobSession(bus, { ...this.#request, group }, {
+      name: "9P client",
+      visitor: undefined,
+    });
   }
 
   async #leave(mode: "close" | "abandon" = "close"): Promise<void> {

@@ -1,0 +1,285 @@
+/**
+ * Turns the token of a request or a connection into a {@linkcode Visitor}, and revalidates long-lived sessions when
+ * tokens change or expire.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { HttpError } from "../../platform/network/http_error.ts";
+import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
+import { readCookieToken, readHeaderToken, readUrlToken, TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
+import { Access, ANONYMOUS, formatClientName, type TokenVerifier } from "./access.ts";
+import type { ClientLimiter } from "./limiter.ts";
+import { Visitor } from "./visitor.ts";
+
+/**
+ * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
+ *
+ * @param access the new permissions; `undefined` if the client has lost all of them
+ * @param reason why the client has lost its permissions
+ * @returns a promise that resolves once these are closed, if closing is asynchronous
+ */
+export type AccessListener = (access: Access | undefined, reason?: string) => Promise<void> | void;
+
+/** The token of a client. */
+export interface Login {
+  /**
+   * Returns the present permissions of the token.
+   *
+   * @throws {HttpError} If the token is missing, unknown, or not allowed for the request.
+   * @throws {BusError} If the token cannot be checked now.
+   */
+  resolveAccess(): Promise<Access>;
+  /** Calls a listener when the permissions change or end. Returns `undefined` for an anonymous client. */
+  watch(listener: AccessListener): AccessWatch | undefined;
+}
+
+/** Options of an {@linkcode Authenticator}. */
+export interface AuthenticatorOptions {
+  readonly bus: Bus;
+  readonly limiter: ClientLimiter;
+  /** Verifies the tokens; without it, every client may do everything. */
+  readonly tokens: TokenVerifier | undefined;
+  /** Whether to accept clients without a token, even if there are `tokens`. */
+  readonly anonymous: boolean;
+}
+
+/** The token that a client has sent, and the rules for it. */
+interface Credentials {
+  readonly token: string | undefined;
+  /** The token in a cookie. It counts only without another one. */
+  readonly cookie?: string;
+  /** The ways to send a token, for the error of a client without one. */
+  readonly hint: string;
+  /** Throws if the request may not use a token with these permissions. */
+  readonly checkAccess: (access: Access) => void;
+}
+
+/** A token, its permissions, and where they were found. */
+interface VerifiedToken {
+  readonly token: string;
+  readonly access: Access;
+  readonly verifier: TokenVerifier | undefined;
+}
+
+/** A long-lived connection of a client, such as a WebSocket. */
+interface WatchedSession {
+  token: string;
+  /** The name of the client. */
+  readonly name: string | undefined;
+  readonly listener: AccessListener;
+  timer: Timer | undefined;
+}
+
+/** The controls of a watched session. */
+export interface AccessWatch {
+  /** Ends the watch, once the session has ended. */
+  stop(): void;
+  /**
+   * Returns the permissions of another token. If that has the same name, it replaces the token of the session.
+   * `undefined` for a session without a token.
+   *
+   * @throws {BusError} If the token is refused, or cannot be checked now. The session keeps its token.
+   */
+  renewToken?(token: string): Promise<Access>;
+}
+
+const BEARER_HINT = "as Authorization: Bearer TOKEN";
+const SIGNED_ONLY_REASON =
+  "the token is only for signed webhooks; send them to POST /pub/TOPIC of a hub, or use another token";
+
+const ANONYMOUS_ACCESS = /* @__PURE__ */ new Access({ name: ANONYMOUS, publish: [">"], subscribe: [">"] });
+
+/** Authenticates the clients of one server. */
+export class Authenticator {
+  readonly #options: AuthenticatorOptions;
+  #verifier: TokenVerifier | undefined;
+  readonly #sessions = new Set<WatchedSession>();
+
+  constructor(options: AuthenticatorOptions) {
+    this.#options = options;
+    this.#verifier = options.tokens;
+  }
+
+  /**
+   * Finds the client that has sent a request. The rest of the request runs in the turns of its user.
+   *
+   * @param token the token, if the protocol has its own way to send one
+   * @throws {HttpError} If the client needs a token and has none, the server does not know it, or it is for signed
+   * webhooks.
+   * @throws {BusError} If the token cannot be checked now.
+   */
+  authenticate(request: Request, token?: string): Promise<Visitor> {
+    return this.#logIn(() => ({ ...readCredentials(request, token), hint: BEARER_HINT, checkAccess: checkUnsigned }));
+  }
+
+  /** Finds the client of a connection by its password, and throws as {@linkcode authenticate} does. */
+  authenticatePassword(token: string | undefined): Promise<Visitor> {
+    return this.#logIn(() => ({ token, hint: "as the password", checkAccess: checkUnsigned }));
+  }
+
+  /**
+   * Finds the client of a request that may be a webhook. Its token may be in the URL, and may need a signature.
+   *
+   * @throws {HttpError} If the client has no valid token, or a token in the URL can do more than publish.
+   * @throws {BusError} If the token cannot be checked now.
+   */
+  authenticatePublisher(request: Request): Promise<Visitor> {
+    return this.#logIn(() => {
+      const urlToken = readUrlToken(request);
+      const hint = `${BEARER_HINT}, or for a webhook as ?token=TOKEN`;
+      return {
+        ...readCredentials(request, urlToken),
+        hint,
+        checkAccess: urlToken === undefined ? () => {} : checkUrlToken,
+      };
+    });
+  }
+
+  /** @param read returns the credentials. A server without tokens ignores them, since they may be for a proxy */
+  async #logIn(read: () => Credentials): Promise<Visitor> {
+    const { bus, limiter } = this.#options;
+    if (this.#verifier === undefined) return new Visitor({ bus, limiter, access: undefined });
+    const login = this.#createLogin(read());
+    const visitor = new Visitor({ bus, limiter, login, access: await login.resolveAccess() });
+    await visitor.refresh();
+    return visitor;
+  }
+
+  #createLogin(credentials: Credentials): Login {
+    let verified: VerifiedToken | undefined;
+    return {
+      resolveAccess: async () => {
+        const isCurrent = verified?.verifier === this.#verifier && (verified?.access.expires ?? Infinity) > Date.now();
+        if (!isCurrent) verified = await this.#verify(credentials);
+        return verified?.access ?? ANONYMOUS_ACCESS;
+      },
+      watch: (listener) => verified && this.#watch(verified, listener),
+    };
+  }
+
+  /** Returns `undefined` for an anonymous client. */
+  async #verify({ token: explicitToken, cookie, hint, checkAccess }: Credentials): Promise<VerifiedToken | undefined> {
+    const verifier = this.#verifier;
+    const token = explicitToken ?? cookie;
+    let reason = `this hub requires a token; send it ${hint}`;
+    if (token !== undefined) {
+      const result = await verifyToken(verifier, token);
+      if (typeof result !== "string") {
+        checkAccess(result);
+        return { token, access: result, verifier };
+      }
+      reason = result;
+    }
+    // A browser may send the cookie of a token that was revoked long ago.
+    if (explicitToken === undefined && this.#options.anonymous) return undefined;
+    throw new HttpError(401, reason, { "www-authenticate": "Bearer" });
+  }
+
+  #watch({ token, access, verifier }: VerifiedToken, listener: AccessListener): AccessWatch {
+    const session: WatchedSession = { token, name: access.name, listener, timer: undefined };
+    this.#sessions.add(session);
+    this.#scheduleExpiry(session, access);
+    // The tokens may have changed since the client sent its request.
+    if (verifier !== this.#verifier) this.#revalidate(session);
+    return { stop: () => this.#unwatch(session), renewToken: (next) => this.#renewToken(session, next) };
+  }
+
+  async #renewToken(session: WatchedSession, token: string): Promise<Access> {
+    const verifier = this.#verifier;
+    const access = await verifyToken(verifier, token);
+    if (verifier !== this.#verifier) return await this.#renewToken(session, token);
+    if (typeof access === "string") throw new BusError("forbidden", access);
+    if (access.mustSign) throw new BusError("forbidden", SIGNED_ONLY_REASON);
+    if (!this.#sessions.has(session) || access.name !== session.name) return access;
+    session.token = token;
+    await this.#applyAccess(session, access);
+    return access;
+  }
+
+  /** Replaces the tokens. Resolves once all open sessions have been revalidated. */
+  async replaceVerifier(verifier: TokenVerifier): Promise<void> {
+    this.#verifier = verifier;
+    const checks: Promise<void>[] = [];
+    for (const session of this.#sessions) {
+      if (isTimeSliceOver()) await yieldToEventLoop();
+      // A check that waits for the keys of an identity provider must not delay the others.
+      checks.push(this.#revalidate(session));
+    }
+    await Promise.all(checks);
+  }
+
+  async #revalidate(session: WatchedSession): Promise<void> {
+    const verifier = this.#verifier;
+    const { token } = session;
+    let access: Access | undefined;
+    try {
+      access = await verifier?.authenticate(token);
+      // Thousands of checks can end at once, and a client can have thousands of filters.
+      if (isTimeSliceOver()) await yieldToEventLoop();
+    } catch {
+      // Change nothing: a token that cannot be checked now may still be valid.
+      return;
+    }
+    // If the tokens have changed meanwhile, the answer is out of date, and another check is under way.
+    if (!this.#sessions.has(session) || verifier !== this.#verifier || token !== session.token) return;
+    if (access === undefined) return this.#revoke(session, "the token is not valid any more");
+    // The name decides which `direct:NAME` the client may read, and which jobs and subscriptions belong to it.
+    if (access.name !== session.name) return this.#revoke(session, "the token has another name now");
+    if (access.mustSign) return this.#revoke(session, SIGNED_ONLY_REASON);
+    await this.#applyAccess(session, access);
+  }
+
+  async #applyAccess(session: WatchedSession, access: Access): Promise<void> {
+    this.#scheduleExpiry(session, access);
+    await session.listener(access);
+  }
+
+  #scheduleExpiry(session: WatchedSession, access: Access): void {
+    const { expires } = access;
+    clearTimeout(session.timer);
+    if (expires === undefined) return;
+    session.timer = setTimeout(() => {
+      if (expires > Date.now()) this.#scheduleExpiry(session, access);
+      else this.#revoke(session, "the token has expired");
+    }, Math.min(expires - Date.now(), MAX_TIMER_MS));
+  }
+
+  #revoke(session: WatchedSession, reason: string): void {
+    this.#unwatch(session);
+    session.listener(undefined, reason);
+  }
+
+  #unwatch(session: WatchedSession): void {
+    clearTimeout(session.timer);
+    this.#sessions.delete(session);
+  }
+}
+
+/** Returns the permissions of a token, or the reason to refuse it. */
+async function verifyToken(verifier: TokenVerifier | undefined, token: string): Promise<Access | string> {
+  let refusal = "this hub does not know that token, or it has expired; ask its operator for one";
+  const access = await verifier?.authenticate(token, (reason) => refusal = `${TOKEN_REFUSAL_PREFIX}${reason}`);
+  if (access?.name === ANONYMOUS) return `${TOKEN_REFUSAL_PREFIX}the name "${ANONYMOUS}" is reserved; use another`;
+  return access ?? refusal;
+}
+
+function readCredentials(request: Request, token = readHeaderToken(request)): Pick<Credentials, "token" | "cookie"> {
+  return token === undefined ? { token, cookie: readCookieToken(request) } : { token };
+}
+
+function checkUnsigned(access: Access): void {
+  if (access.mustSign) throw new HttpError(401, SIGNED_ONLY_REASON, { "www-authenticate": "Bearer" });
+}
+
+/** Proxies and senders may log a URL. */
+function checkUrlToken(access: Access): void {
+  if (access.mayOnlyPublish) return;
+  throw new HttpError(
+    403,
+    `cannot accept the token of ${formatClientName(access)} in the URL or by Basic authentication: it can do more ` +
+      `than publish; send it ${BEARER_HINT}, or create one for URLs with ollie token add FILE NAME --pub FILTER`,
+  );
+}
