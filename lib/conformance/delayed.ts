@@ -1,6 +1,7 @@
 /** Delayed events on each backend, and through each server. */
 import assert from "node:assert/strict";
-import type { Bus } from "../core/bus/bus.ts";
+import type { Bus, PublishOptions } from "../core/bus/bus.ts";
+import { PUBLISHED_BY } from "../core/event/headers.ts";
 import { HubBus, serveHub } from "../servers/hub/mod.ts";
 import { ACCESSES, type Backend, connectThrough, direct, testOn } from "./backend.ts";
 import { awaitReady, takeTexts } from "./support/reading.ts";
@@ -38,7 +39,7 @@ async function checkBus(bus: Bus): Promise<void> {
   });
   const { id, time } = await byHttp.json();
   assert.equal(time, FAR_FUTURE);
-  assert.deepEqual(await bus.later?.list(), [{ id, time, topic: "n" }]);
+  assert.deepEqual(await bus.later?.list(), [{ id, time, topic: "n", size: 1 }]);
   assert.deepEqual([await bus.later?.cancel(id), await bus.later?.cancel(id)], [true, false]);
   assert.deepEqual(await bus.later?.list(), []);
   const wrong = await fetch(`${hub.url}/pub/n?due=soon`, { method: "POST", body: "1" });
@@ -54,6 +55,31 @@ async function checkOrder(bus: Bus): Promise<void> {
   for (let i = 0; i < 3; i++) ids.push((await bus.publish("n", `${i}`, { due: FAR_FUTURE })).id);
   const first = await bus.publish("a", "", { due: "2999-01-01T00:00Z" });
   assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [first.id, ...ids]);
+}
+
+/** Lists the events of one author while they change, on a bus and through its hub. */
+async function checkAuthors(bus: Bus): Promise<void> {
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using client = new HubBus(hub.url);
+  const schedule = (author: string, payload: string, options: PublishOptions) =>
+    bus.publish("n", payload, { ...options, headers: { [PUBLISHED_BY]: author } });
+  const expectListed = async (author: string | undefined, expected: readonly string[]) => {
+    for (const { later } of [bus, client]) {
+      assert.deepEqual((await later?.list({ author }))?.map(({ author, size }) => `${author} ${size}`), expected);
+    }
+  };
+  const keyed = { due: FAR_FUTURE, deduplicationId: "k" };
+  const { id } = await schedule("ann", "é", keyed);
+  await bus.publish("n", "", { due: "2999-01-01T00:00Z" });
+  await expectListed("ann", ["ann 2"]);
+  await schedule("bob", "1", { due: "2998-01-01T00:00Z" });
+  await schedule("ann", "123", { cron: "0 3 29 2 *", timeZone: "UTC" });
+  await expectListed("ann", ["ann 3", "ann 2"]);
+  await schedule("ann", "1234", keyed);
+  await expectListed(undefined, ["ann 3", "bob 1", "undefined 0", "ann 4"]);
+  await bus.later?.cancel(id);
+  await expectListed("ann", ["ann 3"]);
+  await expectListed("eve", []);
 }
 
 /** Reads a delayed and a recurring event, on a bus and through its hub. */
@@ -97,6 +123,7 @@ async function checkFreedKey(bus: Bus): Promise<void> {
 export function testDelayedEvents(backend: Backend): void {
   testOn(backend, "the bus and its servers publish an event when it is due", checkBus);
   testOn(backend, "delayed events are listed in the order in which they are due", checkOrder);
+  testOn(backend, "delayed events are listed with their sizes, and by their authors", checkAuthors);
   testOn(backend, "a delayed or recurring event can be read until it is cancelled", checkRead);
   testOn(backend, "a key replaces only the delayed event of its own topic", checkKeyTopics);
   testOn(backend, "the key of a delayed event is free once that is cancelled or published", checkFreedKey);

@@ -99,7 +99,7 @@ export class HubGroups implements WorkGroups {
     this.#api = new HubApi(transport, "work groups");
   }
 
-  async list(): Promise<readonly GroupStatus[]> {
+  async list({ author }: { readonly author?: string } = {}): Promise<readonly GroupStatus[]> {
     return await this.#api.requestJson("GET", "work");
   }
 
@@ -192,9 +192,10 @@ export class HubDelayedEvents implements DelayedEvents {
     this.#api = new HubApi(transport, "delayed events");
   }
 
-  async list(): Promise<readonly DelayedEvent[]> {
+  async list({ author }: { readonly author?: string } = {}): Promise<readonly DelayedEvent[]> {
     const events = await this.#api.requestJson<(DelayedEvent & { readonly tz?: string })[]>("GET", "later");
-    return events.map(({ tz, ...event }) => tz === undefined ? event : { ...event, timeZone: tz });
+    return events.filter((event) => author === undefined || event.author === author)
+      .map(({ tz, ...event }) => tz === undefined ? event : { ...event, timeZone: tz });
   }
 
   /** Lists some of the events, with the start of their payloads. */

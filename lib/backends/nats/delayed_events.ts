@@ -24,7 +24,7 @@ import {
   type Recurrence,
 } from "../../core/bus/publish/recurrence.ts";
 import { compareByTime, type EventParts } from "../../core/event/event.ts";
-import { isRetained } from "../../core/event/headers.ts";
+import { isRetained, PUBLISHED_BY } from "../../core/event/headers.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
 import { parseServerTime } from "./event_id.ts";
@@ -32,6 +32,7 @@ import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, re
 import { RetentionPolicy, type StoredMsg, type StreamConfig } from "./library.ts";
 import type { NatsPublishOptions } from "./publisher.ts";
 import type { NatsRetainedEvents, NewEvent } from "./retained_events.ts";
+import { type Schedule, ScheduleIndex } from "./schedule_index.ts";
 import { updateConfig } from "./stream/config.ts";
 import { SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
@@ -69,6 +70,7 @@ export class NatsDelayedEvents implements DelayedEvents {
   readonly #busStream: Stream;
   readonly #sideStream: SideStream;
   readonly #retained: NatsRetainedEvents;
+  readonly #index: ScheduleIndex;
   /** The last running change for each topic and key. The next one waits for it, so that the last one wins. */
   readonly #lastChanges = new Map<string, Promise<unknown>>();
   /** The running checks of the sources. Events that are added at the same time share one, and stay in order. */
@@ -81,6 +83,7 @@ export class NatsDelayedEvents implements DelayedEvents {
       allow_msg_schedules: true,
     });
     this.#retained = retained;
+    this.#index = new ScheduleIndex(this.#formatSubjectFilter("event", "*"), (message) => this.#parseSchedule(message));
   }
 
   /** Whether the server is new enough to schedule events. */
@@ -226,36 +229,29 @@ export class NatsDelayedEvents implements DelayedEvents {
     return sourceCheck;
   }
 
-  list(): Promise<readonly DelayedEvent[]> {
+  list({ author }: { readonly author?: string } = {}): Promise<readonly DelayedEvent[]> {
     return this.#busStream.requestOnce("list the delayed events", async () => {
       const stream = (await this.#sideStream.open(false))?.stream;
       if (stream === undefined) return [];
-      // The server lists subjects without reading the messages.
-      const { state } = await stream.manager.streams.info(stream.name, {
-        subjects_filter: this.#formatSubjectFilter("event", "*"),
-      });
-      const events = await Promise.all(
-        Object.keys(state.subjects ?? {}).map((subject) => this.#readSchedule(stream, subject)),
-      );
-      return events.filter((event) => event !== undefined).sort(compareByTime);
+      const listing = author === undefined ? this.#index.listAll(stream) : this.#index.listByAuthor(stream, author);
+      return (await Promise.all((await listing).map(toDelayedEvent))).sort(compareByTime);
     });
   }
 
-  /** Returns the event of a schedule; `undefined` if it was cancelled meanwhile, or is not one of Ollie. */
-  async #readSchedule(stream: Stream, subject: string): Promise<DelayedEvent | undefined> {
-    const id = this.#parseId(subject);
-    const topic = subjectToTopic(`${stream.prefix}.schedule.event.${id}.${this.#busStream.prefix}`, subject);
-    const due = parseDueTime(id);
-    if (due !== undefined) return { id, time: due, topic };
-    const message = await this.#fetchSchedule(stream, id);
-    const lines = message === null ? [] : parseStoredHeaders(message);
-    const time = findHeaderValue(lines, DUE_HEADER);
-    if (time !== undefined) return { id, time, topic };
+  /** Returns the schedule in a message; `undefined` if it is not that of an event of this bus. */
+  #parseSchedule(message: StoredMsg): Schedule | undefined {
+    const id = this.#parseId(message.subject);
+    const prefix = `${this.#sideStream.prefix}.schedule.event.${id}.${this.#busStream.prefix}`;
+    if (!message.subject.startsWith(`${prefix}.`)) return undefined;
+    const lines = parseStoredHeaders(message);
+    const author = readHeaders(lines).headers?.[PUBLISHED_BY];
+    const topic = subjectToTopic(prefix, message.subject);
+    const event = { id, topic, size: message.data.length, ...author !== undefined && { author } };
+    const time = parseDueTime(id) ?? findHeaderValue(lines, DUE_HEADER);
+    if (time !== undefined) return { ...event, time };
     const cron = findHeaderValue(lines, CRON_HEADER);
     const timeZone = findHeaderValue(lines, TIME_ZONE_HEADER);
-    if (cron === undefined || timeZone === undefined) return undefined;
-    const schedule = await loadCronSchedule(topic, { cron, timeZone });
-    return { id, time: formatEpochMs(schedule.next(Date.now())), topic, cron, timeZone };
+    return cron === undefined || timeZone === undefined ? undefined : { ...event, cron, timeZone };
   }
 
   read(id: string): Promise<EventParts | undefined> {
@@ -264,9 +260,11 @@ export class NatsDelayedEvents implements DelayedEvents {
       if (stream === undefined) return undefined;
       const message = await this.#fetchSchedule(stream, id);
       if (message === null) return undefined;
-      const event = await this.#readSchedule(stream, message.subject);
+      const schedule = this.#parseSchedule(message);
+      if (schedule === undefined) return undefined;
+      const { time, topic } = await toDelayedEvent(schedule);
       const { headers, via } = readHeaders(parseStoredHeaders(message));
-      return event && { id, time: event.time, topic: event.topic, payload: message.data, headers, via };
+      return { id, time, topic, payload: message.data, headers, via };
     });
   }
 
@@ -317,6 +315,13 @@ export class NatsDelayedEvents implements DelayedEvents {
   close(): void {
     this.#sideStream.close();
   }
+}
+
+/** Returns the event of a schedule, with the time when it is due next. */
+async function toDelayedEvent(schedule: Schedule): Promise<DelayedEvent> {
+  if ("time" in schedule) return { ...schedule };
+  const times = await loadCronSchedule(schedule.topic, schedule);
+  return { ...schedule, time: formatEpochMs(times.next(Date.now())) };
 }
 
 /**

@@ -142,7 +142,7 @@ export class NatsBus extends AbstractBus {
     if (options.stream === undefined && !options.createStream) this.#noStream = STREAM_NOT_NAMED;
     const connectDelayed = async () => (await this.#connectToStream("use the delayed events")).delayed;
     this.#later = {
-      list: async () => await (await connectDelayed()).list(),
+      list: async (options) => await (await connectDelayed()).list(options),
       read: async (id) => await (await connectDelayed()).read(id),
       cancel: async (id) => await (await connectDelayed()).cancel(id),
     };

@@ -32,7 +32,7 @@ import {
   Sqlite,
 } from "../../platform/sqlite/sqlite.ts";
 import type { Row } from "../store/event_table.ts";
-import { releaseKeys } from "../store/ledger.ts";
+import { addAuthorIndex, releaseKeys } from "../store/ledger.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
 import { addExpiredJobs } from "../store/work/group_position.ts";
 import { releaseForgotten } from "../store/work/job_store.ts";
@@ -189,6 +189,8 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.
     if (recovers && this.#files.wal.size > 0 && lock.tryLock("exclusive")) emptyWal(access, "publish");
     if (!lock.tryLock("shared")) throw createSystemError("Busy");
+    // This commit must have no stamp. As the first one of a WAL, that would name only the new schema cookie.
+    addAuthorIndex(sql);
   }
 
   // Checks.

@@ -52,6 +52,7 @@ import {
   isOutOfSpaceError,
   Sqlite,
 } from "../../platform/sqlite/sqlite.ts";
+import { AUTHOR_INDEX } from "../store/ledger.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
 
 /** Maximum time for which a process that creates or checks a file gives it a second name, in milliseconds. */
@@ -233,7 +234,7 @@ export function checkSchema(sql: Sqlite): void {
     throw new Error(`its schema has version ${version}, and this Ollie knows version ${SCHEMA_VERSION}; ${remedy}`);
   }
   const actualSchema = sql.readSchema();
-  if (!DATABASE_SCHEMA.every((statement) => actualSchema.includes(statement))) {
+  if (!DATABASE_SCHEMA.every((statement) => statement === AUTHOR_INDEX || actualSchema.includes(statement))) {
     throw new CorruptDatabaseError("its tables were changed");
   }
 }

@@ -22,6 +22,7 @@ export const APPLICATION_ID = 0x4f6c6c69;
 
 /**
  * The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables.
+ * A file of version 7 may lack the index `by_author`, which its first writer adds.
  */
 export const SCHEMA_VERSION = 7;
 

@@ -26,7 +26,7 @@ import {
 } from "../../platform/time/clock.ts";
 import type { CronSchedule } from "../../platform/time/cron.ts";
 import { parseMetadata } from "./event_table.ts";
-import { type Advance, advanceSchedule, cancelSchedule, type NewEvent } from "./ledger.ts";
+import { type Advance, advanceSchedule, cancelSchedule, type NewEvent, SCHEDULE_AUTHOR } from "./ledger.ts";
 
 /** Time between two polls, in milliseconds. Other processes add schedules, and a timer does not follow the clock. */
 const POLL_INTERVAL_MS = 1000;
@@ -42,6 +42,18 @@ type ScheduleRow =
   );
 
 const SELECT_SCHEDULES = "SELECT version, id, due, topic, cron, zone, last, since FROM schedules";
+
+/** A schedule in a listing. */
+type ListedRow = [
+  id: string,
+  time: string,
+  topic: string,
+  size: number,
+  author: string | null,
+  ...[cron: string, timeZone: string] | [cron: null, timeZone: null],
+];
+
+const SELECT_LISTED = `SELECT id, due, topic, length(payload), ${SCHEDULE_AUTHOR}, cron, zone FROM schedules`;
 
 /** A store that has a ledger. */
 export interface ScheduleHost {
@@ -89,11 +101,14 @@ export class Schedules implements DelayedEvents {
     return started.then(({ storing }) => storing);
   }
 
-  async list(): Promise<readonly DelayedEvent[]> {
-    const rows = await this.#use("list", (sql) => sql.all<ScheduleRow>(`${SELECT_SCHEDULES} ORDER BY due, id`));
-    return (rows ?? []).map((row) => {
-      const head = { id: row.id, time: row.due, topic: row.topic };
-      return row.cron === null ? head : { ...head, cron: row.cron, timeZone: row.zone };
+  async list({ author }: { readonly author?: string } = {}): Promise<readonly DelayedEvent[]> {
+    const rows = await this.#use("list", (sql) => {
+      if (author === undefined) return sql.allArrays<ListedRow>(`${SELECT_LISTED} ORDER BY due, id`);
+      return sql.allArrays<ListedRow>(`${SELECT_LISTED} WHERE ${SCHEDULE_AUTHOR} = ? ORDER BY due, id`, author);
+    });
+    return (rows ?? []).map(([id, time, topic, size, author, cron, timeZone]) => {
+      const event = author === null ? { id, time, topic, size } : { id, time, topic, size, author };
+      return cron === null ? event : { ...event, cron, timeZone };
     });
   }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { type AuthoredEvent, formatDelayedJson, listWithAuthors } from "../../core/bus/delayed.ts";
+import { type DelayedEvent, formatDelayedJson } from "../../core/bus/delayed.ts";
 import { hashScheduleKey } from "../../core/bus/publish/recurrence.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
@@ -24,7 +24,7 @@ const options = {
   topic: { short: "t", value: "TOPIC", help: "select only events of TOPIC; several topics may use the same KEY" },
   author: { value: "NAME", help: "select only events scheduled by the user NAME; cancel then needs no ID" },
   ...createFormatOptions(
-    "an object for each event, on a line, with id, time, topic and author, and cron and tz if it recurs",
+    "an object for each event, on a line, with id, time, topic, author and size, and cron and tz if it recurs",
   ),
   ...HELP_OPTION,
 } as const;
@@ -71,7 +71,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const address = parseBusOperand(operand);
   const resolved = await resolveBus(address, backendFlags);
   await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
-  if (bus.later === undefined) {
+  const { later } = bus;
+  if (later === undefined) {
     throw new UsageError(
       `cannot list the delayed events of ${address}: it is not a directory, a database, a hub, or NATS with a stream; ` +
         "name one of these",
@@ -82,14 +83,12 @@ export async function run(args: readonly string[]): Promise<number> {
   requireBus(resolved);
 
   const list = async () =>
-    (await listWithAuthors(bus)).filter(({ topic, author }) =>
-      topic === (values.topic ?? topic) && author === (values.author ?? author)
-    );
+    (await later.list({ author: values.author })).filter(({ topic }) => topic === (values.topic ?? topic));
   if (ids.length === 0) {
     const events = (await list()).map((event) => ({ ...event, topic: sanitizeTopic(event.topic) }));
     if (isCancelling) {
       let count = 0;
-      for (const { id } of events) if (await bus.later.cancel(id)) count++;
+      for (const { id } of events) if (await later.cancel(id)) count++;
       logLine("ollie later", `cancelled ${count} of the events of ${values.author}`);
     } else {
       await printResult(values.json ? formatJsonLines(events) : formatTable(events, Deno.stdout.isTerminal()));
@@ -98,9 +97,9 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   let status = 0;
   for (const id of ids) {
-    if ((values.topic ?? values.author) === undefined && await bus.later.cancel(id)) continue;
+    if ((values.topic ?? values.author) === undefined && await later.cancel(id)) continue;
     const foundIds = findIds(await list(), id);
-    if (foundIds.length === 1 && await bus.later.cancel(foundIds[0])) continue;
+    if (foundIds.length === 1 && await later.cancel(foundIds[0])) continue;
     const reason = foundIds.length > 1
       ? `several events have this key; add --topic or --author, or name one of ${foundIds.join(", ")}`
       : `it is not a delayed event, not any more, or not of this topic or author; ollie later ${address} lists the ids`;
@@ -111,17 +110,17 @@ export async function run(args: readonly string[]): Promise<number> {
 }
 
 /** Finds the events with an id or a key. A bus keeps only a hash of a key, to which a hub with tokens adds the author. */
-function findIds(events: readonly AuthoredEvent[], key: string): string[] {
+function findIds(events: readonly DelayedEvent[], key: string): string[] {
   return events.filter(({ id, topic, author }) =>
     [key, hashScheduleKey(topic, key), hashScheduleKey(topic, scopeDeduplicationId({ name: author }, key))].includes(id)
   ).map(({ id }) => id);
 }
 
-function formatJsonLines(events: readonly AuthoredEvent[]): string {
+function formatJsonLines(events: readonly DelayedEvent[]): string {
   return events.map((event) => `${formatDelayedJson(event)}\n`).join("");
 }
 
-function formatTable(events: readonly AuthoredEvent[], isTerminal: boolean): string {
+function formatTable(events: readonly DelayedEvent[], isTerminal: boolean): string {
   const hasRecurring = events.some(({ cron }) => cron !== undefined);
   const hasAuthors = events.some(({ author }) => author !== undefined);
   const columns = hasAuthors ? ALL_COLUMNS : hasRecurring ? RECURRING_COLUMNS : COLUMNS;

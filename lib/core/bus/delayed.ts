@@ -3,11 +3,9 @@
  *
  * @module
  */
-import { FairSingleFlight } from "../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { createIncreasingClock, systemClock } from "../../platform/time/clock.ts";
 import type { EventHead, EventParts } from "../event/event.ts";
-import { PUBLISHED_BY } from "../event/headers.ts";
 
 /**
  * A delayed or recurring event that is not due yet. Its `time` is when it is due next. The published event gets another
@@ -18,40 +16,15 @@ export interface DelayedEvent extends EventHead {
   readonly cron?: string;
   /** The time zone of the cron expression. */
   readonly timeZone?: string;
-}
-
-/** A delayed event with the author and the size, which a bus knows only after reading the event. */
-export interface AuthoredEvent extends DelayedEvent {
-  /** The user who has scheduled it, if a client with a token did. */
+  /** The user who has scheduled it, if a client with a token did: its header `published-by`. */
   readonly author?: string;
   /** Length of the payload in bytes. */
-  readonly size?: number;
-}
-
-const listings = new WeakMap<DelayedEvents, FairSingleFlight>();
-
-/** Lists the delayed events of a bus, and reads each for its author. Concurrent callers share one listing. */
-export async function listWithAuthors(
-  { later, capabilities }: { readonly later?: DelayedEvents; readonly capabilities: { readonly publishedBy: boolean } },
-): Promise<readonly AuthoredEvent[]> {
-  if (later === undefined) return [];
-  // A hub names the authors itself, also in its list.
-  if (!capabilities.publishedBy) return await later.list();
-  const singleFlight = listings.get(later) ?? new FairSingleFlight();
-  listings.set(later, singleFlight);
-  return await singleFlight.runShared("", async () => {
-    const events: AuthoredEvent[] = [];
-    for (const event of await later.list()) {
-      const { headers, payload } = await later.read(event.id) ?? {};
-      events.push({ ...event, author: headers?.[PUBLISHED_BY], size: payload?.length });
-    }
-    return events;
-  });
+  readonly size: number;
 }
 
 /** Formats an event as `ollie later --json` and a hub do. */
-export function formatDelayedJson({ id, time, topic, cron, timeZone: tz, author }: AuthoredEvent): string {
-  return formatPortableJson({ id, time, topic, cron, tz, author });
+export function formatDelayedJson({ id, time, topic, cron, timeZone: tz, author, size }: DelayedEvent): string {
+  return formatPortableJson({ id, time, topic, cron, tz, author, size });
 }
 
 /** The delayed events of a bus that have not been published yet, and its recurring events. */
@@ -59,9 +32,10 @@ export interface DelayedEvents {
   /**
    * Lists the delayed and recurring events in the order in which they are due.
    *
+   * @param options with `author`, lists only the events of that user. A store then does not read those of others
    * @throws {BusError} If the events cannot be read.
    */
-  list(): Promise<readonly DelayedEvent[]>;
+  list(options?: { readonly author?: string }): Promise<readonly DelayedEvent[]>;
 
   /**
    * Reads a delayed event with its payload and its headers. Its `time` is when it is due next.

@@ -165,7 +165,7 @@ export class Usage {
     const replacedId = deriveScheduleId(topic, bytes, { ...options, ...resolveRecurrence(topic, options) });
     const others = (await later.list({ author: this.#name })).filter(({ id }) => id !== replacedId);
     if (others.length >= schedules) throw new LimitError(`${failure}: ${this.#recordHit("schedules", "cancel one")}`);
-    if (others.reduce((sum, { size = 0 }) => sum + size, bytes.length) > scheduledBytes) {
+    if (others.reduce((sum, { size }) => sum + size, bytes.length) > scheduledBytes) {
       throw new LimitError(`${failure}: ${this.#recordHit("scheduledBytes", "cancel one")}`);
     }
   }

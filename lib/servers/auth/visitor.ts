@@ -17,6 +17,7 @@
  * @module
  */
 import type { BatchEvent, BatchOptions, Bus, PublishOptions, PublishResult } from "../../core/bus/bus.ts";
+import type { DelayedEvent } from "../../core/bus/delayed.ts";
 import { createSkippedError } from "../../core/bus/publish/batch.ts";
 import { isScheduled } from "../../core/bus/publish/options.ts";
 import { recursWithinMinute } from "../../core/bus/publish/recurrence.ts";
@@ -340,6 +341,12 @@ export class Visitor {
     if (!this.isRestricted) return true;
     // If the bus is another hub, the authors are the names of its tokens.
     return this.#bus.capabilities.publishedBy && author !== undefined && author === this.#name;
+  }
+
+  /** Lists the delayed and recurring events that the client may cancel. */
+  async listSchedules(): Promise<readonly DelayedEvent[]> {
+    if (!this.mayManage(this.#name)) return [];
+    return await this.#bus.later?.list({ author: this.isRestricted ? this.#name : undefined }) ?? [];
   }
 
   /** Whether the client may read a delayed or recurring event. */

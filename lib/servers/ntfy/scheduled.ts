@@ -7,7 +7,6 @@
  */
 import type { Bus } from "../../core/bus/bus.ts";
 import type { EventParts } from "../../core/event/event.ts";
-import { PUBLISHED_BY } from "../../core/event/headers.ts";
 import { toErrorCode } from "../../platform/errors/bus_error.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import type { Visitor } from "../auth/visitor.ts";
@@ -64,9 +63,9 @@ export async function findReplacedIds(
 ): Promise<string[]> {
   if (!await canReadScheduled(bus)) return [];
   const ids: string[] = [];
-  for await (const { id, headers = {} } of readScheduledEvents(bus, (other) => other === topic)) {
-    const isReplaced = (headers[SEQUENCE_HEADER] ?? id) === sequenceId;
-    if (isReplaced && visitor.mayManage(headers[PUBLISHED_BY])) ids.push(id);
+  for (const { id, topic: other, cron } of await visitor.listSchedules()) {
+    const event = cron === undefined && other === topic ? await bus.later?.read(id) : undefined;
+    if (event !== undefined && (event.headers?.[SEQUENCE_HEADER] ?? id) === sequenceId) ids.push(id);
   }
   return ids;
 }

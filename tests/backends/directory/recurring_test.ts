@@ -16,7 +16,7 @@ Deno.test("a recurring event is published at each of its times, and keeps its id
   }
   await using bus = new DirectoryBus(path);
   assert.deepEqual(await bus.later.list(), [
-    { id, time: "2020-01-04T02:00:00.000000000Z", topic: "n", cron: "0 3 * * *", timeZone: "Europe/Berlin" },
+    { id, time: "2020-01-04T02:00:00.000000000Z", topic: "n", size: 1, cron: "0 3 * * *", timeZone: "Europe/Berlin" },
   ]);
   assert.deepEqual([await bus.later.cancel(id), await bus.later.cancel(id)], [true, false]);
   const events = await Array.fromAsync(bus.subscribe("n", { from: "start", until: "now" }));

@@ -33,7 +33,7 @@ import {
   retryWhileLocked,
   Sqlite,
 } from "../../../platform/sqlite/sqlite.ts";
-import { LEDGER_SCHEMA } from "../../store/ledger.ts";
+import { addAuthorIndex, AUTHOR_INDEX, LEDGER_SCHEMA } from "../../store/ledger.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
 import { JOB_SCHEMA } from "../../store/work/job_store.ts";
 import {
@@ -219,9 +219,11 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
       sql.commit(() => sql.readSchema() === "" && sql.exec(SCHEMA.join(";")));
     }
     // Another user may have added a trigger or a view that never ends.
-    if (sql.readSchema() !== SCHEMA.toSorted().join()) {
+    const knownSchemas = [SCHEMA, SCHEMA.filter((statement) => statement !== AUTHOR_INDEX)];
+    if (!knownSchemas.map((schema) => schema.toSorted().join()).includes(sql.readSchema())) {
       throw new CorruptDatabaseError("the database in work/ has other tables than Ollie writes");
     }
+    addAuthorIndex(sql);
     this.#files = new WriterFiles(this.#path, { file: this.#file, wal: Deno.lstatSync(`${this.#path}-wal`) });
   }
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { AuthoredEvent } from "../../../core/bus/delayed.ts";
+import type { DelayedEvent } from "../../../core/bus/delayed.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../../core/bus/publish/options.ts";
 import { MAX_PRIORITY, parsePriority, PRIORITY_RANGE } from "../../../core/event/headers.ts";
 import { PAYLOAD_ENCODINGS } from "../../../core/event/json.ts";
@@ -473,7 +473,8 @@ const DELAYED_EVENT = defineModel(
     cron: describeOptional(v.string(), "The cron expression, if the event recurs."),
     tz: describeOptional(v.string(), "The time zone of the cron expression."),
     author: describeOptional(v.string(), "The user who has scheduled the event."),
-  } satisfies Members<Omit<AuthoredEvent, "timeZone" | "size"> & { tz?: string }>,
+    size: describe(COUNT, "Length of the payload in bytes."),
+  } satisfies Members<Omit<DelayedEvent, "timeZone"> & { tz?: string }>,
 );
 
 /** `GET /later`. */

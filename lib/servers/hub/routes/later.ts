@@ -4,13 +4,7 @@
  *
  * @module
  */
-import {
-  type AuthoredEvent,
-  type DelayedEvent,
-  type DelayedEvents,
-  formatDelayedJson,
-  listWithAuthors,
-} from "../../../core/bus/delayed.ts";
+import { type DelayedEvent, type DelayedEvents, formatDelayedJson } from "../../../core/bus/delayed.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { compileFilter, isLiteral } from "../../../core/filter/filter.ts";
@@ -80,8 +74,7 @@ async function readPage(context: RequestContext, query: DelayedPageQuery): Promi
   const matchesTopic = isLiteral(topic) ? (other: string) => other.includes(topic) : compileFilter(topic);
   const counts = { delayed: 0, recurring: 0, matching: 0 };
   const events: DelayedSummary[] = [];
-  const listing = context.visitor.isRestricted ? listVisibleEvents(context) : requireDelayedEvents(context).list();
-  for (const event of await listing) {
+  for (const event of await listVisibleEvents(context)) {
     if (isTurnOver()) await waitForTurn();
     const eventKind = event.cron === undefined ? "delayed" : "recurring";
     counts[eventKind]++;
@@ -108,10 +101,9 @@ function decodePreview(payload: Uint8Array): string | undefined {
   return tryOrUndefined(() => decoder.decode(payload.subarray(0, PREVIEW_BYTES), { stream }));
 }
 
-async function listVisibleEvents(context: RequestContext): Promise<AuthoredEvent[]> {
+function listVisibleEvents(context: RequestContext): Promise<readonly DelayedEvent[]> {
   requireDelayedEvents(context);
-  const { visitor, bus } = context;
-  return (await listWithAuthors(bus)).filter(({ author }) => visitor.mayManage(author));
+  return context.visitor.listSchedules();
 }
 
 async function readVisibleEvent(context: RequestContext, id: string): Promise<EventParts | undefined> {

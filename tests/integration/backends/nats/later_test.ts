@@ -1,6 +1,8 @@
 /** Delayed events in a JetStream stream, which the server publishes by its message schedules. */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
+import { Stream } from "../../../../lib/backends/nats/stream/stream.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { ollie } from "../../../support/ollie.ts";
 import { storedTexts, takeTexts } from "../../../support/reading.ts";
@@ -101,9 +103,25 @@ Deno.test("of the schedules with one key that are added together on NATS, the la
     ...["1", "2", "3"].map((n) => schedule(n, { due: FAR })),
   ]);
   const { id } = results[3];
-  assert.deepEqual(await bus.later?.list(), [{ id, time: FAR, topic: "n" }]);
+  assert.deepEqual(await bus.later?.list(), [{ id, time: FAR, topic: "n", size: 1 }]);
   assert.equal(new TextDecoder().decode((await bus.later?.read(id))?.payload), "3");
   assert.deepEqual(await storedTexts(bus), ["now"]);
+});
+
+Deno.test("a listing by author on NATS reads the schedules of others only once", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using writer = new NatsBus(server.url(), STREAM);
+  await using bus = new NatsBus(server.url(), STREAM);
+  const schedule = (author: string) => writer.publish("n", "", { due: FAR, headers: { "published-by": author } });
+  const listIds = async () => (await bus.later?.list({ author: "ann" }))?.map(({ id }) => id);
+  await Promise.all(Array.from({ length: 50 }, () => schedule("bob")));
+  const first = await schedule("ann");
+  assert.deepEqual(await listIds(), [first.id]);
+  const second = await schedule("ann");
+  await writer.later?.cancel(first.id);
+  const reads = mock.method(Stream.prototype, "withReadSlot");
+  assert.deepEqual(await listIds().finally(() => reads.mock.restore()), [second.id]);
+  assert.equal(reads.mock.callCount(), 3, "the new message, and both schedules of the author");
 });
 
 Deno.test("recurring events on NATS keep their keys when the caller reuses its options", async () => {

@@ -35,7 +35,7 @@ Deno.test("ollie tick publishes an event that is due, with its headers, when no 
   assert.deepEqual((await ollie(["tick", "-v", path])).stdout, "");
   assert.deepEqual(
     JSON.parse((await ollie(["later", "--json", path])).stdout),
-    { id, time: "2999-12-24T18:00:00.000000000Z", topic: "n" },
+    { id, time: "2999-12-24T18:00:00.000000000Z", topic: "n", size: 1 },
   );
 });
 
@@ -49,7 +49,7 @@ Deno.test("ollie pub --cron stores the zone of its user, and adds an event once"
   const [one, other] = await Promise.all([publish("1"), publish("2")]);
   assert.deepEqual([one.code, other.code, other.stdout], [0, 0, one.stdout]);
   const { time, ...event } = JSON.parse((await ollie(["later", "--json", path])).stdout);
-  assert.deepEqual(event, { id: one.stdout.trimEnd(), topic: "n", cron: "0 3 1 1 *", tz: "Asia/Tokyo" });
+  assert.deepEqual(event, { id: one.stdout.trimEnd(), topic: "n", size: 1, cron: "0 3 1 1 *", tz: "Asia/Tokyo" });
   assert.match(time, /-12-31T18:00:00/);
 });
 

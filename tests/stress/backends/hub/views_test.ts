@@ -158,7 +158,7 @@ testBothViews("publishes an event that is due later", async (connect) => {
   await using hub = await startHub("sqlite:");
   await using client = connect(hub.transport);
   const { id } = await client.publish("n", "later", { due: "2099-01-01T00:00Z" });
-  assert.deepEqual(await hub.bus.later?.list(), [{ id, time: "2099-01-01T00:00:00.000000000Z", topic: "n" }]);
+  assert.deepEqual(await hub.bus.later?.list(), [{ id, time: "2099-01-01T00:00:00.000000000Z", topic: "n", size: 5 }]);
   await assert.rejects(client.publish("n", "", { due: "soon" }), { code: "invalid" });
   // @ts-expect-error -- JavaScript does not check the type
   await assert.rejects(client.publish("n", "", { due: new Date() }), /pass toISOString/);

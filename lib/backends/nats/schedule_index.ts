@@ -1,0 +1,107 @@
+/**
+ * Lists the schedules of a bus on NATS. The server cannot search messages by a header, such as the author. So this
+ * process reads each schedule once, and remembers it without its payload.
+ *
+ * The sequence of the stream shows which schedules are new. Nothing shows which have ended, so each listing asks the
+ * server whether the schedules that it returns still exist.
+ *
+ * @module
+ */
+import type { DelayedEvent } from "../../core/bus/delayed.ts";
+import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
+import { FairSingleFlight } from "../../platform/async/single_flight.ts";
+import type { StoredMsg } from "./library.ts";
+import type { Stream } from "./stream/stream.ts";
+
+/** Number of ended schedules that the index may always hold. Beyond that, it holds as many as the stream has. */
+const MIN_STALE_ENTRIES = 1000;
+
+/** A stored schedule. A recurring one has no time, since the server does not store when it is due next. */
+export type Schedule =
+  & Pick<DelayedEvent, "id" | "topic" | "author" | "size">
+  & ({ readonly time: string } | Recurrence);
+
+/** The schedules in one stream. */
+export class ScheduleIndex {
+  readonly #subjectFilter: string;
+  readonly #parse: (message: StoredMsg) => Schedule | undefined;
+  readonly #updates = new FairSingleFlight();
+  /** The schedules by their subjects. Some may have ended. */
+  readonly #schedules = new Map<string, Schedule>();
+  /** The last message that has been read. A stream that was created again has other sequences. */
+  #readUpTo: { readonly created: string; readonly sequence: number } | undefined;
+
+  /**
+   * @param subjectFilter matches the schedules of the bus
+   * @param parse returns `undefined` for a message that is not such a schedule
+   */
+  constructor(subjectFilter: string, parse: (message: StoredMsg) => Schedule | undefined) {
+    this.#subjectFilter = subjectFilter;
+    this.#parse = parse;
+  }
+
+  /** Lists all schedules, in any order. Concurrent callers share one listing. */
+  listAll(stream: Stream): Promise<readonly Schedule[]> {
+    return this.#updates.runShared("all", async () => {
+      await this.#update(stream, "all");
+      return [...this.#schedules.values()];
+    });
+  }
+
+  /** Lists the schedules of one author, in any order. Of the others, it reads only those that are new. */
+  async listByAuthor(stream: Stream, author: string): Promise<readonly Schedule[]> {
+    await this.#updates.runShared("new", () => this.#update(stream, "new"));
+    const checks: Promise<Schedule | undefined>[] = [];
+    for (const [subject, known] of this.#schedules) {
+      if (known.author === author) checks.push(this.#confirm(stream, subject, known));
+    }
+    return (await Promise.all(checks)).flatMap((schedule) => schedule?.author === author ? schedule : []);
+  }
+
+  /** Reads a schedule again, and forgets it if it has ended. */
+  async #confirm(stream: Stream, subject: string, known: Schedule): Promise<Schedule | undefined> {
+    const [, current] = await this.#read(stream, { last_by_subj: subject }) ?? [];
+    // An update may have found a new schedule with the same key meanwhile.
+    if (current === undefined && this.#schedules.get(subject) === known) this.#schedules.delete(subject);
+    return current;
+  }
+
+  /** Reads the new schedules. With `all`, it also forgets all that have ended. */
+  async #update(stream: Stream, scope: "new" | "all"): Promise<void> {
+    const { created, state: { last_seq: sequence, messages } } = await stream.manager.streams.info(stream.name);
+    const newCount = this.#readUpTo?.created === created ? sequence - this.#readUpTo.sequence : Infinity;
+    const canCatchUp = newCount >= 0 && newCount <= messages;
+    if (canCatchUp) {
+      await this.#add(stream, Array.from({ length: newCount }, (_, at) => ({ seq: sequence - newCount + at + 1 })));
+    } else {
+      this.#readUpTo = undefined;
+      this.#schedules.clear();
+    }
+    if (scope === "all" || !canCatchUp || this.#schedules.size > 2 * messages + MIN_STALE_ENTRIES) {
+      await this.#compareSubjects(stream);
+    }
+    this.#readUpTo = { created, sequence };
+  }
+
+  /** Makes the index agree with the subjects of the stream, which the server lists without reading the messages. */
+  async #compareSubjects(stream: Stream): Promise<void> {
+    const { state } = await stream.manager.streams.info(stream.name, { subjects_filter: this.#subjectFilter });
+    const subjects = new Set(Object.keys(state.subjects ?? {}));
+    for (const subject of this.#schedules.keys()) if (!subjects.delete(subject)) this.#schedules.delete(subject);
+    await this.#add(stream, [...subjects].map((subject) => ({ last_by_subj: subject })));
+  }
+
+  async #add(stream: Stream, queries: readonly MessageQuery[]): Promise<void> {
+    const entries = await Promise.all(queries.map((query) => this.#read(stream, query)));
+    for (const entry of entries) if (entry !== undefined) this.#schedules.set(...entry);
+  }
+
+  async #read(stream: Stream, query: MessageQuery): Promise<[subject: string, Schedule] | undefined> {
+    const message = await stream.withReadSlot(() => stream.manager.streams.getMessage(stream.name, query));
+    if (message === null) return undefined;
+    const schedule = this.#parse(message);
+    return schedule && [message.subject, schedule];
+  }
+}
+
+type MessageQuery = { seq: number } | { last_by_subj: string };
