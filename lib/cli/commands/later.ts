@@ -8,7 +8,7 @@ import { type DelayedEvent, formatDelayedJson } from "../../core/bus/delayed.ts"
 import { hashScheduleKey } from "../../core/bus/publish/recurrence.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
-import { scopeDeduplicationId } from "../../servers/auth/access.ts";
+import { scopeKey } from "../../servers/auth/access.ts";
 import { UsageError } from "../errors.ts";
 import { splitAction } from "../options/action.ts";
 import { createFormatOptions, HELP_OPTION } from "../options/args.ts";
@@ -112,7 +112,7 @@ export async function run(args: readonly string[]): Promise<number> {
 /** Finds the events with an id or a key. A bus keeps only a hash of a key, to which a hub with tokens adds the author. */
 function findIds(events: readonly DelayedEvent[], key: string): string[] {
   return events.filter(({ id, topic, author }) =>
-    [key, hashScheduleKey(topic, key), hashScheduleKey(topic, scopeDeduplicationId({ name: author }, key))].includes(id)
+    [key, hashScheduleKey(topic, key), hashScheduleKey(topic, scopeKey({ name: author }, key))].includes(id)
   ).map(({ id }) => id);
 }
 

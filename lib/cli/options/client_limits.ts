@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { ClientLimiterOptions, ClientLimits } from "../../servers/auth/limiter.ts";
+import type { ClientLimiterOptions } from "../../servers/auth/limiter.ts";
+import type { ClientLimits } from "../../servers/auth/usage.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
 import { parseBytes, parseCount } from "./quantity.ts";

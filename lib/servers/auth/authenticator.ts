@@ -12,29 +12,7 @@ import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
 import { readCookieToken, readHeaderToken, readUrlToken, TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import { Access, ANONYMOUS, formatClientName, type TokenVerifier } from "./access.ts";
 import type { ClientLimiter } from "./limiter.ts";
-import { Visitor } from "./visitor.ts";
-
-/**
- * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
- *
- * @param access the new permissions; `undefined` if the client has lost all of them
- * @param reason why the client has lost its permissions
- * @returns a promise that resolves once these are closed, if closing is asynchronous
- */
-export type AccessListener = (access: Access | undefined, reason?: string) => Promise<void> | void;
-
-/** The token of a client. */
-export interface Login {
-  /**
-   * Returns the present permissions of the token.
-   *
-   * @throws {HttpError} If the token is missing, unknown, or not allowed for the request.
-   * @throws {BusError} If the token cannot be checked now.
-   */
-  resolveAccess(): Promise<Access>;
-  /** Calls a listener when the permissions change or end. Returns `undefined` for an anonymous client. */
-  watch(listener: AccessListener): AccessWatch | undefined;
-}
+import { type AccessListener, type AccessWatch, type Login, Visitor } from "./visitor.ts";
 
 /** Options of an {@linkcode Authenticator}. */
 export interface AuthenticatorOptions {
@@ -71,19 +49,6 @@ interface WatchedSession {
   readonly name: string | undefined;
   readonly listener: AccessListener;
   timer: Timer | undefined;
-}
-
-/** The controls of a watched session. */
-export interface AccessWatch {
-  /** Ends the watch, once the session has ended. */
-  stop(): void;
-  /**
-   * Returns the permissions of another token. If that has the same name, it replaces the token of the session.
-   * `undefined` for a session without a token.
-   *
-   * @throws {BusError} If the token is refused, or cannot be checked now. The session keeps its token.
-   */
-  renewToken?(token: string): Promise<Access>;
 }
 
 const BEARER_HINT = "as Authorization: Bearer TOKEN";

@@ -4,52 +4,7 @@
  * @module
  */
 import { throttleLog } from "../../platform/network/accept.ts";
-import { DEFAULT_CONNECTIONS, Usage } from "./usage.ts";
-
-/**
- * The rate limits and quotas of one user, who is identified by the name of a token. Each is a positive number;
- * `Infinity` lifts it.
- */
-export interface ClientLimits {
-  /**
-   * Events that the user may publish per second. After a pause, a burst of five seconds' worth is allowed.
-   *
-   * @default {1_000}
-   */
-  readonly events?: number;
-  /**
-   * Decoded bytes of payloads, headers and idempotency keys that the user may publish per second, with the same burst
-   * as `events`.
-   *
-   * @default {1_048_576}
-   */
-  readonly bytes?: number;
-  /**
-   * Maximum number of the user's WebSockets, MQTT connections, event streams, and requests that wait for an event.
-   *
-   * @default 100, or a quarter of `maxConnections` if that is less
-   */
-  readonly connections?: number;
-  /**
-   * Maximum number of the user's pending delayed and recurring events.
-   *
-   * @default {100}
-   */
-  readonly schedules?: number;
-  /**
-   * Maximum total payload bytes of the user's pending delayed and recurring events.
-   *
-   * @default {1_048_576}
-   */
-  readonly scheduledBytes?: number;
-  /**
-   * Percent of the server's time that the user's requests may take; beyond that, they wait. At any value, all of the
-   * user's connections together get as many turns as one other client.
-   *
-   * @default {50}
-   */
-  readonly cpu?: number;
-}
+import { type ClientLimits, DEFAULT_CONNECTIONS, Usage } from "./usage.ts";
 
 /** Options of a {@linkcode ClientLimiter}: the default limits of each user, and exceptions. */
 export interface ClientLimiterOptions extends ClientLimits {

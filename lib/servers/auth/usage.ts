@@ -9,7 +9,51 @@ import { toPayloadBytes } from "../../core/event/payload.ts";
 import { Account } from "../../platform/async/fair_share.ts";
 import { Semaphore } from "../../platform/async/semaphore.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
-import type { ClientLimits } from "./limiter.ts";
+
+/**
+ * The rate limits and quotas of one user, who is identified by the name of a token. Each is a positive number;
+ * `Infinity` lifts it.
+ */
+export interface ClientLimits {
+  /**
+   * Events that the user may publish per second. After a pause, a burst of five seconds' worth is allowed.
+   *
+   * @default {1_000}
+   */
+  readonly events?: number;
+  /**
+   * Decoded bytes of payloads, headers and idempotency keys that the user may publish per second, with the same burst
+   * as `events`.
+   *
+   * @default {1_048_576}
+   */
+  readonly bytes?: number;
+  /**
+   * Maximum number of the user's WebSockets, MQTT connections, event streams, and requests that wait for an event.
+   *
+   * @default 100, or a quarter of `maxConnections` if that is less
+   */
+  readonly connections?: number;
+  /**
+   * Maximum number of the user's pending delayed and recurring events.
+   *
+   * @default {100}
+   */
+  readonly schedules?: number;
+  /**
+   * Maximum total payload bytes of the user's pending delayed and recurring events.
+   *
+   * @default {1_048_576}
+   */
+  readonly scheduledBytes?: number;
+  /**
+   * Percent of the server's time that the user's requests may take; beyond that, they wait. At any value, all of the
+   * user's connections together get as many turns as one other client.
+   *
+   * @default {50}
+   */
+  readonly cpu?: number;
+}
 
 /** The error for a user who has hit a limit. Over HTTP, the status is 429. */
 export class LimitError extends BusError {

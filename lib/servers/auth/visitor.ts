@@ -33,10 +33,44 @@ import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import { toError } from "../../platform/runtime/errors.ts";
-import { Access, formatClientName } from "./access.ts";
-import type { AccessListener, AccessWatch, Login } from "./authenticator.ts";
+import { Access, formatClientName, scopeKey } from "./access.ts";
 import { type ClientLimiter, FIND_USAGE } from "./limiter.ts";
 import type { Usage } from "./usage.ts";
+
+/**
+ * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
+ *
+ * @param access the new permissions; `undefined` if the client has lost all of them
+ * @param reason why the client has lost its permissions
+ * @returns a promise that resolves once these are closed, if closing is asynchronous
+ */
+export type AccessListener = (access: Access | undefined, reason?: string) => Promise<void> | void;
+
+/** The controls of a watched session. */
+export interface AccessWatch {
+  /** Ends the watch, once the session has ended. */
+  stop(): void;
+  /**
+   * Returns the permissions of another token. If that has the same name, it replaces the token of the session.
+   * `undefined` for a session without a token.
+   *
+   * @throws {BusError} If the token is refused, or cannot be checked now. The session keeps its token.
+   */
+  renewToken?(token: string): Promise<Access>;
+}
+
+/** The token of a client. */
+export interface Login {
+  /**
+   * Returns the present permissions of the token.
+   *
+   * @throws {HttpError} If the token is missing, unknown, or not allowed for the request.
+   * @throws {BusError} If the token cannot be checked now.
+   */
+  resolveAccess(): Promise<Access>;
+  /** Calls a listener when the permissions change or end. Returns `undefined` for an anonymous client. */
+  watch(listener: AccessListener): AccessWatch | undefined;
+}
 
 /** Options of a {@linkcode Visitor}. */
 export interface VisitorOptions {
@@ -205,8 +239,8 @@ export class Visitor {
   }
 
   /** Counts the next event of a connection towards the rates. Returns how long it must wait, in milliseconds. */
-  reserveRate(bytes: number): number {
-    return this.#usage?.reserve(bytes) ?? 0;
+  reserveRate(event: BatchEvent): number {
+    return this.#usage?.reserve(measureEvent(event)) ?? 0;
   }
 
   /**
@@ -220,7 +254,7 @@ export class Visitor {
   }
 
   /**
-   * Checks the permissions for an event, as {@linkcode publish} does. An interface calls it to refuse early.
+   * Checks the permissions for an event, as {@linkcode publish} does. An interface calls it before the event waits.
    *
    * @throws {BusError} With `forbidden`, if the client lacks a permission.
    */
@@ -252,6 +286,7 @@ export class Visitor {
     this.checkPublish(event, isSigned);
     const { topic, payload, options = {} } = event;
     const { deduplicationId, producer } = options;
+    const scope = (key: string) => this.#access === undefined ? key : scopeKey(this, key);
     return {
       topic,
       payload,
@@ -259,19 +294,10 @@ export class Visitor {
         ...options,
         headers: setAuthor(options.headers, this.#bus.capabilities.publishedBy ? this.#name : undefined),
         time: this.#mayLink ? options.time : undefined,
-        deduplicationId: deduplicationId && this.scopeKey(deduplicationId),
-        producer: producer && { ...producer, id: this.scopeKey(producer.id) },
+        deduplicationId: deduplicationId && scope(deduplicationId),
+        producer: producer && { ...producer, id: scope(producer.id) },
       },
     };
-  }
-
-  /**
-   * Returns a key that no other user has. With another user's idempotency key or producer, a client could suppress an
-   * event, or discover its id.
-   */
-  scopeKey(key: string): string {
-    // The quotes end the name unambiguously.
-    return this.#access === undefined ? key : `${JSON.stringify(this.#name ?? "")}${key}`;
   }
 
   /** Sends admitted events within the limits of the client's user. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { BatchEvent, Bus } from "../../core/bus/bus.ts";
 import type { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";
@@ -47,8 +47,8 @@ export interface ConnectedClient {
   readonly visitor: Visitor;
   /** Its session. */
   readonly session: MqttSession;
-  /** Waits until its rates allow a message of so many bytes. Resolves with `false` if the connection closes first. */
-  readonly throttle: (bytes: number) => Promise<boolean>;
+  /** Waits until its rates allow an event. Resolves with `false` if the connection closes first. */
+  readonly throttle: (event: BatchEvent) => Promise<boolean>;
   /** Closes the connection because of an error. */
   readonly fail: (error: unknown) => Promise<void>;
 }

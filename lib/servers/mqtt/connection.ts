@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { BatchEvent } from "../../core/bus/bus.ts";
 import { sleep, waitAtMost } from "../../platform/async/timers.ts";
 import type { ByteStream } from "../../platform/network/byte_stream.ts";
 import { formatDrop } from "../../platform/network/drop_log.ts";
@@ -260,7 +261,8 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     }
     const visitor = await this.#host.logIn(password);
     if (this.#isClosing) return undefined;
-    if (will !== undefined) visitor.checkPublish(toEvent(will, this.#host.capabilities));
+    const willEvent = will && toEvent(will, this.#host.capabilities);
+    if (willEvent !== undefined) visitor.checkPublish(willEvent);
     const assignedClientIdentifier = packet.clientId === "" ? crypto.randomUUID() : undefined;
     const id = assignedClientIdentifier ?? packet.clientId;
     // Clients with other tokens cannot take over the session. The name in a token has no space.
@@ -274,7 +276,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     this.#packets.memory = this.#host.memory;
     // To resume a thousand subscriptions may take seconds.
     this.#host.onAuthenticated();
-    if (will !== undefined && !await this.#throttle(visitor, packet.length ?? 0)) return undefined;
+    if (willEvent !== undefined && !await this.#throttle(visitor, willEvent)) return undefined;
     const requestedExpirySeconds = protocolVersion === 5
       ? properties.sessionExpiryInterval ?? 0
       : isClean
@@ -291,7 +293,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       id,
       visitor,
       session,
-      throttle: (bytes) => this.#throttle(visitor, bytes),
+      throttle: (event) => this.#throttle(visitor, event),
       fail: this.#fail,
     };
     const outbox = new Outbox(client, packet);
@@ -331,8 +333,8 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     return this.#handlers;
   }
 
-  async #throttle(visitor: Visitor, bytes: number): Promise<boolean> {
-    const delayMs = visitor.reserveRate(bytes);
+  async #throttle(visitor: Visitor, event: BatchEvent): Promise<boolean> {
+    const delayMs = visitor.reserveRate(event);
     if (delayMs > 0) {
       this.#handlers?.publisher.flush();
       await sleep(delayMs, (this.#throttleController ??= new AbortController()).signal);

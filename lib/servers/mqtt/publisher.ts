@@ -9,7 +9,7 @@ import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.t
 import { checkTopic } from "../../core/event/topic.ts";
 import { Client, runFor } from "../../platform/async/fair_share.ts";
 import { fitToWindow } from "../../platform/async/semaphore.ts";
-import { errorMessage } from "../../platform/runtime/errors.ts";
+import { errorMessage, toError } from "../../platform/runtime/errors.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { flagsToHeaders, type Message, propertiesToHeaders } from "../../protocols/mqtt/message.ts";
 import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
@@ -105,8 +105,7 @@ export class MqttPublisher {
    * Publishes a message. Answers the messages in their order. Waits for the bus only if too many bytes are unanswered.
    */
   async receive(packet: Mqtt.IPublishPacket): Promise<void> {
-    if (!await this.#client.throttle(packet.length ?? 0)) return;
-    const { session, packets, fail } = this.#client;
+    const { session, packets, throttle, fail } = this.#client;
     const { messageId: id = 0, qos } = packet;
     const topic = this.#resolveTopicAlias(packet);
     // The client may have sent the message over an earlier connection, and the bus may still refuse it.
@@ -114,7 +113,12 @@ export class MqttPublisher {
     if (qos === 2 && earlier === undefined && session.awaitingPubrel.size >= RECEIVE_MAXIMUM) {
       throw new MqttError(Reason.receiveMaximumExceeded, `the client has not released ${RECEIVE_MAXIMUM} messages`);
     }
-    const publishing = earlier ?? this.#addToBatch({ ...packet, topic });
+    let publishing = earlier;
+    if (publishing === undefined) {
+      const event = this.#readEvent({ ...packet, topic });
+      if (!(event instanceof Error) && !await throttle(event)) return;
+      publishing = event instanceof Error ? Promise.reject(event) : this.#addToBatch(event);
+    }
     if (qos === 2) session.awaitingPubrel.set(id, publishing);
     // `#acknowledge` handles a failure later. Until then, the unhandled rejection would end the process.
     publishing.catch(() => {});
@@ -129,9 +133,20 @@ export class MqttPublisher {
     if (isFull) await this.#acknowledged;
   }
 
-  async #addToBatch(message: Message): Promise<Published> {
-    const { host, id, session } = this.#client;
-    const index = this.#batch.push(toEvent(message, host.capabilities, session.hasUsedNoLocal ? id : undefined)) - 1;
+  /** Returns the event of a message, or the error that refuses it. */
+  #readEvent(message: Message): BatchEvent | Error {
+    const { host, visitor, id, session } = this.#client;
+    try {
+      const event = toEvent(message, host.capabilities, session.hasUsedNoLocal ? id : undefined);
+      visitor.checkPublish(event);
+      return event;
+    } catch (error) {
+      return toError(error);
+    }
+  }
+
+  async #addToBatch(event: BatchEvent): Promise<Published> {
+    const index = this.#batch.push(event) - 1;
     return unwrapResult((await this.#results.promise)[index]);
   }
 

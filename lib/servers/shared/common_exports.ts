@@ -4,5 +4,6 @@
  * @module
  */
 export type { Certificate } from "../../platform/network/listener.ts";
-export { ClientLimiter, type ClientLimiterOptions, type ClientLimits } from "../auth/limiter.ts";
+export { ClientLimiter, type ClientLimiterOptions } from "../auth/limiter.ts";
 export { Tokens, TokensError } from "../auth/tokens.ts";
+export type { ClientLimits } from "../auth/usage.ts";

@@ -4,7 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { Client, runFor } from "../../../lib/platform/async/fair_share.ts";
-import { type Access, ClientLimiter, HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { FIND_USAGE } from "../../../lib/servers/auth/limiter.ts";
+import type { Usage } from "../../../lib/servers/auth/usage.ts";
+import { ClientLimiter, HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import type { Bus } from "../../../mod.ts";
@@ -19,9 +21,9 @@ const RIGHTS = "pub=chat.> sub=chat.> schedule=chat.> work=*";
 export class PausingLimiter extends ClientLimiter {
   readonly eve = new PausedAccount();
 
-  override assignAccount(client: Client, access: Access | undefined): void {
-    if (access?.name === "eve") client.account = this.eve;
-    else super.assignAccount(client, access);
+  override [FIND_USAGE](name: string): Usage {
+    const usage = super[FIND_USAGE](name);
+    return name === "eve" ? Object.assign(usage, { account: this.eve }) : usage;
   }
 }
 

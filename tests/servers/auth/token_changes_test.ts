@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { Access, serveHub, type TokenVerifier } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
+import { EventStream } from "../hub/event_stream.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 
 /** Returns a verifier that knows these tokens, with the permissions of each. */
@@ -25,7 +26,7 @@ async function hubWith(tokens: TokenVerifier, ...names: readonly string[]) {
 const REVOKED = { code: 4401, reason: "the token is not valid any more" };
 
 Deno.test("a token that cannot be checked yet does not keep the connection of a revoked one open", async () => {
-  const [ann, bob] = [new Access({ name: "ann" }), new Access({ name: "bob" })];
+  const [ann, bob] = [Access.full({ name: "ann" }), Access.full({ name: "bob" })];
   await using served = await hubWith(verifier({ a: ann, b: bob }), "a", "b");
   const { hub, clients: [first, second] } = served;
   const keys = Promise.withResolvers<Access>();
@@ -37,7 +38,7 @@ Deno.test("a token that cannot be checked yet does not keep the connection of a 
 });
 
 Deno.test("a late answer about replaced tokens restores no permission", async () => {
-  const all = new Access({ name: "ann" });
+  const all = Access.full({ name: "ann" });
   await using served = await hubWith(verifier({ a: all }), "a");
   const { hub, clients: [ann] } = served;
   const late = Promise.withResolvers<Access>();
@@ -66,8 +67,17 @@ Deno.test("if a token loses a filter while the hub reads the request for that fi
   }
 });
 
+Deno.test("an event stream stops receiving the answers to others when its token loses link", async () => {
+  const eve = (link: boolean) => verifier({ a: new Access({ name: "eve", subscribe: [">"], link }) });
+  await using served = await hubWith(eve(true));
+  await using stream = await EventStream.open(`${served.hub.url}/sub/>`, { authorization: "Bearer a" });
+  await served.hub.changeTokens(eve(false));
+  for (const topic of ["reply.1", "news"]) await served.bus.publish(topic, topic);
+  assert.equal(JSON.parse((await stream.event()).data).payload, "news");
+});
+
 Deno.test("of two tokens with the same permissions, one can be revoked", async () => {
-  const shared = new Access({});
+  const shared = Access.full();
   let asked = 0;
   const both = Promise.withResolvers<Access>();
   // Answer for both tokens at the same moment, before either client is connected.
@@ -84,17 +94,17 @@ Deno.test("of two tokens with the same permissions, one can be revoked", async (
 });
 
 Deno.test("a client whose token gets another name loses what was for its old name", async () => {
-  await using served = await hubWith(verifier({ a: new Access({ name: "ann" }) }), "a");
+  await using served = await hubWith(verifier({ a: Access.full({ name: "ann" }) }), "a");
   const { bus, hub, clients: [ann] } = served;
   await ann.say({ type: "__work", payload: { group: "mail", topic: ">" }, ref: 1 });
   assert.equal((await ann.hear()).type, "__working");
-  await hub.changeTokens(verifier({ a: new Access({ name: "bob" }) }));
+  await hub.changeTokens(verifier({ a: Access.full({ name: "bob" }) }));
   await bus.publish("direct:ann", "secret");
   await assert.rejects(ann.hear(), { message: /the token has another name now$/ });
 });
 
 Deno.test("a client cannot finish a request after its token was revoked", async () => {
-  const [ann, bob] = [new Access({ name: "ann" }), new Access({ name: "bob" })];
+  const [ann, bob] = [Access.full({ name: "ann" }), Access.full({ name: "bob" })];
   let asked = Promise.withResolvers<void>();
   const authenticate = (token: string) => (asked.resolve(), Promise.resolve({ a: ann, b: bob }[token]));
   await using served = await hubWith({ authenticate });
@@ -124,7 +134,7 @@ Deno.test("a client cannot finish a request after its token was revoked", async 
 });
 
 Deno.test("if a token loses a right while the hub prepares an answer that needs it, the client does not get the answer", async () => {
-  const eve = (subscribe: string) => verifier({ a: new Access({ name: "eve", subscribe: [subscribe] }) });
+  const eve = (subscribe: string) => verifier({ a: new Access({ name: "eve", subscribe: [subscribe], work: ["*"] }) });
   const [asked, identity] = [Promise.withResolvers<void>(), Promise.withResolvers<string>()];
   let calls = 0;
   await using bus = new MemoryBus();

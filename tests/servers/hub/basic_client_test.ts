@@ -99,7 +99,7 @@ Deno.test("only the client whose name is its id receives a direct event", async 
   const clients = IDS.map((name) => {
     const heard: { type: string; id: string }[] = [];
     const socket = { send: (text: string) => heard.push(JSON.parse(text)), close() {} };
-    hub.addConnection(socket, { access: new Access({ name }) });
+    hub.addConnection(socket, { access: Access.full({ name }) });
     const say = (envelope: object) => hub.receive(socket, JSON.stringify(envelope));
     for (const other of IDS) say(subscribe(`direct:${other}`));
     say({ type: "__subscribe", payload: { topic: [">"] } });

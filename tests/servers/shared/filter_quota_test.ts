@@ -1,8 +1,9 @@
 /** The limit for the filters of all clients. */
 import assert from "node:assert/strict";
-import { ClientAccess } from "../../../lib/servers/auth/client_access.ts";
 import { ActiveResponses } from "../../../lib/servers/http/active_responses.ts";
 import { FilterQuota } from "../../../lib/servers/shared/filter_quota.ts";
+import { MemoryBus } from "../../../mod.ts";
+import { createOpenVisitor } from "../auth/open_visitor.ts";
 
 Deno.test("if all clients together have too many filters, those with the most lose their connections", () => {
   const closed: string[] = [];
@@ -23,13 +24,13 @@ Deno.test("if all clients together have too many filters, those with the most lo
   assert.deepEqual(closed, ["most"]);
 });
 
-Deno.test("if all event streams have more than a million filters, the one with the most ends", () => {
-  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {});
-  const request = new Request("http://localhost/");
+Deno.test("if all event streams have more than a million filters, the one with the most ends", async () => {
+  await using bus = new MemoryBus();
+  const answers = new ActiveResponses(() => {});
   const ended: number[] = [];
   const open = (count: number) => {
     const filters = Array<string>(count).fill("color");
-    const reader = { request, access: undefined, kind: "stream", filters } as const;
+    const reader = { visitor: createOpenVisitor(bus), kind: "stream", filters } as const;
     const answer = answers.add(reader, () => ({
       end: () => {
         ended.push(count);

@@ -18,8 +18,10 @@ import { Queue } from "../../../platform/async/queue.ts";
 import { fitToWindow } from "../../../platform/async/semaphore.ts";
 import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { toError } from "../../../platform/runtime/errors.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
+import { scopeKey } from "../../auth/access.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { ClientSession } from "./session.ts";
@@ -123,8 +125,13 @@ export class ClientPublisher {
     this.#throttle.stop();
   }
 
-  /** Queues an event for the next {@linkcode flush}. */
+  /** Queues an event for the next {@linkcode flush}, or refuses it. */
   add(event: QueuedEvent): void {
+    try {
+      this.#session.visitor.checkPublish(event);
+    } catch (error) {
+      return this.#sendError(event, toError(error));
+    }
     this.#bytes += event.bytes;
     if (event.ref === undefined) this.#unconfirmedCount++;
     const wasThrottled = this.#throttle.released !== undefined;
@@ -156,7 +163,7 @@ export class ClientPublisher {
   claimProducer(id: string): void {
     const { visitor } = this.#session;
     if (!visitor.isRestricted) return;
-    const scopedId = visitor.scopeKey(id);
+    const scopedId = scopeKey(visitor, id);
     if (this.#producerId === undefined) this.#context.throttledProducers.get(scopedId)?.();
     this.#producerId ??= scopedId;
     this.#hasOtherProducers ||= scopedId !== this.#producerId;
@@ -241,12 +248,11 @@ export class ClientPublisher {
     for (const event of batch) this.#release(event);
     const receipts: Receipt[] = [];
     for (const [index, result] of results.entries()) {
-      const { topic, ref } = batch[index];
+      const { ref } = batch[index];
       if (result instanceof Error) {
         // A client rejects the rest of a series at its first error, so the earlier answers must come first.
         this.#session.sendReceipts(receipts.splice(0));
-        const isRefused = result instanceof RefusedEventError;
-        this.#session.sendError(toErrorCode(result), formatPublicError(result), topic, ref, isRefused);
+        this.#sendError(batch[index], result);
       } else if (ref !== undefined) {
         receipts.push(result.duplicate ? [ref, result.id, result.time, true] : [ref, result.id, result.time]);
       }
@@ -254,6 +260,11 @@ export class ClientPublisher {
     this.#session.sendReceipts(receipts);
     // The answers to all batches of one commit share a write.
     if (this.#bytes === 0) this.#session.flushAnswers();
+  }
+
+  #sendError({ topic, ref }: QueuedEvent, error: Error): void {
+    const isRefused = error instanceof RefusedEventError;
+    this.#session.sendError(toErrorCode(error), formatPublicError(error), topic, ref, isRefused);
   }
 }
 

@@ -6,7 +6,7 @@
 import type { BatchEvent } from "../../../core/bus/bus.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { sleep } from "../../../platform/async/timers.ts";
-import { measureEvent, type Visitor } from "../../auth/visitor.ts";
+import type { Visitor } from "../../auth/visitor.ts";
 
 /** The throttle of one client. */
 export class Throttle<Event extends BatchEvent> {
@@ -65,7 +65,7 @@ export class Throttle<Event extends BatchEvent> {
   }
 
   #reserveRate(event: Event): number {
-    const delayMs = this.#visitor.isRestricted ? this.#visitor.reserveRate(measureEvent(event)) : 0;
+    const delayMs = this.#visitor.reserveRate(event);
     this.exceedsRate = delayMs > 0;
     return delayMs;
   }

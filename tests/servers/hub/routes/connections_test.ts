@@ -1,13 +1,13 @@
 /** The clients that a hub lists at `GET /connections`. */
 import assert from "node:assert/strict";
 import { formatClientTable } from "../../../../lib/cli/commands/clients.ts";
-import { ClientAccess } from "../../../../lib/servers/auth/client_access.ts";
 import { ActiveResponses } from "../../../../lib/servers/http/active_responses.ts";
 import { createHubHandler, type ServedHub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import type { ConnectionStatus } from "../../../../lib/servers/shared/connection_status.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { type BusEvent, MemoryBus } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
+import { createOpenVisitor } from "../../auth/open_visitor.ts";
 import { ollie } from "../../../support/ollie.ts";
 
 const TOKENS = `
@@ -96,9 +96,10 @@ Deno.test("only a client that may do everything can list the connections", async
 });
 
 Deno.test("a client that polls stays connected between two requests, and leaves after a while", async () => {
-  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, { pollGraceMs: 100 });
+  await using bus = new MemoryBus();
+  const answers = new ActiveResponses(() => {}, { pollGraceMs: 100 });
   const request = new Request("http://localhost/");
-  const reader = { request, access: undefined, kind: "poll", filters: ["color"] } as const;
+  const reader = { request, visitor: createOpenVisitor(bus), kind: "poll", filters: ["color"] } as const;
   const nothing = (): Promise<BusEvent | undefined> => Promise.resolve(undefined);
   const poll = () => answers.waitForEvent(reader, 60_000, nothing);
   await Promise.all([poll(), poll()]);

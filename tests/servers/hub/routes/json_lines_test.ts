@@ -131,7 +131,7 @@ class SlowAccess extends Access {
 }
 
 Deno.test("a client that polls gets all stored events from a busy hub", async () => {
-  const access = new SlowAccess({});
+  const access = new SlowAccess({ subscribe: ["n"] });
   await using served = await ServedDirectory.start({ tokens: { authenticate: () => Promise.resolve(access) } });
   for (const payload of ["1", "2", "3", "4", "5"]) await served.bus.publish("n", payload);
   for (const [end, payloads] of [["limit=4", [1, 2, 3, 4]], ["wait=300", [1, 2, 3, 4, 5]]] as const) {

@@ -5,12 +5,12 @@ import type { PublishOptions } from "../../../../lib/core/bus/bus.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../../lib/core/event/limits.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
-import { ClientLimiter } from "../../../../lib/servers/auth/limiter.ts";
 import { readBody } from "../../../../lib/servers/http/event_message.ts";
 import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { takeTexts } from "../../../support/reading.ts";
+import { createOpenVisitor } from "../../auth/open_visitor.ts";
 import { transportOption } from "../transport.ts";
 import { RecordingBus } from "./recording_bus.ts";
 
@@ -117,9 +117,11 @@ Deno.test("a token must allow to publish the type of a CloudEvent", async () => 
 });
 
 Deno.test("a request is refused if other requests need the memory before its body is read", async () => {
-  const limits = { limiter: new ClientLimiter(), maxBytes: 100_000, memory: new MemoryBudget(150_000) };
+  await using bus = new MemoryBus();
+  const visitor = createOpenVisitor(bus);
+  const limits = { maxBytes: 100_000, memory: new MemoryBudget(150_000) };
   const read = () =>
-    readBody(new Request("http://localhost/", { method: "POST", body: "x".repeat(100_000) }), undefined, limits);
+    readBody(new Request("http://localhost/", { method: "POST", body: "x".repeat(100_000) }), visitor, limits);
   const [first, second] = await Promise.all([read().catch(({ status }) => status), read()]);
   assert.deepEqual([first, second.length], [503, 100_000]);
   await yieldToEventLoop();

@@ -292,7 +292,7 @@ Deno.test("a waiting event keeps neither its batch nor the objects of its ref in
     const hub = new Hub(new MemoryBus(), { limiter: new ClientLimiter({ events: 0.01 }) });
     await hub.ready;
     const socket = { send() {}, close() {}, bufferedAmount: 0, readyState: 1 };
-    hub.addConnection(socket, { access: new Access({ name: "eve" }) });
+    hub.addConnection(socket, { access: new Access({ name: "eve", publish: [">"] }) });
     const event = '{"type":"chat","payload":1.00000000000000000000,"ref":${JSON.stringify(Array(330).fill({}))}}';
     const before = await heldBytes();
     for (let index = 0; index < 1000; index++) {

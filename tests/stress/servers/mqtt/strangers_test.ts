@@ -8,7 +8,6 @@ import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { ReadBuffer } from "../../../../lib/platform/network/byte_stream.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
-import { ClientLimiter } from "../../../../lib/servers/auth/limiter.ts";
 import { type ConnectionHost, MqttConnection } from "../../../../lib/servers/mqtt/connection.ts";
 import { SharedFeeds } from "../../../../lib/servers/mqtt/feed.ts";
 import { serveMqtt, Tokens } from "../../../../lib/servers/mqtt/mod.ts";
@@ -16,6 +15,7 @@ import { PacketStream } from "../../../../lib/servers/mqtt/packet_stream.ts";
 import { Sessions } from "../../../../lib/servers/mqtt/sessions.ts";
 import { FilterQuota } from "../../../../lib/servers/shared/filter_quota.ts";
 import { MemoryBus } from "../../../../mod.ts";
+import { createOpenVisitor } from "../../../servers/auth/open_visitor.ts";
 import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 import { CONNECT, ending, open, read } from "../../../servers/mqtt/raw_client.ts";
 import { createStream } from "../../../support/byte_stream.ts";
@@ -78,7 +78,6 @@ function createHost(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
     bus,
     capabilities: { hasRetained: false, hasHeaders: true, canResume: false },
     sessions: new Sessions(10),
-    limiter: new ClientLimiter(),
     sharedFeeds: new SharedFeeds(),
     memory: new MemoryBudget(10_000),
     preAuthMemory: new MemoryBudget(10_000),
@@ -86,7 +85,7 @@ function createHost(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
     maxPacketBytes: 1000,
     maxSubscriptions: 10,
     filters,
-    logIn: () => Promise.resolve({ access: undefined, watchAccess: () => () => {} }),
+    logIn: () => Promise.resolve(createOpenVisitor(bus)),
     onAuthenticated: () => {},
     warn: () => {},
     report: () => {},

@@ -155,7 +155,7 @@ Deno.test("if a client with a hundred bounded subscriptions does not read, live 
 
 Deno.test("the hub delivers many events at once, also while another client has a bounded subscription", async () => {
   await using scene = await Scene.start();
-  const access = new CountedAccess({});
+  const access = new CountedAccess({ subscribe: [">"] });
   scene.say(scene.connect(access), { type: "__subscribe", payload: { topic: "n" } });
   scene.say(scene.connect(), { type: "__subscribe", payload: { topic: "other", until: "2099-01-01" } });
   access.looks = 0;
@@ -166,7 +166,7 @@ Deno.test("the hub delivers many events at once, also while another client has a
 
 Deno.test("changed permissions hold at once, although thousands of filters are checked in slices", async () => {
   await using scene = await Scene.start();
-  const socket = scene.connect(new Access({}));
+  const socket = scene.connect(new Access({ subscribe: [">"] }));
   const topic = Array.from({ length: 9000 }, (_, i) => `color.${i}`);
   scene.say(socket, { type: "__subscribe", payload: { topic: [...topic, "secret"] } }, { type: "__ping", payload: 1 });
   await socket.handed(1);

@@ -1,0 +1,245 @@
+/** One table of refusals, which holds for each interface that can express the request. */
+import assert from "node:assert/strict";
+import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import type { BatchEvent, PublishOptions } from "../../../lib/core/bus/bus.ts";
+import { Access, type AccessOptions, ClientLimiter, HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
+import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
+import type { ErrorCode } from "../../../mod.ts";
+import { take } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { TestClient } from "../mqtt/mqtt_client.ts";
+
+type Outcome = ErrorCode | "allowed";
+
+/** Serves one bus on all interfaces. The token `eve` has the permissions, and may have one schedule. */
+async function serve(permissions: AccessOptions) {
+  const stack = new AsyncDisposableStack();
+  const bus = stack.use(new SqliteBus(`${stack.use(temporaryDirectory()).path}/bus.db`, { sync: false }));
+  const tokens = { authenticate: (name: string) => Promise.resolve(new Access({ name, ...permissions })) };
+  const options = { port: 0, tokens, limiter: new ClientLimiter({ schedules: 1, scheduledBytes: 100, bytes: 10 }) };
+  const hub = stack.use(await serveHub(bus, options)).url;
+  const address = hub.replace("http", "ws");
+  return Object.assign(stack, {
+    bus,
+    hub,
+    startNtfy: () => stack.use(serveNtfy(bus, options)).url,
+    connect: () => stack.use(new HubBus(address, { token: "eve" })),
+    connectSpoke: () => stack.use(new Spoke(address, { token: "eve" })),
+    async connectMqtt() {
+      const { url } = stack.use(await serveMqtt(bus, options));
+      return stack.use(await TestClient.connect(url, { protocolVersion: 5, username: "x", password: "eve" })).client;
+    },
+  });
+}
+
+type Servers = Awaited<ReturnType<typeof serve>>;
+
+async function request(url: string, method = "GET", headers: object = {}, body?: string): Promise<Outcome> {
+  const response = await fetch(url, { method, body, headers: { ...headers, authorization: "Bearer eve" } });
+  await response.body?.cancel();
+  // The server sends only codes that it knows.
+  return (response.headers.get("ollie-error-code") as ErrorCode | null) ?? "allowed";
+}
+
+function settle(call: Promise<unknown>): Promise<Outcome> {
+  return call.then(() => "allowed", (error) => {
+    if (/Not authorized|Bad User Name/.test(error.message) || error.packet?.granted?.[0] === 0x87) return "forbidden";
+    return /Quota exceeded/.test(error.message) ? "overloaded" : error.code;
+  });
+}
+
+function formatQuery({ due, cron, timeZone: tz }: PublishOptions): string {
+  return `${new URLSearchParams(
+    Object.entries({ due, cron, tz }).flatMap(([name, text]) => text ? [[name, text]] : []),
+  )}`;
+}
+
+interface Publisher {
+  /** The options that the protocol has. */
+  readonly options: readonly (keyof PublishOptions)[];
+  /** Whether the server delays an event beyond the rate, instead of refusing it. */
+  readonly isThrottled?: boolean;
+  publish(servers: Servers, topic: string, payload: string, options: PublishOptions): Promise<Outcome>;
+}
+
+const HUB_OPTIONS = ["headers", "due", "cron", "timeZone", "deduplicationId"] as const;
+
+const PUBLISHERS: Record<string, Publisher> = {
+  WebSocket: {
+    options: HUB_OPTIONS,
+    isThrottled: true,
+    publish: (servers, ...event) => settle(servers.connect().publish(...event)),
+  },
+  POST: {
+    options: HUB_OPTIONS,
+    publish({ hub }, topic, payload, options) {
+      const headers = Object.entries(options.headers ?? {}).map(([name, value]) => [`ollie-header-${name}`, value]);
+      if (options.deduplicationId !== undefined) headers.push(["idempotency-key", options.deduplicationId]);
+      return request(`${hub}/pub/${topic}?${formatQuery(options)}`, "POST", Object.fromEntries(headers), payload);
+    },
+  },
+  "a batch": {
+    options: HUB_OPTIONS,
+    publish({ hub }, topic, payload, { timeZone: tz, deduplicationId: deduplication_id, ...options }) {
+      const line = JSON.stringify({ topic, payload, tz, deduplication_id, ...options });
+      return request(`${hub}/pub`, "POST", { "content-type": "application/x-ndjson" }, line);
+    },
+  },
+  MQTT: {
+    options: ["headers"],
+    isThrottled: true,
+    publish(servers, topic, payload, { headers: { "reply-to": replyTo, ...others } = {} }) {
+      const properties = {
+        ...replyTo === undefined ? {} : { responseTopic: replyTo.replace(".", "/") },
+        ...Object.keys(others).length === 0 ? {} : { userProperties: others },
+      };
+      return settle(
+        servers.connectMqtt().then((client) => client.publishAsync(topic, payload, { qos: 1, properties })),
+      );
+    },
+  },
+  ntfy: {
+    options: ["due"],
+    publish(servers, topic, payload, { due }) {
+      const headers = due === undefined ? {} : { at: `${Date.parse(due) / 1000}` };
+      return request(`${servers.startNtfy()}/${topic}`, "POST", headers, payload);
+    },
+  },
+};
+
+interface PublishRule {
+  readonly permissions: AccessOptions;
+  /** An allowed event that the client publishes first. */
+  readonly earlier?: Pick<BatchEvent, "options"> & { readonly payload: string };
+  readonly payload?: string;
+  readonly options?: PublishOptions;
+  readonly outcome: Outcome;
+  /** Whether the event is beyond the rate. */
+  readonly exceedsRate?: boolean;
+}
+
+const CHAT = { publish: ["chat"] };
+const REMINDERS = { publish: ["chat"], schedule: ["chat"] };
+const LATER = { due: new Date(Math.floor(Date.now() / 1000) * 1000 + 3_600_000).toISOString() };
+const recur = (cron: string) => ({ cron, timeZone: "UTC" });
+
+/** The outcomes of an event on the topic `chat`. */
+const PUBLISH_RULES: Record<string, PublishRule> = {
+  "a listed topic": { permissions: CHAT, outcome: "allowed" },
+  "another topic": { permissions: { publish: ["news"] }, outcome: "forbidden" },
+  "no permission": { permissions: {}, outcome: "forbidden" },
+  "only other kinds of permission": {
+    permissions: { subscribe: [">"], schedule: [">"], work: ["*"] },
+    outcome: "forbidden",
+  },
+  "no signature": { permissions: { ...CHAT, secrets: ["s3cret"] }, outcome: "forbidden" },
+  "a listed schedule": { permissions: REMINDERS, options: LATER, outcome: "allowed" },
+  "an unlisted schedule": { permissions: CHAT, options: LATER, outcome: "forbidden" },
+  "an unlisted cron": { permissions: CHAT, options: recur("0 0 1 1 *"), outcome: "forbidden" },
+  "a cron with one second": { permissions: REMINDERS, options: recur("30 * * 29 2 *"), outcome: "allowed" },
+  "a cron with two seconds": { permissions: REMINDERS, options: recur("0,30 0 0 29 2 *"), outcome: "forbidden" },
+  "a cron with every second": { permissions: REMINDERS, options: recur(" *  * * * * *"), outcome: "forbidden" },
+  "one schedule too many": {
+    permissions: REMINDERS,
+    earlier: { payload: "", options: LATER },
+    options: LATER,
+    outcome: "overloaded",
+  },
+  "too large a schedule": { permissions: REMINDERS, payload: "x".repeat(101), options: LATER, outcome: "refused" },
+  "an unlisted priority": { permissions: CHAT, options: { headers: { "job-priority": "1" } }, outcome: "forbidden" },
+  "another's reply topic": { permissions: CHAT, options: { headers: { "reply-to": "reply.1" } }, outcome: "forbidden" },
+  "payloads beyond the rate": {
+    permissions: CHAT,
+    earlier: { payload: "x".repeat(4000) },
+    outcome: "overloaded",
+    exceedsRate: true,
+  },
+  "keys beyond the rate": {
+    permissions: CHAT,
+    earlier: { payload: "x", options: { deduplicationId: "x".repeat(990) } },
+    outcome: "overloaded",
+    exceedsRate: true,
+  },
+};
+
+for (
+  const [rule, { permissions, earlier, payload = "x", options = {}, ...expected }] of Object.entries(PUBLISH_RULES)
+) {
+  for (const [way, { publish, ...protocol }] of Object.entries(PUBLISHERS)) {
+    const names = Object.keys({ ...earlier?.options, ...options });
+    if (!names.every((name) => protocol.options.some((known) => known === name))) continue;
+    if (expected.exceedsRate && protocol.isThrottled) continue;
+    Deno.test(`an event with ${rule} is ${expected.outcome} by ${way}`, async () => {
+      await using servers = await serve(permissions);
+      const { bus } = servers;
+      if (earlier) assert.equal(await publish(servers, "chat", earlier.payload, earlier.options ?? {}), "allowed");
+      const events = servers.use(bus.subscribe(">"));
+      await events.ready;
+      const schedulesBefore = await bus.later.list();
+      assert.equal(await publish(servers, "chat", payload, options), expected.outcome);
+      await bus.publish("end", "");
+      const isScheduled = (await bus.later.list()).length > schedulesBefore.length;
+      const isPublished = (await take(events, 1))[0].topic === "chat";
+      assert.equal(isScheduled || isPublished, expected.outcome === "allowed");
+    });
+  }
+}
+
+const READERS: Record<string, (servers: Servers, topic: string) => Promise<Outcome>> = {
+  "a subscription": (servers, topic) => settle(servers.connectSpoke().subscribe(topic).ready),
+  "a page on a WebSocket": (servers, topic) => settle(servers.connectSpoke().history(topic)),
+  presence: (servers, topic) => settle(servers.connectSpoke().presence(topic).ready),
+  "an event stream": ({ hub }, topic) => request(`${hub}/sub/${topic}`),
+  "GET /last": ({ hub }, topic) => request(`${hub}/last/${topic}`),
+  "GET /history": ({ hub }, topic) => request(`${hub}/history/${topic}`),
+  MQTT: (servers, topic) =>
+    settle(servers.connectMqtt().then((client) => client.subscribeAsync(topic.replace(".", "/")))),
+  ntfy: (servers, topic) => request(`${servers.startNtfy()}/${topic}/json`),
+};
+
+const READ_RULES: Record<string, [permissions: AccessOptions, topic: string, outcome: Outcome]> = {
+  "a listed topic": [{ subscribe: ["chat"] }, "chat", "allowed"],
+  "its own private topic": [{}, "direct:eve", "allowed"],
+  "another topic": [{ subscribe: ["news"] }, "chat", "forbidden"],
+  "a topic that it may only publish": [{ publish: [">"], work: ["*"] }, "chat", "forbidden"],
+  "another's private topic": [{ subscribe: [">"] }, "direct:ann", "forbidden"],
+  "another's inbox": [{ subscribe: [">"] }, "reply.1", "forbidden"],
+};
+
+for (const [rule, [permissions, topic, outcome]] of Object.entries(READ_RULES)) {
+  for (const [way, read] of Object.entries(READERS)) {
+    Deno.test(`a client that reads ${rule} is ${outcome} by ${way}`, async () => {
+      await using servers = await serve(permissions);
+      await servers.bus.publish(topic, "x");
+      assert.equal(await read(servers, topic), outcome);
+    });
+  }
+}
+
+const WORKERS: Record<string, (servers: Servers) => Promise<Outcome>> = {
+  "working on a WebSocket": (servers) => settle(servers.use(servers.connect().work("mail", "chat")).ready),
+  "working by HTTP": ({ hub }) => request(`${hub}/work/mail?filter=chat`, "POST"),
+  "listing jobs": ({ hub }) => request(`${hub}/work/mail`),
+  "pausing a group": ({ hub }) => request(`${hub}/work/mail/pause`, "POST"),
+  "sharing a subscription of MQTT": (servers) =>
+    settle(servers.connectMqtt().then((client) => client.subscribeAsync("$share/mail/chat"))),
+};
+
+const WORK_RULES: Record<string, [permissions: AccessOptions, outcome: Outcome]> = {
+  "a listed group": [{ subscribe: ["chat"], work: ["mail"] }, "allowed"],
+  "another group": [{ subscribe: ["chat"], work: ["print"] }, "forbidden"],
+  "only other kinds of permission": [{ subscribe: [">"], publish: [">"] }, "forbidden"],
+};
+
+for (const [rule, [permissions, outcome]] of Object.entries(WORK_RULES)) {
+  for (const [way, work] of Object.entries(WORKERS)) {
+    Deno.test(`${way} with ${rule} is ${outcome}`, async () => {
+      await using servers = await serve(permissions);
+      await servers.use(servers.bus.work("mail", "chat")).ready;
+      await servers.bus.publish("chat", "x");
+      assert.equal(await work(servers), outcome);
+    });
+  }
+}
