@@ -48,6 +48,7 @@ import type { EventIndex } from "./index/event_index.ts";
 import { createMemoryIndex, openPrivateIndex, openSharedIndex, tryOpenSharedIndex } from "./index/open.ts";
 import { checkSubdirectory } from "./layout.ts";
 import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "./name.ts";
+import { runningRetentions } from "./prune/running_retentions.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
 import { recordCursor } from "./recorded_cursors.ts";
@@ -175,6 +176,14 @@ export class DirectoryBus extends AbstractBus {
    */
   override get capabilities(): Capabilities {
     return this.#publisher.database.isOnNetwork ? NETWORK_CAPABILITIES : FILE_CAPABILITIES;
+  }
+
+  /** Returns why a `startRetention` of this directory cannot make room for the events of a topic; otherwise `undefined`. */
+  findFullRule(topic: string): string | undefined {
+    for (const [directory, retention] of runningRetentions) {
+      const reason = retention.findFullRule(topic);
+      if (reason !== undefined && directory.path === this.#bus.path) return reason;
+    }
   }
 
   /**

@@ -10,7 +10,7 @@ import { sweepKeys } from "../store/ledger.ts";
 import { type Pruned, type PruneOptions, Pruner, type PruneRun, type RunOptions } from "../store/retention/pruning.ts";
 import type { RetentionTarget } from "../store/retention/retention.ts";
 import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../store/retention/rules.ts";
-import { compileUnfinished } from "../store/work/group_position.ts";
+import { compileHolds, type HoldFinder } from "../store/work/group_position.ts";
 import { DatabaseConnection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
 import { DatabaseTable } from "./schema.ts";
@@ -124,8 +124,8 @@ class DatabasePruning extends Pruner {
     return this.#write((table) => table.deleteTopics(ids, upTo));
   }
 
-  protected findUnfinished(table: EventTable): Promise<(row: Row) => boolean> {
-    return Promise.resolve(compileUnfinished(table.database, table));
+  protected loadHolds(table: EventTable): Promise<HoldFinder> {
+    return Promise.resolve(compileHolds(table.database, table));
   }
 
   protected async removeBatch(slice: readonly Row[], table: EventTable, total: number | undefined): Promise<void> {

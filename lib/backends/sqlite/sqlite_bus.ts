@@ -258,6 +258,14 @@ export class SqliteBus extends AbstractBus {
     return retention;
   }
 
+  /** Returns why {@linkcode startRetention} cannot make room for the events of a topic; otherwise `undefined`. */
+  findFullRule(topic: string): string | undefined {
+    for (const retention of this.#retentions) {
+      const reason = retention.findFullRule(topic);
+      if (reason !== undefined) return reason;
+    }
+  }
+
   #updateScheduler(): void {
     if (this.#checkTimer !== undefined || this.#subscriptions.size > 0) this.#schedules.start();
     else this.#schedules.stop();

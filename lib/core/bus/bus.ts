@@ -147,6 +147,15 @@ export interface Bus extends Publisher {
   readonly later?: DelayedEvents;
 
   /**
+   * Returns why retention cannot make room for the events of a topic: unfinished jobs fill the limit of its rule. A
+   * server then refuses restricted publishers; the bus itself does not. Only a directory and a database have this
+   * method, and they know only the retention that runs in this thread.
+   *
+   * @returns a reason and a remedy that any client may read; `undefined` if there is room
+   */
+  findFullRule?(topic: string): string | undefined;
+
+  /**
    * Returns the identity of this bus: 32 hexadecimal digits, the same at whichever address the bus is reached. The
    * backend caches it. After a reconnection, a server may serve another bus, so ask again.
    *

@@ -35,7 +35,7 @@ import { isLoopback } from "../../platform/network/address.ts";
 import { toError } from "../../platform/runtime/errors.ts";
 import { Access, formatClientName, scopeKey } from "./access.ts";
 import { type ClientLimiter, FIND_USAGE } from "./limiter.ts";
-import type { Usage } from "./usage.ts";
+import { LimitError, type Usage } from "./usage.ts";
 
 /**
  * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
@@ -285,6 +285,8 @@ export class Visitor {
   #admit(event: BatchEvent, isSigned: boolean | undefined): BatchEvent {
     this.checkPublish(event, isSigned);
     const { topic, payload, options = {} } = event;
+    const fullRule = this.isRestricted ? this.#bus.findFullRule?.(topic) : undefined;
+    if (fullRule !== undefined) throw new LimitError(`cannot publish ${JSON.stringify(topic)}: ${fullRule}`);
     const { deduplicationId, producer } = options;
     const scope = (key: string) => this.#access === undefined ? key : scopeKey(this, key);
     return {

@@ -20,6 +20,7 @@ Deno.test("retention is behind, and logs that once, after events take a store ab
         rules: [{ rule, total, remaining: 1000 }],
         scanMs: 0,
         hasUnread: false,
+        fullQuotas: [],
       };
     },
     close() {},

@@ -27,7 +27,7 @@ import {
   type RunOptions,
 } from "../../store/retention/pruning.ts";
 import { listRules, type Rule } from "../../store/retention/rules.ts";
-import { addExpiredJobs, compileUnfinished } from "../../store/work/group_position.ts";
+import { addExpiredJobs, compileHolds, type HoldFinder } from "../../store/work/group_position.ts";
 import { releaseForgotten } from "../../store/work/job_store.ts";
 import {
   INDEX_LOCK_TIMEOUT_MS,
@@ -269,10 +269,10 @@ class DirectoryPruning extends Pruner {
     await this.reportStep();
   }
 
-  protected async findUnfinished(index: EventTable): Promise<(row: Row) => boolean> {
+  protected async loadHolds(index: EventTable): Promise<HoldFinder> {
     try {
       const database = await this.#database.open();
-      return database === undefined ? () => false : compileUnfinished(database.sql, this.#sharedIndex ?? index);
+      return database === undefined ? () => undefined : compileHolds(database.sql, this.#sharedIndex ?? index);
     } catch (error) {
       throw new Error(`cannot read its work groups: ${this.#database.describeError(error)}`, { cause: error });
     }

@@ -18,6 +18,7 @@ import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../i
 import { MTIME_GRANULARITY_MS } from "../layout.ts";
 import { isBusDirectory } from "../presence.ts";
 import { type IndexCache, pruneOnce } from "./prune.ts";
+import { runningRetentions } from "./running_retentions.ts";
 
 /**
  * Keeps a directory within limits until it is closed, as `--retention` of `ollie hub` does. It removes events when
@@ -38,7 +39,10 @@ import { type IndexCache, pruneOnce } from "./prune.ts";
  * ```
  */
 export function startRetention(directory: string, options: RetentionOptions): Retention {
-  return new RetentionLoop(new DirectoryTarget(directory), options);
+  const bus = new PinnedPath(directory);
+  const retention = new RetentionLoop(new DirectoryTarget(bus), options);
+  runningRetentions.set(bus, retention);
+  return retention;
 }
 
 class DirectoryTarget implements RetentionTarget {
@@ -48,9 +52,9 @@ class DirectoryTarget implements RetentionTarget {
   /** Keeps the index up to date, if the rules have filters. */
   #follower: DirectoryFollower | undefined;
 
-  constructor(busPath: string) {
-    this.name = busPath;
-    this.#bus = new PinnedPath(busPath);
+  constructor(bus: PinnedPath) {
+    this.name = bus.name;
+    this.#bus = bus;
   }
 
   exists(): boolean {
@@ -81,6 +85,7 @@ class DirectoryTarget implements RetentionTarget {
   }
 
   async close(): Promise<void> {
+    runningRetentions.delete(this.#bus);
     await this.#follower?.close();
     this.#indexCache.index?.database.close();
   }

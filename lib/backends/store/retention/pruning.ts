@@ -13,6 +13,8 @@ import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { EventTable, Row } from "../event_table.ts";
 import { locatePosition, parsePosition } from "../log.ts";
 import type { Counts } from "../summaries.ts";
+import type { HoldFinder } from "../work/group_position.ts";
+import { type FullQuota, HeldEvents } from "./full_rules.ts";
 import { hasLimit, PRUNE_BATCH_SIZE, type PrunePolicy, type Quota, type Rule, RuleEvents } from "./rules.ts";
 
 /** Number of keys that one query skips, in about a millisecond. */
@@ -94,6 +96,8 @@ export interface PruneRun {
   readonly scanMs: number;
   /** Whether some events beyond the limits stay, since a reader has yet to receive them. */
   readonly hasUnread: boolean;
+  /** The quotas in which the run could not make room. */
+  readonly fullQuotas: readonly FullQuota[];
 }
 
 /** One run over one bus. */
@@ -102,6 +106,7 @@ export abstract class Pruner implements PruneRun {
   readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0, latest: 0 };
   readonly rules: RuleRun[] = [];
   hasUnread = false;
+  fullQuotas: readonly FullQuota[] = [];
   protected readonly options: RunOptions;
   protected readonly timeSlice = new TimeSlice();
   /** Time spent on orphans and on removing, in milliseconds. */
@@ -129,8 +134,8 @@ export abstract class Pruner implements PruneRun {
   /** Calls {@linkcode EventTable.deleteTopics} in a transaction. */
   protected abstract deleteTopics(ids: readonly number[], upTo: number, table: EventTable): Promise<void>;
 
-  /** Returns a test for whether a work group has yet to finish an event. */
-  protected abstract findUnfinished(table: EventTable): Promise<(row: Row) => boolean>;
+  /** Returns a function that finds the work group which has yet to finish an event. */
+  protected abstract loadHolds(table: EventTable): Promise<HoldFinder>;
 
   /** Time spent scanning, in milliseconds. It excludes the removal of events and orphans. */
   get scanMs(): number {
@@ -325,7 +330,8 @@ export abstract class Pruner implements PruneRun {
     // After an event that was dated in the future, the latest one need not come last. It waits for the end.
     const skewed = new Set((await this.#runSteps(table.findNewestOfSkewedTopics())).map(({ seq }) => seq));
     const lastRows: Row[] = [];
-    let isUnfinished: ((row: Row) => boolean) | undefined;
+    let findHold: HoldFinder | undefined;
+    const held = new HeldEvents(table, events);
     const lastReadSeq = this.#findLastReadSeq(table);
 
     for (const row of this.#selectBeyondLimits(table, events, keptTopics)) {
@@ -336,7 +342,10 @@ export abstract class Pruner implements PruneRun {
       }
       const earlier = waiting.get(row.topicId);
       if (earlier !== undefined && waiting.delete(row.topicId)) remove(earlier);
-      if (this.#exempt.has(row.seq)) continue;
+      if (this.#exempt.has(row.seq)) {
+        held.addHiding(row);
+        continue;
+      }
       const isSpared = events.goesLast(row) && !await this.#runSteps(events.claimExcessBytes(row));
       const isRetained = table.isEffectiveRetained(row);
       // The newest retained event can be removed only after the earlier ones, or one of those would take its place.
@@ -344,11 +353,14 @@ export abstract class Pruner implements PruneRun {
       if (!isSpared && isHiding()) await flush();
       if (isSpared || isHiding()) {
         if (isRetained) this.removed.retained++;
+        if (!isSpared) held.addHiding(row);
         keptTopics.add(row.topicId);
         continue;
       }
-      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table);
-      if (isUnfinished(row)) {
+      findHold ??= this.options.force ? () => undefined : await this.loadHolds(table);
+      const hold = findHold(row);
+      if (hold !== undefined) {
+        held.addJob(row, hold);
         this.removed.unfinished++;
         keptTopics.add(row.topicId);
       } else if (row.seq > lastReadSeq) {
@@ -363,12 +375,14 @@ export abstract class Pruner implements PruneRun {
     for (const rows of [[...waiting.values()], lastRows].filter(({ length }) => length > 0)) {
       const hiding = new Set(await this.#runSteps(table.findHiding(rows)));
       this.removed.latest += hiding.size;
+      for (const row of hiding) held.addHiding(row);
       for (const row of rows.filter((row) => !hiding.has(row))) {
         remove(row);
         if (batch.length >= this.maxBatchRows) await flush();
       }
       await flush();
     }
+    this.fullQuotas = this.fullQuotas.concat(held.fullQuotas);
   }
 
   /** Returns the last number that each reader has received. A reader with an index of its own does not count. */

@@ -8,8 +8,10 @@
  */
 import type { Position } from "../../../core/bus/position/position.ts";
 import { sleep } from "../../../platform/async/timers.ts";
+import { throttleLog } from "../../../platform/network/accept.ts";
 import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
+import { compileFullQuotas, formatRefusal, formatWarning, type FullQuota } from "./full_rules.ts";
 import type { PruneRun, RunOptions } from "./pruning.ts";
 import { listRules, type PrunePolicy, type Rule } from "./rules.ts";
 
@@ -51,6 +53,9 @@ const BEHIND_REPORT_MS = 60_000;
 /** Time between two removals of expired events, in milliseconds. */
 const EXPIRY_SWEEP_INTERVAL_MS = 60_000;
 
+/** Planned time between two runs while a rule is full, at most, in milliseconds. Publishers wait for the next one. */
+const FULL_CHECK_INTERVAL_MS = 500;
+
 /** Time between two removals of orphans, in milliseconds. */
 const ORPHAN_SWEEP_INTERVAL_MS = 3_600_000;
 
@@ -72,8 +77,13 @@ export interface RetentionOptions extends PrunePolicy {
 
 /** A bus that `startRetention` keeps within limits. */
 export interface Retention extends AsyncDisposable {
-  /** Whether, in the last minute, events have arrived faster than they were removed, or a removal has failed. */
+  /**
+   * Whether a rule is full. It is also true for a minute after events have arrived faster than they were removed, or a
+   * removal has failed.
+   */
   readonly isBehind: boolean;
+  /** Answers `findFullRule` of the bus, from the last run. */
+  findFullRule(topic: string): string | undefined;
   /**
    * Keeps the events that a reader has yet to receive, whatever the limits. A hub that has this object as its option
    * `retention` adds itself. Add no reader that can stall.
@@ -102,6 +112,7 @@ export class RetentionLoop implements Retention {
   readonly #target: RetentionTarget;
   readonly #rules: readonly Rule[];
   readonly #log: (message: string) => void;
+  readonly #logThrottled: (kind: string, message: string) => void;
   readonly #readers = new Set<() => Position | undefined>();
   readonly #stop = new AbortController();
   /** Resolves after the last run; it does not reject. */
@@ -117,17 +128,25 @@ export class RetentionLoop implements Retention {
   #behindAt = -Infinity;
   /** The last message in the log, which is not repeated. */
   #warning: string | undefined;
+  /** Finds the full quota of a topic; `undefined` while there is none. */
+  #findFullQuota: ((topic: string) => FullQuota | undefined) | undefined;
 
   constructor(target: RetentionTarget, options: RetentionOptions) {
     const { log, ...policy } = guardCallbacks(options);
     this.#target = target;
     this.#rules = listRules(policy);
     this.#log = log;
+    this.#logThrottled = throttleLog(log);
     this.#running = this.#run();
   }
 
   get isBehind(): boolean {
-    return performance.now() < this.#behindAt + BEHIND_REPORT_MS;
+    return this.#findFullQuota !== undefined || performance.now() < this.#behindAt + BEHIND_REPORT_MS;
+  }
+
+  findFullRule(topic: string): string | undefined {
+    const quota = this.#findFullQuota?.(topic);
+    return quota && formatRefusal(quota);
   }
 
   addReader(getPosition: () => Position | undefined): Disposable {
@@ -151,7 +170,10 @@ export class RetentionLoop implements Retention {
       let delayMs = MISSING_BUS_RETRY_MS;
       try {
         if (this.#target.exists()) delayMs = await this.#runDueTasks();
-        else this.#setWarning(undefined);
+        else {
+          this.#setWarning(undefined);
+          this.#setFullQuotas([]);
+        }
       } catch (error) {
         this.#setWarning(errorMessage(error));
         this.#behindAt = performance.now();
@@ -160,6 +182,7 @@ export class RetentionLoop implements Retention {
       }
       await sleep(delayMs, signal);
     }
+    this.#setFullQuotas([]);
   }
 
   /** Removes events if some may be over a limit, and orphans now and then. Returns the next delay in milliseconds. */
@@ -180,7 +203,7 @@ export class RetentionLoop implements Retention {
   async #prune(removesOrphans: boolean): Promise<number> {
     this.#versionAtLastRun = this.#target.readVersion();
     const [last, startedAt] = [this.#lastRun, performance.now()];
-    const { removed, rules, scanMs, hasUnread } = await this.#target.prune(this.#rules, {
+    const { removed, rules, scanMs, hasUnread, fullQuotas } = await this.#target.prune(this.#rules, {
       isQuick: !removesOrphans,
       signal: this.#stop.signal,
       listReaders: () => [...this.#readers].flatMap((getPosition) => getPosition() ?? []),
@@ -190,14 +213,18 @@ export class RetentionLoop implements Retention {
         }
       },
     });
-    this.#lastRun = { removed, rules, scanMs, hasUnread, startedAt };
-    if (hasUnread) this.#versionAtLastRun = undefined;
-    this.#setWarning(removed.unfinished > 0 ? `${this.#target.name}: ${UNFINISHED_WARNING}` : undefined);
+    this.#lastRun = { removed, rules, scanMs, hasUnread, fullQuotas, startedAt };
+    const isFull = fullQuotas.length > 0;
+    // Readers and workers make room without changing the version.
+    if (hasUnread || isFull) this.#versionAtLastRun = undefined;
+    this.#setFullQuotas(fullQuotas);
+    if (!isFull) this.#setWarning(removed.unfinished > 0 ? `${this.#target.name}: ${UNFINISHED_WARNING}` : undefined);
     // The rate of new events is not known yet.
     if (last === undefined) return removed.events;
 
     // The times from the start of this run until a rule exceeds the overshoot tolerance, and that of a burst.
     let [plannedMs, latestMs] = [this.#ageCheckIntervalMs, Infinity];
+    if (isFull) plannedMs = Math.min(plannedMs, FULL_CHECK_INTERVAL_MS);
     for (const [index, { rule: { keep, maxBytes, isPerTopic }, total, remaining }] of rules.entries()) {
       if (keep === undefined && maxBytes === undefined) continue;
       // With limits per topic, the last run may have reported another topic.
@@ -223,6 +250,15 @@ export class RetentionLoop implements Retention {
   get #ageCheckIntervalMs(): number {
     const maxAgeMs = Math.min(...this.#rules.map(({ olderThanMs = Infinity }) => olderThanMs));
     return Math.min(EXPIRY_SWEEP_INTERVAL_MS, maxAgeMs * OVERSHOOT_TOLERANCE);
+  }
+
+  /** Records the full quotas, and warns of each rule at most once a minute. */
+  #setFullQuotas(quotas: readonly FullQuota[]): void {
+    this.#findFullQuota = quotas.length === 0 ? undefined : compileFullQuotas(this.#rules, quotas);
+    for (const rule of this.#rules) {
+      const quota = quotas.find((quota) => quota.rule === rule);
+      if (quota !== undefined) this.#logThrottled(rule.filters.join(" "), formatWarning(quota, this.#target.name));
+    }
   }
 
   #reportBehind(): void {

@@ -88,29 +88,45 @@ export class GroupPosition {
 // jobs that have not ended, and dead jobs, which an operator may retry. It removes an expired event, whose job needs
 // only its row to end.
 
-/** Whether a group has finished an event; `NULL` if only the group's position shows that. */
-const IS_FINISHED =
-  `SELECT coalesce((SELECT state IN ('done', 'cancelled', 'expired') FROM jobs WHERE name = ?1 AND id = ?2),
-  (SELECT true FROM forgotten WHERE name = ?1 AND id = ?2))`;
+/** The reason why a group keeps an event. `waiting` includes the jobs that are running or retrying. */
+export interface Hold {
+  readonly group: string;
+  readonly state: "dead" | "paused" | "waiting";
+}
+
+/** Returns the hold on an event; `undefined` if all groups have finished it. Equal holds are the same object. */
+export type HoldFinder = (row: Row) => Hold | undefined;
+
+/** The state of a group's job; `NULL` if only the group's position shows whether it has finished the event. */
+const FIND_STATE = `SELECT coalesce((SELECT state FROM jobs WHERE name = ?1 AND id = ?2),
+  (SELECT 'done' FROM forgotten WHERE name = ?1 AND id = ?2))`;
 
 /**
- * Returns whether an event is unfinished. An event costs one lookup for each group that selects it.
+ * Returns a function that finds the hold on an event, preferably that of a dead job. An event costs one lookup for each
+ * group that selects it.
  *
  * @param sql the database of the groups, which must stay open
  * @param table the event table of the groups' bus
  */
-export function compileUnfinished(sql: Sqlite, table: EventTable): (row: Row) => boolean {
+export function compileHolds(sql: Sqlite, table: EventTable): HoldFinder {
   // Read the positions first. An event that becomes a job meanwhile is after them.
   const groups = listGroups(sql).map((group) => {
     const position = new GroupPosition(table, group.position, sql === table.database);
-    return { name: group.name, isSelected: compileSelector(group), position };
+    const dead: Hold = { group: group.name, state: "dead" };
+    const pending: Hold = { group: group.name, state: group.paused ? "paused" : "waiting" };
+    return { name: group.name, isSelected: compileSelector(group), position, dead, pending };
   });
-  return ({ id, topic = "" }) =>
-    groups.some(({ name, isSelected, position }) => {
-      if (!isSelected(topic)) return false;
-      const [[isFinished]] = sql.allArrays<[number | null]>(IS_FINISHED, name, id);
-      return isFinished === null ? !position.hasPassed(id) : !isFinished;
-    });
+  return ({ id, topic = "" }) => {
+    let hold: Hold | undefined;
+    for (const { name, isSelected, position, dead, pending } of groups) {
+      if (!isSelected(topic)) continue;
+      const [[state]] = sql.allArrays<[string | null]>(FIND_STATE, name, id);
+      if (state === "dead") return dead;
+      const isFinished = state === null ? position.hasPassed(id) : ["done", "cancelled", "expired"].includes(state);
+      if (!isFinished) hold ??= pending;
+    }
+    return hold;
+  };
 }
 
 /** Makes jobs of the expired ones among some events that prune is about to remove. Call it in a transaction. */

@@ -1,0 +1,153 @@
+/** Retention rules that unfinished jobs fill, on each store. */
+import assert from "node:assert/strict";
+import { mock } from "node:test";
+import { DirectoryBus, type PrunePolicy, startRetention } from "../../../lib/backends/directory/mod.ts";
+import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import type { PublishOptions } from "../../../lib/core/bus/bus.ts";
+import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { serveNtfy } from "../../../lib/servers/ntfy/serve.ts";
+import { until } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+/** A bus with the group `invoices` on the topics `job:*`. */
+class Fixture implements AsyncDisposable {
+  readonly bus: DirectoryBus | SqliteBus;
+  readonly log: string[] = [];
+  readonly #resources = new AsyncDisposableStack();
+  readonly #path = `${this.#resources.use(temporaryDirectory()).path}/bus`;
+
+  constructor(store: typeof DirectoryBus | typeof SqliteBus) {
+    this.bus = this.#resources.use(new store(this.#path, { sync: false }));
+  }
+
+  /** Publishes events, and ends their jobs. */
+  async addJobs(
+    topic: string,
+    count: number,
+    outcome: "fail" | "ack",
+    payload = "",
+    options?: PublishOptions,
+  ): Promise<void> {
+    await using jobs = this.bus.work("invoices", "job:*", { retries: 0 });
+    await jobs.ready;
+    for (let i = 0; i < count; i++) {
+      await this.bus.publish(topic, payload, options);
+      await (await jobs.next()).value?.[outcome]();
+    }
+  }
+
+  /** Starts retention, and waits for its first warning. Each run of these tests has one, since jobs hold events. */
+  async limit(policy: PrunePolicy) {
+    const options = { ...policy, log: (message: string) => this.log.push(message) };
+    const { bus } = this;
+    this.log.length = 0;
+    const retention = bus instanceof SqliteBus
+      ? bus.startRetention(options)
+      : startRetention(`${this.#path}/`, options);
+    this.#resources.use(retention);
+    await until("the first run", () => this.log.length > 0);
+    return retention;
+  }
+
+  /** Returns the topics that are full under a policy. */
+  async selectFull(policy: PrunePolicy, ...topics: string[]): Promise<string[]> {
+    await using _ = await this.limit(policy);
+    return topics.filter((topic) => this.bus.findFullRule(topic) !== undefined);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#resources.disposeAsync();
+  }
+}
+
+/** Stops `Date.now` at a time, until the result is disposed. */
+function setClock(time: number): Disposable {
+  const now = mock.method(Date, "now", () => time);
+  return { [Symbol.dispose]: () => now.mock.restore() };
+}
+
+function test(name: string, run: (fixture: Fixture) => Promise<void>): void {
+  for (const store of [DirectoryBus, SqliteBus]) {
+    Deno.test(`${store.name}: ${name}`, async () => {
+      await using fixture = new Fixture(store);
+      await run(fixture);
+    });
+  }
+}
+
+test("servers refuse restricted users while dead jobs fill a rule", async (fixture) => {
+  const { bus, log } = fixture;
+  const tokens = await Tokens.parse("1 eve pub=>\n2 admin");
+  await using hub = await serveHub(bus, { port: 0, tokens, dashboard: false });
+  await using ntfy = await serveNtfy(bus, { port: 0, tokens });
+  await using eve = new HubBus(hub.url, { token: "1" });
+  await using admin = new HubBus(hub.url, { token: "2" });
+  await fixture.addJobs("job:1", 5, "fail");
+  const retention = await fixture.limit({ rules: [{ filter: "other" }, { keep: 2 }] });
+
+  const message =
+    / cannot publish "job:2": unfinished jobs fill the retention limit keep=2; retry later, or ask the operator$/;
+  await assert.rejects(eve.publish("job:2", ""), { code: "overloaded", message });
+  for (const url of [`${hub.url}/pub/news`, `${ntfy.url}/news`]) {
+    const response = await fetch(url, { method: "POST", headers: { authorization: "Bearer 1" }, body: "x" });
+    assert.equal(response.status, 429, await response.text());
+  }
+  await eve.publish("other", "");
+  await admin.publish("news", "");
+  assert(retention.isBehind);
+  assert.equal(log.length, 1);
+  assert.match(log[0], /rule topic=>,keep=2 is full.* dead jobs of the group invoices .*"ollie jobs drop -g invoices /);
+});
+
+test("a rule has room again after its dead jobs are dropped, without a new event", async (fixture) => {
+  const { bus } = fixture;
+  await fixture.addJobs("job:1", 5, "fail");
+  // A directory that has changed lately is pruned again anyway.
+  using _ = setClock(Date.now() + 60_000);
+  await fixture.limit({ keep: 2 });
+  assert(bus.findFullRule("job:1"));
+  await bus.groups.drop("invoices");
+  await until("room", () => bus.findFullRule("job:1") === undefined);
+});
+
+test("a rule is full only once the held events beyond its limit exceed that limit", async (fixture) => {
+  await fixture.addJobs("job:1", 6, "fail");
+  assert.deepEqual(await fixture.selectFull({ olderThanMs: 0 }, "job:1"), []);
+  assert.deepEqual(await fixture.selectFull({ keep: 3 }, "job:1"), []);
+  assert.deepEqual(await fixture.selectFull({ filter: "job:*", keep: 2 }, "job:2", "other"), ["job:2"]);
+  assert.deepEqual(await fixture.selectFull({ keepPerTopic: 2 }, "job:1", "job:2"), ["job:1"]);
+  assert.equal(fixture.bus.findFullRule("job:1"), undefined, "a closed retention refuses nothing");
+});
+
+test("waiting jobs fill a rule only after ten seconds", async (fixture) => {
+  const { bus, log } = fixture;
+  await fixture.addJobs("job:1", 0, "ack");
+  for (let i = 0; i < 5; i++) await bus.publish("job:1", "");
+  {
+    using _ = setClock(Date.now() + 1);
+    assert.deepEqual(await fixture.selectFull({ keep: 1 }, "job:1"), []);
+  }
+  using _ = setClock(Date.now() + 11_000);
+  assert.deepEqual(await fixture.selectFull({ keep: 1 }, "job:1"), ["job:1"]);
+  assert.match(log[0], /waiting jobs of the group invoices .*"ollie jobs delete -g invoices /);
+  await bus.groups.pause("invoices");
+  assert.deepEqual(await fixture.selectFull({ keep: 1 }, "job:1"), ["job:1"]);
+  assert.match(log[0], /paused group invoices .*"ollie jobs resume -g invoices /);
+});
+
+for (
+  const [kind, first, second] of [
+    ["latest", {}, {}],
+    ["retained", { headers: { retain: "true" } }, { headers: { retain: "true" } }],
+    ["expired", {}, { ttlMs: 30_000 }],
+  ] as const
+) {
+  test(`large ${kind} events that stay behind small dead jobs fill a rule`, async (fixture) => {
+    for (const topic of ["job:1", "job:2", "job:3", "job:4"]) {
+      await fixture.addJobs(topic, 1, "fail", "x", first);
+      await fixture.addJobs(topic, 1, "ack", "x".repeat(6000), second);
+    }
+    using _ = setClock(Date.now() + 60_000);
+    assert.deepEqual(await fixture.selectFull({ maxBytes: 10_000 }, "job:5"), ["job:5"]);
+  });
+}
