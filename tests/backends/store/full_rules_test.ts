@@ -106,8 +106,10 @@ test("a rule has room again after its dead jobs are dropped, without a new event
   using _ = setClock(Date.now() + 60_000);
   await fixture.limit({ keep: 2 });
   assert(bus.findFullRule("job:1"));
+  const fullAt = performance.now();
   await bus.groups.drop("invoices");
   await until("room", () => bus.findFullRule("job:1") === undefined);
+  assert(performance.now() - fullAt < 50_000, "before the check for expired events, which runs each minute");
 });
 
 test("a rule is full only once the held events beyond its limit exceed that limit", async (fixture) => {
