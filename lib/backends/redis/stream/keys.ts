@@ -12,7 +12,7 @@ export class StreamKeys {
   readonly latest: string;
   /** A hash with the retained event of each topic. */
   readonly retained: string;
-  /** Prefix of a key for each topic and idempotency key, and for each recent event of a producer. */
+  /** Prefix of the hashes with the receipts of idempotency keys and producers. */
   readonly deduplicationPrefix: string;
   /** The identity of the bus. */
   readonly identity: string;

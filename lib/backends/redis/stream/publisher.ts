@@ -18,6 +18,7 @@ import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledge
 import { encodeOptionalFields } from "./entry.ts";
 import { BEFORE_FIRST, idToTime, isAfterId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
+import { PRODUCER_WINDOW_SECONDS, RECEIPT_FUNCTIONS } from "./receipts.ts";
 import type { Retention } from "./retention.ts";
 import { RETAIN_FUNCTION } from "./snapshots.ts";
 
@@ -31,13 +32,11 @@ import { RETAIN_FUNCTION } from "./snapshots.ts";
 // hardly more than a plain `XADD`.
 //
 // An error would end the script in the middle of the batch. The ACL of a user may refuse single channels, so the script
-// continues after such an error, and marks the id of the event.
+// continues after such an error, and marks the id of the event. A user who may not `EXPIRE` gets the server's refusal
+// before the first event. Other users must not run that command first: after any write, a script ignores `maxmemory`.
 
 /** Time for which the server remembers a publisher's last batch, in seconds. */
 const BATCH_TTL_SECONDS = 300;
-
-/** Time for which the server remembers an event of a producer, in seconds. It has no limit on their number. */
-const PRODUCER_TTL_SECONDS = 3600;
 
 /** The prefix of a result that is the id of an earlier event with the same topic and idempotency key. */
 const DUPLICATE_MARK = "=";
@@ -49,13 +48,12 @@ const CHANNEL_DENIED_MARK = "!";
  * The script that publishes a batch. Keys: the stream, the publisher's last batch, the last event of each topic, and
  * the retained events. In the third key, the field without a name counts the events.
  *
- * Arguments: number of the batch, prefix of the keys for idempotency keys, 1 if events go to channels, too. Then
+ * Arguments: number of the batch, prefix of the hashes of receipts, 1 if events go to channels, too. Then
  * for each event: topic, payload, the name of its key and its window in seconds, the name of its producer's slot and its
  * sequence, number of further arguments for `XADD`, these arguments, and the channel and its message.
- *
- * A slot holds the sequence and the result of the last event that used it. So a producer has at most a window of them.
  */
-const PUBLISH_SCRIPT = `${RETAIN_FUNCTION}
+const PUBLISH_SCRIPT = `${RETAIN_FUNCTION}${RECEIPT_FUNCTIONS}
+if not redis.acl_check_cmd('EXPIRE', KEYS[2], '1') then redis.call('EXPIRE', KEYS[2], 1) end
 local last = redis.call('GET', KEYS[2])
 if last then
   local batch, ids = string.match(last, '^(%d+) (.*)$')
@@ -67,10 +65,9 @@ local at = 4
 while at <= #ARGV do
   local topic, name, window, slot, sequence, more = ARGV[at], unpack(ARGV, at + 2, at + 6)
   local after = at + 7 + more
-  local known, result = string.match(slot ~= '' and redis.call('GET', ARGV[2] .. slot) or '', '^(%d+) (.*)$')
-  local isRetry = known and tonumber(known) >= tonumber(sequence)
-  local first = not isRetry and name ~= '' and redis.call('GET', ARGV[2] .. name)
-  local id = isRetry and result or first and '${DUPLICATE_MARK}' .. first
+  local retried = slot ~= '' and findRetry(slot, sequence)
+  local first = not retried and name ~= '' and findKey(name)
+  local id = retried or first and '${DUPLICATE_MARK}' .. first
   if not id then
     if more == '0' then
       id = redis.call('XADD', KEYS[1], '*', 'topic', topic, 'payload', ARGV[at + 1])
@@ -81,14 +78,12 @@ while at <= #ARGV do
     end
     latest[topic] = id
     added = added + 1
-    if name ~= '' then redis.call('SET', ARGV[2] .. name, id, 'EX', window) end
+    if name ~= '' then saveKey(name, window, id) end
     if ARGV[3] == '1' and type(redis.pcall('PUBLISH', ARGV[after], ARGV[after + 1])) == 'table' then
       id = '${CHANNEL_DENIED_MARK}' .. id
     end
   end
-  if slot ~= '' and not isRetry then
-    redis.call('SET', ARGV[2] .. slot, sequence .. ' ' .. id, 'EX', ${PRODUCER_TTL_SECONDS})
-  end
+  if slot ~= '' and not retried then saveSlot(slot, sequence, id) end
   ids[#ids + 1] = id
   at = after + 2 * ARGV[3]
 end
@@ -163,7 +158,7 @@ export class RedisPublisher {
    */
   publish(topic: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
     const { deduplicationId, deduplicationWindow = "minutes", producer } = options;
-    checkRetryAge(topic, producer, PRODUCER_TTL_SECONDS * 1000 - PUBLISH_TIMEOUT_MS);
+    checkRetryAge(topic, producer, PRODUCER_WINDOW_SECONDS * 1000 - PUBLISH_TIMEOUT_MS);
     const event = this.unacknowledged.add(payload, options.isChained);
     // No topic has a space or is empty, so the names are unambiguous.
     const key = deduplicationId

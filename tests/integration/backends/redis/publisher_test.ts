@@ -128,8 +128,63 @@ Deno.test("a stream remembers each deduplication id of a batch for its own windo
   const all = [days, {}, { deduplicationId: "short" }, days, { headers: { a: "b" } }];
   await Promise.all(all.map((options, at) => bus.publish("n", `${at}`, options)));
   assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start" }), 4), ["0", "1", "2", "4"]);
-  const readSeconds = async (id: string) =>
-    Number(await redis.run("TTL", `${new StreamKeys("a").deduplicationPrefix}n ${id}`));
-  assert.equal(Math.round(await readSeconds("long") / 3600), 96);
-  assert(await readSeconds("short") <= 120);
+  const [short, long, ...others] = (await Promise.all((await listReceipts(redis)).map((key) => redis.run("TTL", key))))
+    .map(Number).sort((a, b) => a - b);
+  assert(short > 60 && short <= 250, `${short}`);
+  assert(long > 95 * 3600 && long < 193 * 3600, `${long}`);
+  assert.deepEqual(others, []);
+});
+
+/** Returns the keys with the receipts of the stream `a`. */
+async function listReceipts(redis: TestRedis): Promise<string[]> {
+  const script = "return table.concat(redis.call('KEYS', ARGV[1]), ',')";
+  return String(await redis.run("EVAL", script, "0", `${new StreamKeys("a").deduplicationPrefix}*`)).split(",");
+}
+
+Deno.test("a long idempotency key or producer takes less than 100 bytes, and is recognized", async () => {
+  await using redis = await TestRedis.start();
+  await using bus = new RedisBus(redis.url("a"), { keepEvents: "1" });
+  const ids = Array.from({ length: 1000 }, (_, at) => `${at}`.padStart(1000, "0"));
+  const options = ids.flatMap((id) => [{ deduplicationId: id }, { producer: { id, sequence: 0, oldest: 0 } }]);
+  const publishAll = () => Promise.all(options.map(async (options) => (await bus.publish("n", "", options)).id));
+  const first = await publishAll();
+  assert.equal(new Set(first).size, options.length);
+  assert.deepEqual(await publishAll(), first);
+  const sizes = await Promise.all((await listReceipts(redis)).map((key) => redis.run("MEMORY", "USAGE", key)));
+  assert(sizes.map(Number).reduce((sum, size) => sum + size) < 100 * options.length);
+});
+
+Deno.test("a receipt counts in the next period, and an idempotency key only within its window", async () => {
+  await using redis = await TestRedis.start();
+  await using bus = new RedisBus(redis.url("a"));
+  const options = [{ deduplicationId: "k" }, { producer: { id: "p", sequence: 0, oldest: 0 } }];
+  const publishAll = () => Promise.all(options.map(async (options) => (await bus.publish("n", "", options)).id));
+  const first = await publishAll();
+  for (const key of await listReceipts(redis)) {
+    await redis.run("RENAME", key, key.replace(/:([01]):/, (_, set) => `:${1 - Number(set)}:`));
+  }
+  assert.deepEqual(await publishAll(), first);
+
+  const [hash] = (await listReceipts(redis)).filter((key) => key.includes(":120:"));
+  const backdate = "redis.call('HSET', KEYS[1], redis.call('HKEYS', KEYS[1])[1], ARGV[1])";
+  await redis.run("EVAL", backdate, "1", hash, `${Date.now() - 125_000}-0`);
+  assert.equal((await bus.publish("n", "", options[0])).duplicate, undefined);
+});
+
+Deno.test("the receipts that an earlier version has stored as strings still count", async () => {
+  await using redis = await TestRedis.start();
+  await using bus = new RedisBus(redis.url("a"));
+  await redis.run("SET", "{a}:name:n k", "5-0");
+  await redis.run("SET", "{a}:name: p 3", "3 6-0");
+  assert.equal((await bus.publish("n", "", { deduplicationId: "k" })).id, "5-0");
+  assert.equal((await bus.publish("n", "", { producer: { id: "p", sequence: 3, oldest: 0 } })).id, "6-0");
+  assert.equal(Number(await redis.run("XLEN", "a")), 0);
+});
+
+Deno.test("a user who may not expire receipts stores no event", async () => {
+  await using redis = await TestRedis.start();
+  await redis.run("ACL", "SETUSER", "default", "-expire");
+  await using bus = new RedisBus(redis.url("a"));
+  await assert.rejects(bus.publish("n", "", { deduplicationId: "k" }), /does not permit this user/);
+  assert.equal(Number(await redis.run("XLEN", "a")), 0);
 });

@@ -1,0 +1,87 @@
+/**
+ * The receipts by which Redis recognizes a repeated event: one for each idempotency key, and one for each recent event
+ * of a producer.
+ *
+ * Receipts outlive their events, so they must be small. A key of Redis takes 150 bytes besides its name. A receipt is
+ * therefore a field of a hash, named by a digest. It takes 40 bytes in a small hash, and 90 in a large one.
+ *
+ * Redis 7 cannot expire a field. So time is divided into periods a little longer than a receipt's window, and two sets
+ * of hashes take turns. A set receives the receipts of one period, and expires just before the end of the next.
+ *
+ * @module
+ */
+import { DEDUPLICATION_WINDOW_SECONDS } from "../../../core/bus/publish/options.ts";
+
+/** Minimum time for which the server remembers an event of a producer, in seconds. It has no limit on their number. */
+export const PRODUCER_WINDOW_SECONDS = 3600;
+
+/** Number of hashes in a set. The server blocks while it frees a hash, and stores small ones more compactly. */
+const SHARDS = 64;
+
+/** Time between the expiry of a set and its next period, in seconds. A write before the expiry would renew the set. */
+const PAUSE_SECONDS = 10;
+
+/**
+ * Functions for the script that publishes, whose second argument is the prefix of the hashes.
+ *
+ * - `findKey(name)` returns the id of the first event with an idempotency key, and `saveKey` records it.
+ * - `findRetry(slot, sequence)` returns the result of a producer's event, and `saveSlot` records it. A slot holds the
+ *   sequence and the result of the last event that used it. So a producer has at most a window of them in each set.
+ *
+ * Earlier versions stored each receipt as a string under its whole name. Those count until they expire.
+ */
+export const RECEIPT_FUNCTIONS = `
+local now = tonumber(redis.call('TIME')[1])
+local expiring = {}
+
+local function locate(name)
+  local digest = redis.sha1hex(name)
+  return tonumber(string.sub(digest, 1, 2), 16) % ${SHARDS}, string.sub(digest, 3, 22)
+end
+
+local function findPeriod(window)
+  return math.floor(now / (window + ${PAUSE_SECONDS}))
+end
+
+local function formatHash(window, period, shard)
+  return string.format('%s%d:%d:%d', ARGV[2], window, period % 2, shard)
+end
+
+local function save(name, window, receipt)
+  local period, shard, field = findPeriod(window), locate(name)
+  local hash = formatHash(window, period, shard)
+  redis.call('HSET', hash, field, receipt)
+  if expiring[hash] then return end
+  expiring[hash] = redis.call('EXPIRE', hash, (period + 2) * (window + ${PAUSE_SECONDS}) - ${PAUSE_SECONDS} - now)
+end
+
+local function findKey(name)
+  local shard, field = locate(name)
+  for _, window in ipairs({${Object.values(DEDUPLICATION_WINDOW_SECONDS).join(", ")}}) do
+    for period = 0, 1 do
+      local id = redis.call('HGET', formatHash(window, period, shard), field)
+      if id and math.floor(string.match(id, '^%d+') / 1000) + window >= now then return id end
+    end
+  end
+  return redis.call('GET', ARGV[2] .. name)
+end
+
+local function saveKey(name, window, id)
+  save(name, tonumber(window), id)
+end
+
+local function matchRetry(receipt, sequence)
+  local known, result = string.match(receipt or '', '^(%d+) (.*)$')
+  return known and tonumber(known) >= tonumber(sequence) and result
+end
+
+local function findRetry(slot, sequence)
+  local period, shard, field = findPeriod(${PRODUCER_WINDOW_SECONDS}), locate(slot)
+  return matchRetry(redis.call('HGET', formatHash(${PRODUCER_WINDOW_SECONDS}, period, shard), field), sequence)
+    or matchRetry(redis.call('HGET', formatHash(${PRODUCER_WINDOW_SECONDS}, period - 1, shard), field), sequence)
+    or matchRetry(redis.call('GET', ARGV[2] .. slot), sequence)
+end
+
+local function saveSlot(slot, sequence, result)
+  save(slot, ${PRODUCER_WINDOW_SECONDS}, sequence .. ' ' .. result)
+end`;
