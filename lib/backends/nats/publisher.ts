@@ -14,6 +14,7 @@
 import type { Published } from "../../core/bus/bus.ts";
 import type { QueueOptions } from "../../core/bus/publish/batch.ts";
 import { PendingEvents } from "../../core/bus/publish/pending_events.ts";
+import { shortenId } from "../../core/bus/publish/recurrence.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusError, type ErrorCode, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
@@ -183,9 +184,9 @@ export class NatsPublisher {
     const time = formatTime(this.#clock());
     const id = `${time}-${this.#name}`;
     const { id: producerId, sequence = 0, firstSentAt } = options.producer ?? {};
-    const producer = producerId && encodeName("producer", producerId, sequence);
+    const producer = producerId && encodeName("producer", shortenId(producerId), sequence);
     const hasKey = deduplicationId !== undefined;
-    const messageId = hasKey ? encodeName("key", subject, deduplicationId) : producer ?? id;
+    const messageId = hasKey ? encodeName("key", subject, shortenId(deduplicationId)) : producer ?? id;
     const headers = encodeHeaders(messageId, {
       // The server would copy the time of a schedule to the event that is due.
       time: (messageId !== id && reserved.length === 0) || originalTime !== undefined ? time : undefined,

@@ -16,14 +16,8 @@ import {
   DEDUPLICATION_WINDOW_SECONDS,
   resolveOverdue,
 } from "../../core/bus/publish/options.ts";
-import {
-  deriveScheduleId,
-  hashScheduleKey,
-  type Recurrence,
-  resolveRecurrence,
-} from "../../core/bus/publish/recurrence.ts";
+import { deriveScheduleId, type Recurrence, resolveRecurrence, shortenId } from "../../core/bus/publish/recurrence.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
-import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
 import { isLocked, type Sqlite } from "../../platform/sqlite/sqlite.ts";
@@ -73,9 +67,6 @@ export function addAuthorIndex(sql: DurableSqlite): void {
 
 /** The window of a key in milliseconds, by the column `long`. */
 const WINDOWS_MS = [1000 * DEDUPLICATION_WINDOW_SECONDS.minutes, 1000 * DEDUPLICATION_WINDOW_SECONDS.days];
-
-/** Maximum bytes of a key or a producer's id that is stored as it is. Rising keys share pages, and hashes do not. */
-const MAX_STORED_ID_BYTES = 128;
 
 /** The times of a schedule. A recurring one has last occurred at `last`, and is `due` at its first time after `since`. */
 export interface ScheduleTimes {
@@ -128,11 +119,6 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const id = deriveScheduleId(topic, payload, options);
   const overdue = resolveOverdue(options, clock);
   return overdue ? { ...event, headers: overdue.headers, replaces: id } : { ...event, schedule: { id, due } };
-}
-
-/** Returns a key or a producer's id, or its hash if it is long. Each event counts a fixed size for both. */
-function shortenId(id: string): string {
-  return measureUtf8(id) > MAX_STORED_ID_BYTES ? hashScheduleKey("", id) : id;
 }
 
 /** Whether only the ledger can decide about an event. */

@@ -5,6 +5,7 @@
  * @module
  */
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
+import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { type ErrorCode, RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { getNodeProcess } from "../../../platform/runtime/node.ts";
 import { getLocalTimeZone } from "../../../platform/time/parse.ts";
@@ -84,6 +85,14 @@ export function hashScheduleKey(topic: string, key: string | readonly unknown[])
   // The hash of Web Crypto is asynchronous, so an earlier schedule could overtake the one that replaces it.
   const { hash } = getNodeProcess().getBuiltinModule("node:crypto");
   return `key-${hash("sha256", JSON.stringify([topic, key]), "hex").slice(0, 20)}`;
+}
+
+/** Maximum bytes of a key or a producer's id that is stored as it is. Rising keys share pages, and hashes do not. */
+const MAX_STORED_ID_BYTES = 128;
+
+/** Returns an idempotency key or a producer's id as a store keeps it: its hash, if it is long. */
+export function shortenId(id: string): string {
+  return measureUtf8(id) > MAX_STORED_ID_BYTES ? hashScheduleKey("", id) : id;
 }
 
 /** Whether a text is a result of {@linkcode hashScheduleKey}. */

@@ -322,6 +322,18 @@ Deno.test("a bus needs a stream that exists and stores its subjects", async () =
   assert.deepEqual((await take(events, 1)).map(({ topic }) => topic), ["b"]);
 });
 
+testOnNats("a stream stores a long key or producer as a hash, and recognizes it", STREAM, async (bus, server) => {
+  const nats = await server.connect();
+  const { streams } = await jetstreamManager(nats);
+  const [a, b] = ["a", "b"].map((end) => end.padStart(1000, "0"));
+  const options = [a, b].flatMap((id) => [{ deduplicationId: id }, { producer: { id, sequence: 0, oldest: 0 } }]);
+  for (const option of [...options, ...options]) await bus.publish("n", "", option);
+  const { messages, bytes } = (await streams.info("EVENTS")).state;
+  await nats.close();
+  assert.equal(messages, 4);
+  assert(bytes < 1000, `${bytes} bytes`);
+});
+
 // Other NATS clients.
 
 testBoth(
