@@ -54,7 +54,7 @@ export function resolveTrustedPath(userPath: string): string {
   if (path === absolute || MAGIC_LINK_PATH.test(absolute)) return absolute;
   const losesPermission = (kind: "read" | "write") => hasPermission(kind, absolute) && !hasPermission(kind, path);
   if (losesPermission("read") || losesPermission("write")) return absolute;
-  // A trusted link may lead out of the trusted directory.
+  // The user's own link may lead out of the trusted directory.
   if (isTrustedPath(absolute) && !isTrustedPath(path)) trustPath(path);
   return path;
 }

@@ -49,9 +49,10 @@ export const caller: Caller = {};
 export class UntrustedPathError extends Error {
   override name = "UntrustedPathError";
 
-  /** @param path the path that the user would have to trust to pass the check */
-  constructor(reason: string, remedy: string, path: string) {
-    super(`${reason}; ${remedy}, or trust it with OLLIE_TRUSTED_PATHS=${path} (in a program: trustPath)`);
+  /** @param path the path that the user would have to trust to pass the check; `undefined` if that would not help */
+  constructor(reason: string, remedy: string, path?: string) {
+    const trust = path === undefined ? "" : `, or trust it with OLLIE_TRUSTED_PATHS=${path} (in a program: trustPath)`;
+    super(`${reason}; ${remedy}${trust}`);
   }
 }
 
@@ -84,7 +85,10 @@ export function identifyCaller(): void {
  * what `OLLIE_TRUSTED_PATHS` does, and holds for each bus, cursor, socket and key there. Each user who can change those
  * files can then redirect the writes of this program.
  *
+ * A symbolic link of another user does not extend the trust: Ollie refuses it, unless it leads to a trusted path.
+ *
  * @param path a file or a directory, which may be missing
+ * @throws {Error} If the path itself leads through such a link.
  *
  * @example
  * ```ts
@@ -136,7 +140,7 @@ function tryStat(path: string, mayReadAll = false): FileInfo | undefined {
  * Resolves a path name by name. It skips the directories that Deno does not let this program read.
  *
  * @throws {UntrustedPathError} If another user has taken one of its names in a directory such as `/tmp`, or can have
- * planted a link to a place that is not that user's own.
+ * planted a link to a place that is not that user's own. Also if a link of another user leads out of the trusted paths.
  */
 export function inspectPath(userPath: string, use: PathUse = "write"): InspectedPath {
   if (system.build.os === "windows" || (use === "read" && DESCRIPTOR_PATH.test(userPath))) return { path: userPath };
@@ -149,7 +153,7 @@ export function inspectPath(userPath: string, use: PathUse = "write"): Inspected
   let vacantPath: string | undefined;
   // In a user namespace, the files of the system's root have another owner.
   const isForeign = (uid: number, directory: string) =>
-    !isTrusted && uid !== 0 && uid !== root?.uid && uid !== (findUserId(absolute) ?? findUserId(directory) ?? uid);
+    uid !== 0 && uid !== root?.uid && uid !== (findUserId(absolute) ?? findUserId(directory) ?? uid);
   const isOpen = ({ mode, gid }: FileInfo) => {
     const bits = isTrusted ? 0 : mode ?? 0;
     // Many systems give each user a group with the same id, and the umask 002.
@@ -184,12 +188,14 @@ export function inspectPath(userPath: string, use: PathUse = "write"): Inspected
       info = isWithin(path, vacantPath) ? undefined : tryStat(path, root !== undefined);
       if (isPublic && info === undefined) vacantPath = path;
       const owner = info?.uid ?? 0;
-      if (isForeign(owner, parent)) {
+      const isForeignLink = info?.isSymlink && owner !== caller.sudoUid && isForeign(owner, parent);
+      const pathToTrust = isForeignLink ? undefined : path;
+      if (!isTrusted && isForeign(owner, parent)) {
         users.push(owner);
         exposedPath ??= path;
         if (isPublic && owner !== parentOwner && owner !== caller.sudoUid) {
           const reason = `${path} belongs to the user ${owner}, and any user can take a name in ${parent}`;
-          throw new UntrustedPathError(reason, "choose another path", path);
+          throw new UntrustedPathError(reason, "choose another path", pathToTrust);
         }
       }
       if (!info?.isSymlink) continue;
@@ -198,7 +204,12 @@ export function inspectPath(userPath: string, use: PathUse = "write"): Inspected
       const resolved = walk(text.startsWith("/") ? text : `${parent}/${text}`, remaining);
       if (users.some((user) => user === SEVERAL_USERS || user !== resolved.users[0])) {
         const reason = `${path} is a symbolic link that another user may have created`;
-        throw new UntrustedPathError(reason, "name its target", path);
+        throw new UntrustedPathError(reason, "name its target", pathToTrust);
+      }
+      // Otherwise, the link's owner would choose what is trusted, such as the root directory.
+      if (isTrusted && isForeignLink && !isTrustedPath([resolved.path, ...remaining].join("/") || "/")) {
+        const reason = `${path} belongs to the user ${owner}, and is a symbolic link that leaves the trusted paths`;
+        throw new UntrustedPathError(reason, "name its target, and trust that");
       }
       ({ path, info, users } = resolved);
     }

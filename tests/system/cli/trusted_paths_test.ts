@@ -5,6 +5,7 @@ import { shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const TAKEN = /belongs to the user 61003.* OLLIE_TRUSTED_PATHS=\S+\/(tmp|open)\/\w+ /;
+const LEAVES_TRUST = /belongs to the user 61003, and is a symbolic link that leaves the trusted paths/;
 
 /** The user 61003 takes the name `late` just before its victim opens it, or creates it. With $WITHDRAW, it then goes. */
 const RACE_SOURCE = `
@@ -67,7 +68,7 @@ Deno.test("a planted link is refused although .. follows it", async () => {
   using machine = await createMachine();
   await machine.succeed("reader", "umask 0; mkdir in; touch tokens; ln -s ~/in ../tmp/app");
   for (const script of ["ollie pub -d x ../tmp/app/../bus a", "ollie hub --listen 0 --tokens ../tmp/app/../tokens"]) {
-    assert.match(await readRefusal(machine, script), TAKEN, script);
+    assert.match(await readRefusal(machine, script), /belongs to the user 61003.*; choose another path\n/, script);
   }
 });
 
@@ -148,6 +149,45 @@ Deno.test("OLLIE_TRUSTED_PATHS lets a user through to the named paths alone", as
   for (const path of ["../tmp/app2/bus", "../tmp/app/../app2/bus"]) {
     assert.match(await readRefusal(machine, `${variable} ollie pub -d x ${path} a`), TAKEN);
   }
+});
+
+Deno.test("a trusted path does not extend through a link of another user", async () => {
+  using machine = await createMachine();
+  await machine.succeed(
+    "reader",
+    "umask 0; cd ../tmp; touch tokens; ln -s / root; ln -s . here; mkdir app; ln -s .. app/up",
+  );
+  await machine.succeed("root", "ln -s ../tmp/root chain");
+  for (const trusted of ["../tmp/root", "../tmp/here/tokens", "chain", "../tmp/app/up"]) {
+    const script = `OLLIE_TRUSTED_PATHS=${trusted} ollie token list ../tmp/tokens`;
+    assert.match(await readRefusal(machine, script), TAKEN, trusted);
+  }
+  for (
+    const [trusted, args] of [
+      ["../tmp/here", "token list ../tmp/here/tokens"],
+      ["../tmp/here/tokens", "token list ../tmp/here/tokens"],
+      ["../tmp/app", "token list ../tmp/app/up/tokens"],
+      ["../tmp/app", "pub -d x ../tmp/app/up/bus a"],
+      ["chain", `pub -d x sqlite:chain${machine.path}/tmp/a.db a`],
+    ]
+  ) assert.match(await readRefusal(machine, `OLLIE_TRUSTED_PATHS=${trusted} ollie ${args}`), LEAVES_TRUST, args);
+});
+
+Deno.test("a subscriber refuses a link that another user creates later at a trusted name", async () => {
+  using machine = await createMachine();
+  await machine.succeed("reader", "umask 0; ollie pub -d x ../tmp/app/bus a");
+  await using subscriber = machine.start("root", "sub ../tmp/late/bus", "OLLIE_TRUSTED_PATHS=../tmp/late");
+  await subscriber.stderr.next();
+  await machine.succeed("reader", "ln -s app ../tmp/late");
+  assert.match(await subscriber.stderr.next() ?? "", LEAVES_TRUST);
+});
+
+Deno.test("a link of another user may lead from one trusted path to another", async () => {
+  using machine = await createMachine();
+  await machine.succeed("reader", "umask 0; cd ../tmp; mkdir -p app/1; ln -s 1 app/current; ln -s app link");
+  const script = `export OLLIE_TRUSTED_PATHS=../tmp/link:../tmp/app
+    ollie pub -d x ../tmp/link/current/bus a; ollie events -f raw ../tmp/app/1/bus`;
+  assert.equal((await machine.succeed("root", script)).trim(), "x");
 });
 
 for (const [volume, prepare] of [["of another user", "chown 1000"], ["with the mode 777", "chmod 777"]]) {
