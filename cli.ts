@@ -207,9 +207,17 @@ async function printAndSucceed(text: string): Promise<number> {
 if (import.meta.main) {
   // `ollie pub -d` waits for no input, and loading the C library would make it take a millisecond longer.
   const isShortLived = Deno.args[0] === "pub" && Deno.args.includes("-d");
-  if (isShortLived && Deno.pid !== 1) Deno.exit(await main(Deno.args));
-  const { exitOnSignals, exitProcess, keepIgnoringSighup } = await import("./lib/cli/signals.ts");
+  const importSignals = () => import("./lib/cli/signals.ts");
+  if (isShortLived && Deno.pid !== 1) {
+    // It may still wait for a server or a lock when `deno run` begins to listen for SIGUSR1, after 500 ms. The first
+    // `setTimeout` of a process takes 13 ms, and this timer a hundredth of that.
+    const timer = Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 250 - performance.now());
+    Promise.resolve(timer.value).then(importSignals).then((signals) => signals.disableDebuggerSignal());
+    Deno.exit(await main(Deno.args));
+  }
+  const { disableDebuggerSignal, exitOnSignals, exitProcess, keepIgnoringSighup } = await importSignals();
   keepIgnoringSighup();
+  disableDebuggerSignal();
   // A signal ends process 1 only if the process listens for it.
   if (Deno.pid === 1) exitOnSignals();
   exitProcess(await main(Deno.args));

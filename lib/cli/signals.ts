@@ -112,6 +112,24 @@ function getSighupHandler(): bigint | undefined {
   return library && action[0];
 }
 
+const SIGUSR1 = Deno.build.os === "linux" ? 10 : 30;
+
+/**
+ * Lets SIGUSR1 end this process, as it ends the executable. Half a second after its start, `deno run` begins to answer
+ * that signal with a debugger, in which each local user can run code. Deno has no option against that.
+ *
+ * @see https://docs.deno.com/runtime/fundamentals/debugging/
+ */
+export function disableDebuggerSignal(): void {
+  if (Deno.build.os === "windows" || Deno.build.standalone) return;
+  // Deno installs a signal's handler only for the first listener, so it will not replace the action that is set below.
+  // Without the C library, the handler stays. Deno may then open the port, but this listener exits at once.
+  Deno.addSignalListener("SIGUSR1", () => Deno.exit(128 + SIGUSR1));
+  const library = tryOpenLibc({ signal: { parameters: ["i32", "usize"], result: "usize" } });
+  library?.symbols.signal(SIGUSR1, SIG_DFL);
+  library?.close();
+}
+
 /**
  * Lets signals end this process as they end any other. The kernel drops a signal to process 1, the first of a
  * container, if the process does not listen for it. The exit status is 128 and the number of the signal, as in shells.

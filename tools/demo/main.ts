@@ -7,7 +7,7 @@
  * @module
  */
 import { printError } from "../../lib/cli/output/failure.ts";
-import { exitProcess, onSignal, waitForSignal } from "../../lib/cli/signals.ts";
+import { disableDebuggerSignal, exitProcess, onSignal, waitForSignal } from "../../lib/cli/signals.ts";
 import { openBus } from "../../mod.ts";
 import { ENTRY, PERMISSIONS, ROOT } from "../release/program.ts";
 import { startInvoices } from "./invoices.ts";
@@ -29,6 +29,7 @@ const FROM_SOURCE = [
   Deno.realPathSync(new URL(ENTRY, ROOT)),
 ];
 
+disableDebuggerSignal();
 exitProcess(await main());
 
 async function main(): Promise<number> {

@@ -33,7 +33,8 @@ function find() {
 function runChild(executable, args) {
   const { spawn } = require("node:child_process");
   const child = spawn(executable, args, { stdio: "inherit" });
-  const signals = ["SIGHUP", "SIGINT", "SIGTERM"];
+  // Without a listener, Node answers SIGUSR1 with a debugger, in which each local user can run code.
+  const signals = ["SIGHUP", "SIGINT", "SIGTERM", "SIGUSR1"];
   for (const signal of signals) process.on(signal, () => child.kill(signal));
   child.on("error", (error) => {
     console.error(`ollie: cannot start ${executable}: ${error.message}`);
