@@ -80,12 +80,26 @@ export function testWork(backend: Backend): void {
     await using worker = bus.work("g", "n", (job) => {
       if (job.text() === "bad" || job.attempt === 1) throw new Error(`no disk in attempt ${job.attempt}`);
       return { size: 3 };
-    }, { retries: 1, backoffMs: [1, 1] });
+    }, { reply: true, retries: 1, backoffMs: [1, 1] });
     await worker.ready;
     assert.deepEqual((await bus.request("n", "good")).json(), { size: 3 });
     await assert.rejects(bus.request("n", "bad"), /failed: no disk in attempt 2$/);
     await worker.close();
     assert.deepEqual((await bus.groups.jobs("g", ["dead"])).map(({ reason }) => reason), ["no disk in attempt 2"]);
+  });
+
+  test(backend, "a handler answers no request without the option reply", async (bus) => {
+    await using replies = await awaitReady(bus.subscribe("reply.>"));
+    const worker = bus.work("g", "n", (job) => {
+      if (job.text() === "good") return "secret";
+      worker.close();
+      throw new Error("secret");
+    }, { retries: 0 });
+    await worker.ready;
+    for (const payload of ["good", "bad"]) await bus.publish("n", payload, { headers: { "reply-to": "reply.1" } });
+    await worker.closed;
+    await bus.publish("reply.end", "");
+    assert.equal((await replies.next()).value?.topic, "reply.end");
   });
 
   test(backend, "a job that a cancelled loop has not answered has failed an attempt", async (bus) => {

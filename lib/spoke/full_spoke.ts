@@ -72,7 +72,7 @@ type Names = string | TypeAndId | readonly (string | TypeAndId)[] | undefined;
  *   a {@linkcode SpokeEvent}, once for each name with a listener that matches it.
  * - {@linkcode Spoke.subscribe} returns events for a loop, and can begin with stored ones.
  * - {@linkcode Spoke.history} returns older events, and {@linkcode Spoke.presence} the users in a topic.
- * - {@linkcode Spoke.request} waits for the answer of `reply(spoke, …)`, or of a worker.
+ * - {@linkcode Spoke.request} waits for the answer of `reply(spoke, …)`, or of a worker with `reply: true`.
  * - {@linkcode Spoke.work} calls a function for the jobs of a work group.
  * - {@linkcode Spoke.findJob} looks a job up, and {@linkcode Spoke.cancelDelayed} cancels a reminder.
  * - {@linkcode Spoke.publish} and `dispatchEvent(new CustomEvent(name, { detail }))` publish. The event is not
@@ -153,7 +153,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
    * @param filter the events of the group, the same for all its workers; `undefined` keeps the group's existing filters
-   * @param handler runs one job, and returns the JSON value that answers a request
+   * @param handler runs one job. With `reply: true`, the JSON value that it returns answers a request
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name or an option is invalid, or the port has a worker of that group already.
    *
@@ -209,7 +209,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
 
   /**
    * Looks a job up, over the hub's HTTP. A token without `work=GROUP` finds only the jobs of its own name's events, and
-   * not the output of their attempts.
+   * neither their errors nor their output.
    *
    * @param id the id that `publish` has returned. A delayed event gets another one when it is due
    * @returns `undefined` if the group has no such job, or does not remember it any more

@@ -14,7 +14,7 @@ async function startHub(stack: AsyncDisposableStack) {
   return { bus, ana, bob, root };
 }
 
-Deno.test("a Spoke finds the job of its own event without its output, and no other job", async () => {
+Deno.test("a Spoke finds the job of its own event without its error or output, and no other job", async () => {
   await using stack = new AsyncDisposableStack();
   const { bus, ana, bob, root } = await startHub(stack);
   const jobs = stack.use(bus.work("print"));
@@ -22,10 +22,10 @@ Deno.test("a Spoke finds the job of its own event without its output, and no oth
   const { id } = await ana.publish("invoice:1", 10);
   const { value: job } = await jobs.next();
   job?.log("password=1");
-  await job?.fail("no printer\npassword=2");
+  await job?.fail("password=2\npassword=3");
 
   const own = await ana.findJob("print", id);
-  assert.deepEqual([own?.state, own?.reason, own?.attempts[0].status], ["dead", "no printer", "failed"]);
+  assert.deepEqual([own?.state, own?.reason, own?.attempts[0].status], ["dead", undefined, "failed"]);
   assert.doesNotMatch(JSON.stringify(own), /password/);
   assert.equal((await root.findJob("print", id))?.attempts[0].output, "password=1");
   assert.equal(await root.findJob("print", "99"), undefined);

@@ -24,7 +24,7 @@ Deno.test("a job has the typed value, the type and the id of its event", async (
   await spoke.work("g", "inv.*", (job) => {
     if (job.type === "inv.created") return [job.name.id, job.detail.total + job.value().total];
     return job.detail.method;
-  }).ready;
+  }, { reply: true }).ready;
   assert.deepEqual((await spoke.request("inv.created:Ann Lee", { total: 2 })).detail, ["Ann Lee", 4]);
   assert.equal((await spoke.request("inv.paid:Ann Lee", { method: "card" })).detail, "card");
 });
@@ -67,6 +67,21 @@ Deno.test("the filters of a worker take names, and select the types of its jobs"
   };
 });
 
+Deno.test("a Spoke's worker answers no request without the option reply", async () => {
+  await using hub = await startHub();
+  await using spoke = hub.connect("ana");
+  await using replies = hub.bus.subscribe("reply.>");
+  const worker = spoke.work("g", "n", () => {
+    worker.close();
+    return "secret";
+  });
+  await Promise.all([replies.ready, worker.ready]);
+  await hub.bus.publish("n", "1", { headers: { "reply-to": "reply.1" } });
+  await worker.closed;
+  await hub.bus.publish("reply.end", "");
+  assert.equal((await replies.next()).value?.topic, "reply.end");
+});
+
 Deno.test("a Spoke that closes waits for its running job, and answers its request", async () => {
   await using hub = await startHub();
   const spoke = hub.connect("ana");
@@ -74,7 +89,7 @@ Deno.test("a Spoke that closes waits for its running job, and answers its reques
     spoke.close();
     await hub.bus.ping();
     return [detail];
-  });
+  }, { reply: true });
   await worker.ready;
   assert.equal((await hub.bus.request("n", "1")).text(), "[1]");
   await worker.closed;

@@ -112,8 +112,8 @@ export interface Bus extends Publisher {
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
    * @param filter the events of the group, 100 filters at most, the same for all its workers
-   * @param handler a function whose result answers a request: text and bytes as they are, `undefined` as an empty payload, and any
-   * other value as JSON.
+   * @param handler runs one job. With `reply: true`, its result answers a request: text and bytes as they are,
+   *   `undefined` as an empty payload, and any other value as JSON
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name or an option is invalid, there are too many filters, or the bus has no work groups.
    */

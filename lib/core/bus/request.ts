@@ -104,7 +104,8 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
   }
   if (response === undefined) {
     throw new RequestError(
-      `no answer to the request ${JSON.stringify(topic)} within ${timeoutMs} ms; does a worker handle this topic?`,
+      `no answer to the request ${JSON.stringify(topic)} within ${timeoutMs} ms; ` +
+        "does a worker handle this topic, with the option reply?",
       true,
     );
   }

@@ -163,7 +163,7 @@ export interface JobOwner {
  * import assert from "node:assert/strict";
  *
  * await using bus = new MemoryBus();
- * await bus.work("resize", "image.>", (job) => `${job.text()} in attempt ${job.attempt}`).ready;
+ * await bus.work("resize", "image.>", (job) => `${job.text()} in attempt ${job.attempt}`, { reply: true }).ready;
  * assert.equal((await bus.request("image.new", "cat.png")).text(), "cat.png in attempt 1");
  * ```
  */

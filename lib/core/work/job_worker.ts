@@ -61,7 +61,9 @@ export class JobWorkers {
     const answerJob = async (job: Job) => {
       // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
       const result = stopping.signal.aborted || job.signal.aborted ? { answer: RELEASE } : await handle(job);
-      const answer = REPLY_TO in (job.headers ?? {}) ? await this.#answerRequest(job, result, options) : result.answer;
+      // Any publisher can add the header, so it alone must not make a worker disclose its results.
+      const sendsReply = options.reply === true && REPLY_TO in (job.headers ?? {});
+      const answer = sendsReply ? await this.#answerRequest(job, result, options) : result.answer;
       // Ask before answering: the claim of the next job then shares the answer's commit, or its message to a hub.
       takeJob();
       // The group gives a lost job to another worker.

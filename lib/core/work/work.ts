@@ -112,11 +112,16 @@ export type GroupFilter = string | readonly string[] | undefined;
 export interface JobWorkerOptions extends WorkOptions {
   /** Maximum number of jobs that the worker handles at once; at least 1. `@default {1}` */
   readonly concurrency?: number;
+  /**
+   * Whether the worker answers requests: with the handler's result, or with its error's message once the job is dead.
+   * Each client that may publish the group's events can then read both. `@default {false}`
+   */
+  readonly reply?: boolean;
 }
 
 /**
- * Handles one job. Returning acknowledges the job, and answers a request with the result. Throwing fails the attempt,
- * and the group records the error. A requester gets the error once the job is dead.
+ * Handles one job. Returning acknowledges the job. Throwing fails the attempt, and the group records the error. A
+ * requester gets the result or the error only with {@linkcode JobWorkerOptions.reply}.
  *
  * A handler may also answer the job itself, as with `job.fail()`. That answer stands.
  */

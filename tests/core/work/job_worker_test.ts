@@ -60,7 +60,7 @@ for (const cause of ["close", "signal"]) {
 
 test("a worker outlasts a handler that throws a value without a text", async (bus) => {
   const thrown = [Object.create(null), Object.assign(new Error(), { message: 404 })];
-  await using worker = bus.work("g", "n", () => Promise.reject(thrown.shift()), { retries: 0 });
+  await using worker = bus.work("g", "n", () => Promise.reject(thrown.shift()), { reply: true, retries: 0 });
   await worker.ready;
   await assert.rejects(bus.request("n", "x"), /failed: an object without a text$/);
   await assert.rejects(bus.request("n", "x"), /failed: 404$/);
@@ -68,7 +68,7 @@ test("a worker outlasts a handler that throws a value without a text", async (bu
 
 test("a bus that closes waits until a running job is answered and recorded", async (bus) => {
   const { handler, jobs, full, finish } = holdJobs(1);
-  await bus.work("g", "n", handler).ready;
+  await bus.work("g", "n", handler, { reply: true }).ready;
   await bus.publish("n", "x", { headers: { "reply-to": "reply.1" } });
   await full;
   const closing = bus.close();
@@ -106,13 +106,13 @@ test("the answer that a handler gives itself stands, and a requester learns of a
   await using worker = bus.work("g", "n", async (job) => {
     await (job.attempt === 1 ? job.retry({ delayMs: 0 }) : job.fail("no such user"));
     return "not an answer";
-  });
+  }, { reply: true });
   await worker.ready;
   await assert.rejects(bus.request("n", "x"), /failed: no such user$/);
 });
 
 test("a result that cannot be sent fails its job and the request", async (bus) => {
-  await using worker = bus.work("g", "n", () => 1n, { retries: 0 });
+  await using worker = bus.work("g", "n", () => 1n, { reply: true, retries: 0 });
   await worker.ready;
   await assert.rejects(bus.request("n", "x"), /failed: .*BigInt/);
 });
@@ -186,7 +186,7 @@ Deno.test("a worker goes on after it has lost a job with its connection", async 
     network.disconnect();
     await new Promise((resolve) => signal.addEventListener("abort", resolve));
     return "first";
-  }, { backoffMs: [1, 1] });
+  }, { reply: true, backoffMs: [1, 1] });
   await worker.ready;
   assert.equal((await store.request("n", "x")).text(), "second");
 });

@@ -124,7 +124,7 @@ async function checkRoutes(t: Deno.TestContext, url: string): Promise<void> {
   });
 
   await t.step("it hands out a job, and passes on the answer", async () => {
-    await using worker = bus.work("shouts", "shout", (job) => job.text().toUpperCase());
+    await using worker = bus.work("shouts", "shout", (job) => job.text().toUpperCase(), { reply: true });
     await worker.ready;
     assert.equal((await bus.request("shout", "hello")).text(), "HELLO");
   });

@@ -120,9 +120,14 @@ async function relayJobs(bus: Bus, { settings, port }: StartWorkerMessage): Prom
     }
   }
 
-  const workers = new JobWorkers(sendsReplies ? createReplier(bus) : () => {});
+  const workers = new JobWorkers(createReplier(bus));
   const jobs = bus.work(group, filters, options);
-  const worker = workers.start(jobs, relayJob, { ...options, concurrency, signal: stopping.signal });
+  const worker = workers.start(jobs, relayJob, {
+    ...options,
+    concurrency,
+    reply: sendsReplies,
+    signal: stopping.signal,
+  });
   // A failure reaches `closed`, too.
   worker.ready.then(() => postReport(port, { type: "ready" }), () => {});
   const drained = countDeadJobs && stopWhenDrained(countDeadJobs).finally(() => stopping.abort());

@@ -221,15 +221,21 @@ function authorizeGroup(context: RequestContext, { params: { group } }: { params
 }
 
 /**
- * Looks a job up for its publisher, if that may not work in the group. It omits the workers' names and output, and the
- * further lines of the reason, which quote the output. No error shows whether the group exists.
+ * Looks a job up for its publisher, if that may not work in the group. It omits all text of the workers: their
+ * names, output and errors. No error shows whether the group exists.
  */
 async function findOwnJob({ visitor, bus }: RequestContext, { params: { group }, query }: Input<typeof GET_JOB>) {
   if (visitor.mayWork(group)) return undefined;
   const job = await bus.groups?.job(group, query.id).catch(() => undefined);
   if (job === undefined || !visitor.mayManage(job.headers?.[PUBLISHED_BY])) return undefined;
-  const attempts = job.attempts.map((attempt) => ({ ...attempt, worker: "", output: "", skipped: 0 }));
-  return { ...job, worker: undefined, reason: job.reason?.split("\n")[0], attempts };
+  const attempts = job.attempts.map((attempt) => ({
+    ...attempt,
+    worker: "",
+    reason: undefined,
+    output: "",
+    skipped: 0,
+  }));
+  return { ...job, worker: undefined, reason: undefined, attempts };
 }
 
 /** Combines the parameters of an action with its body, which is the output or the reason of an answer. */
