@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
 import type { BatchEvent, PublishOptions } from "../../../lib/core/bus/bus.ts";
+import { ALL_PERMISSIONS } from "../../../lib/servers/auth/access.ts";
 import { Access, type AccessOptions, ClientLimiter, HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
@@ -116,6 +117,8 @@ interface PublishRule {
   readonly payload?: string;
   readonly options?: PublishOptions;
   readonly outcome: Outcome;
+  /** Whether unfinished jobs fill the retention rule of the topic. */
+  readonly isRuleFull?: boolean;
   /** Whether the event is beyond the rate. */
   readonly exceedsRate?: boolean;
 }
@@ -150,6 +153,8 @@ const PUBLISH_RULES: Record<string, PublishRule> = {
   "too large a schedule": { permissions: REMINDERS, payload: "x".repeat(101), options: LATER, outcome: "refused" },
   "an unlisted priority": { permissions: CHAT, options: { headers: { "job-priority": "1" } }, outcome: "forbidden" },
   "another's reply topic": { permissions: CHAT, options: { headers: { "reply-to": "reply.1" } }, outcome: "forbidden" },
+  "a full retention rule": { permissions: CHAT, isRuleFull: true, outcome: "overloaded" },
+  "a full retention rule and a full token": { permissions: ALL_PERMISSIONS, isRuleFull: true, outcome: "allowed" },
   "payloads beyond the rate": {
     permissions: CHAT,
     earlier: { payload: "x".repeat(4000) },
@@ -174,6 +179,7 @@ for (
     Deno.test(`an event with ${rule} is ${expected.outcome} by ${way}`, async () => {
       await using servers = await serve(permissions);
       const { bus } = servers;
+      if (expected.isRuleFull) bus.findFullRule = () => "unfinished jobs fill the retention limit";
       if (earlier) assert.equal(await publish(servers, "chat", earlier.payload, earlier.options ?? {}), "allowed");
       const events = servers.use(bus.subscribe(">"));
       await events.ready;
