@@ -99,7 +99,7 @@ export class HubGroups implements WorkGroups {
     this.#api = new HubApi(transport, "work groups");
   }
 
-  async list({ author }: { readonly author?: string } = {}): Promise<readonly GroupStatus[]> {
+  async list(): Promise<readonly GroupStatus[]> {
     return await this.#api.requestJson("GET", "work");
   }
 
