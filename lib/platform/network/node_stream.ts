@@ -6,7 +6,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import type { Server } from "node:net";
+import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { Client, isTurnOver, runFor, waitForTurn } from "../async/fair_share.ts";
 import { errorMessage } from "../runtime/errors.ts";
@@ -157,24 +157,13 @@ export class NodeStream extends Duplex {
   }
 }
 
-/** A socket of `node:net` or `node:tls`, with the server that has accepted it. */
-type NodeSocket = Duplex & { readonly remoteAddress?: string; readonly server?: Server };
-
-/**
- * Returns the address of a peer; `undefined` only on a Unix socket. A peer that resets its connection hides its
- * address, although its request is still read. It must not count as a local one.
- */
-export function getPeerAddress({ remoteAddress, server }: NodeSocket): string | undefined {
-  return remoteAddress ?? (typeof server?.address() === "string" ? undefined : "unknown");
-}
-
 /** Returns a socket of `node:net` or `node:tls` as a connection. The socket must allow half-close. */
-export function adaptNodeSocket(socket: NodeSocket): DuplexStream {
+export function adaptNodeSocket(socket: Socket): DuplexStream {
   // Reads and writes report the errors.
   const chunks = socket.on("error", () => {}).iterator({ destroyOnReturn: false });
   let unread: Uint8Array | undefined;
   return {
-    remoteAddr: { transport: "tcp", hostname: getPeerAddress(socket) },
+    remoteAddr: { transport: "tcp", hostname: socket.remoteAddress },
     async read(buffer) {
       if (!unread?.length) unread = (await chunks.next()).value;
       if (unread === undefined) return null;

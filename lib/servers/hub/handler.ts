@@ -6,18 +6,15 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Bus } from "../../core/bus/bus.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { isLoopback } from "../../platform/network/address.ts";
 import type { ByteStream } from "../../platform/network/byte_stream.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 import { createDenoPeer } from "../http/transports/deno.ts";
-import type { Peer } from "../http/transports/transport.ts";
 import type { WsConnections } from "../http/transports/ws.ts";
 import type { Hub } from "./hub.ts";
 import { DRAIN_TIMEOUT_MS, type HubHandlerOptions } from "./options.ts";
 import type { HubServer } from "./routes/server.ts";
-import type { TextSocket } from "./transports/socket.ts";
 
 /** The controls of a hub that runs. */
 export interface HubControls extends AsyncDisposable {
@@ -55,12 +52,12 @@ export interface HubHandler extends HubControls {
  * Starts a hub for a server of your own. The handler has all routes of `ollie hub`, and checks tokens and origins. It
  * needs no permission. In Node and Bun, only its `handleUpgrade` opens WebSockets.
  *
- * Without `tokens` or `anonymous`, the hub is for this machine alone: it refuses other host names than `localhost`,
- * requests through a proxy, and clients whose address in `info` is not a loopback address.
+ * The hub cannot know who can reach your server, so it needs `tokens` or `anonymous: true`.
  *
  * @param bus the bus to serve; the caller closes it
  * @returns a promise of the handler, which resolves once its clients can miss no event
- * @throws {BusError} If the bus cannot be subscribed to, or `trustedProxies` cannot be used.
+ * @throws {BusError} If the options have neither `tokens` nor `anonymous: true`, if the bus cannot be subscribed to, or
+ * if one of `trustedProxies` is not an address.
  *
  * @example
  * ```ts
@@ -69,7 +66,7 @@ export interface HubHandler extends HubControls {
  * import assert from "node:assert/strict";
  *
  * await using bus = await openBus("mem:");
- * await using hub = await createHubHandler(bus, { prefix: "/bus" });
+ * await using hub = await createHubHandler(bus, { prefix: "/bus", anonymous: true });
  * await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request, info) => {
  *   return new URL(request.url).pathname.startsWith("/bus/") ? hub(request, info) : new Response("my app");
  * });
@@ -80,19 +77,16 @@ export interface HubHandler extends HubControls {
  */
 export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}): Promise<HubHandler> {
   const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
-  const { maxMessageBytes = 1024 * 1024, log, onRefused } = guardCallbacks(options);
-  const loopback = tokens === undefined && !anonymous;
-  const remedy = "its program can pass tokens, or anonymous: true";
-  const proxyRemedy = loopback ? remedy : undefined;
-  const policy = new OriginPolicy({ loopback, addressesOnly: anonymous, allowed, proxyRemedy });
+  if (tokens === undefined && !anonymous) {
+    throw new BusError(
+      "invalid",
+      "cannot create a hub's handler: other machines can reach it through your server; pass tokens, or anonymous: true",
+    );
+  }
+  const { maxMessageBytes = 1024 * 1024, log } = guardCallbacks(options);
+  const policy = new OriginPolicy({ loopback: false, addressesOnly: anonymous, allowed });
   const server = await startServer(bus, policy, options);
-  const handle = async (request: Request, peer: Peer<TextSocket>) => {
-    // A server listens at every address unless the program names one.
-    if (!loopback || isLoopback(peer.address ?? "localhost")) return await server.handle(request, peer);
-    const reason = `this hub serves only its own machine; ${remedy}`;
-    onRefused?.(reason);
-    return new Response(`${reason}\n`, { status: 403 });
-  };
+  const { handle } = server;
   let upgraded: WsConnections | undefined;
   let closed: Promise<void> | undefined;
   const close = () =>
@@ -113,7 +107,7 @@ export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}
     [Symbol.asyncDispose]: close,
   };
   return Object.assign(
-    (...[request, info]: Parameters<HubHandler>) => handle(request, createDenoPeer(request, info)),
+    async (...[request, info]: Parameters<HubHandler>) => await handle(request, createDenoPeer(request, info)),
     members,
   );
 }
@@ -126,15 +120,9 @@ export function loadWs(): Promise<typeof import("../http/transports/ws.ts")> {
 /**
  * Starts a hub with its routes. Resolves once its clients can miss no event.
  *
- * @throws {BusError} If the bus cannot be subscribed to, or `trustedProxies` cannot be used.
+ * @throws {BusError} If the bus cannot be subscribed to, or one of `trustedProxies` is not an address.
  */
 export async function startServer(bus: Bus, policy: OriginPolicy, options: HubHandlerOptions): Promise<HubServer> {
-  if (options.trustedProxies?.length && options.tokens === undefined && !options.anonymous) {
-    throw new BusError(
-      "invalid",
-      "cannot serve a hub behind a proxy: other machines can reach it; pass tokens, or anonymous: true",
-    );
-  }
   // A program that uses only `Hub` or `HubBus` needs no package, also in Node and Bun.
   const { HubServer } = await import("./routes/server.ts");
   const server = new HubServer(bus, policy, options);

@@ -111,8 +111,8 @@ export interface HubHandlerOptions extends HubOptions {
    */
   readonly tokens?: TokenVerifier;
   /**
-   * Whether clients without a token may use the hub, too. A hub that other machines can reach needs `tokens` or this.
-   * With `tokens`, they count as one restricted user, `anonymous`.
+   * Whether clients without a token may use the hub, too. `createHubHandler` needs `tokens` or this, and so does a
+   * server that other machines can reach. With `tokens`, such clients count as one restricted user, `anonymous`.
    *
    * @default {false}
    */

@@ -138,6 +138,12 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
   const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;
   const { maxTcpConnections = maxConnections + EXTRA_TCP_CONNECTIONS } = options;
   const policy = createOriginPolicy("a hub", { ...options, hostname, port }, trustedProxies);
+  if (trustedProxies.length > 0 && options.tokens === undefined && !options.anonymous) {
+    throw new BusError(
+      "invalid",
+      "cannot serve a hub behind a proxy: other machines can reach it; pass tokens, or anonymous: true",
+    );
+  }
   const server = await startServer(bus, policy, options);
   const { hub, handle } = server;
   const address = { hostname, port, tls, reusePort };

@@ -183,32 +183,8 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
     });
   }
 
-  Deno.test(`a mounted hub in ${runtime} takes no client for a local one whose reset hides its address`, async () => {
-    await using hub = await startService(executable, "express", {});
-    const publish = () => fetchText(`${hub.url}/pub/a`, { method: "POST", body: "red" });
-    assert.match(await publish(), /"id":"1"/);
-    // The service must find the connection reset when it accepts it.
-    Deno.kill(hub.service.pid, "SIGSTOP");
-    await until("the stop", () => /^State:\tT/m.test(Deno.readTextFileSync(`/proc/${hub.service.pid}/status`)));
-    const request = "POST /bus/pub/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: 3\r\n\r\nred";
-    await sendAndReset(Number(new URL(hub.url).port), request).finally(() => Deno.kill(hub.service.pid, "SIGCONT"));
-    assert.match(await fetchText(`${hub.url}/healthz`), /^200 /);
-    assert.match(await publish(), /"id":"2"/);
-  });
-
-  Deno.test(`a mounted hub in ${runtime} takes no Request without an address for a local one`, async () => {
-    const program = `import { openBus } from "@ollie/ollie"; import { createHubHandler } from "@ollie/ollie/hub";
-      const hub = await createHubHandler(await openBus("mem:"));
-      for (const info of [undefined, { remoteAddr: { transport: "tcp", hostname: "127.0.0.1" } }]) {
-        process.stdout.write((await hub(new Request("http://localhost/healthz"), info)).status + " ");
-      }
-      await hub.close();`;
-    Deno.writeTextFileSync(`${project}/request.js`, program);
-    assert.equal(await succeed(project, `${executable} request.js 2>/dev/null`), "403 200 ");
-  });
-
   Deno.test(`a mounted hub in ${runtime} refuses a body that comes with an offer of h2c`, async () => {
-    await using hub = await startService(executable, "express", {});
+    await using hub = await startService(executable, "express", { anonymous: true });
     const socket = connect(Number(new URL(hub.url).port), "127.0.0.1");
     const offer = "connection: upgrade\r\nupgrade: h2c";
     socket.write(`POST /bus/pub/a HTTP/1.1\r\nhost: localhost\r\n${offer}\r\ncontent-length: 3\r\n\r\nred`);

@@ -28,7 +28,7 @@ Deno.test("a program serves a hub under a prefix with permission for its bus and
     `${directory.path}/main.ts`,
     `import { openBus } from "${import.meta.resolve("../../../mod.ts")}";
     import { createHubHandler } from "${import.meta.resolve("../../../lib/servers/hub/mod.ts")}";
-    const hub = await createHubHandler(await openBus("${bus}"), { prefix: "/bus" });
+    const hub = await createHubHandler(await openBus("${bus}"), { prefix: "/bus", anonymous: true });
     Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: ({ port }) => console.log(String(port)) }, (request, info) =>
       new URL(request.url).pathname.startsWith("/bus") ? hub(request, info) : new Response("my app"));`,
   );
@@ -72,21 +72,27 @@ Deno.test("a hub in a Hono app checks tokens and origins, also of WebSockets", a
 
 Deno.test("a hub reports that it cannot open a WebSocket for the copy of a request", async () => {
   await using bus = new MemoryBus();
-  await using hub = await createHubHandler(bus);
+  await using hub = await createHubHandler(bus, { anonymous: true });
   await using server = listen(new Hono().mount("/bus", hub).fetch);
   await assert.rejects(RawWebSocket.connect(server.port, { path: "/bus/" }), /500 .*replaceRequest: false/);
 });
 
-Deno.test("a hub without tokens refuses other machines and host names, unless it is anonymous", async () => {
+Deno.test("a hub's handler needs tokens or anonymous", async () => {
   await using bus = new MemoryBus();
-  for (const anonymous of [false, true]) {
-    await using hub = await createHubHandler(bus, { anonymous });
-    const fetchStatus = async (host: string, hostname: string) => {
-      const remoteAddr = { transport: "tcp", hostname, port: 50_000 } as const;
-      return (await hub(new Request(`http://${host}/healthz`), { remoteAddr })).status;
-    };
-    assert.equal(await fetchStatus("localhost", "::ffff:127.0.0.1"), 200);
-    assert.equal(await fetchStatus("localhost", "192.0.2.7"), anonymous ? 200 : 403);
-    assert.equal(await fetchStatus("rebound.example", "127.0.0.1"), 403);
+  for (const options of [undefined, { anonymous: false }]) {
+    await assert.rejects(createHubHandler(bus, options), {
+      code: "invalid",
+      message: /pass tokens, or anonymous: true$/,
+    });
+  }
+});
+
+Deno.test("an anonymous hub serves other machines and proxies, but only under the host names that it knows", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await createHubHandler(bus, { anonymous: true, allowedOrigins: ["https://shop.example"] });
+  const remoteAddr = { transport: "tcp", hostname: "192.0.2.7", port: 50_000 } as const;
+  const headers = { "x-forwarded-for": "192.0.2.8" };
+  for (const [host, status] of [["localhost", 200], ["shop.example", 200], ["rebound.example", 403]]) {
+    assert.equal((await hub(new Request(`http://${host}/healthz`, { headers }), { remoteAddr })).status, status);
   }
 });

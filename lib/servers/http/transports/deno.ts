@@ -32,8 +32,7 @@ const RETRY_DELAY_MS = 100;
  */
 export function createDenoPeer(request: Request, info?: Pick<ByteStream, "remoteAddr">): Peer<WebSocket> {
   return {
-    // The servers of Bun and Node pass no such `info`, and listen at every address by default.
-    address: info?.remoteAddr?.hostname ?? (isDeno ? undefined : "unknown"),
+    address: info?.remoteAddr?.hostname,
     upgrade(protocol, onSocket) {
       if (!isDeno) {
         throw new HttpError(501, "cannot open a WebSocket for a Request: that needs Deno; use the hub's handleUpgrade");

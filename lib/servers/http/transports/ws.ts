@@ -12,7 +12,7 @@ import { EVICTION_REASON, runAcceptLoop } from "../../../platform/network/accept
 import { closeStream, type DuplexStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
 import { type Listener, ServerListener } from "../../../platform/network/listener.ts";
-import { adaptNodeSocket, getPeerAddress, NodeStream } from "../../../platform/network/node_stream.ts";
+import { adaptNodeSocket, NodeStream } from "../../../platform/network/node_stream.ts";
 import { errorStack, hasCode } from "../../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../../platform/runtime/memory_budget.ts";
 import { createSizedResponse } from "../app.ts";
@@ -334,7 +334,7 @@ export async function respondOnNode(
   outgoing.on("close", () => disconnected.abort());
   if (incoming.socket.destroyed) return;
   const request = toRequest(incoming, false, disconnected.signal);
-  const peer = { address: getPeerAddress(incoming.socket), upgrade: refuseUpgrade };
+  const peer = { address: incoming.socket.remoteAddress, upgrade: refuseUpgrade };
   const response = request instanceof Request ? await runFor(new Client(), () => handle(request, peer)) : request;
   await sendResponse(response, outgoing, disconnected.signal);
   incoming.resume();

@@ -110,7 +110,7 @@ Deno.test("a client that polls stays connected between two requests, and leaves 
 
 Deno.test("requests for the list of clients share it", async () => {
   await using bus = new MemoryBus();
-  await using handler = await createHubHandler(bus);
+  await using handler = await createHubHandler(bus, { anonymous: true });
   let lists = 0;
   Object.defineProperty(handler.hub, "connections", { get: () => (lists++, []) });
   const ask = () => handler(new Request("http://localhost/connections"));

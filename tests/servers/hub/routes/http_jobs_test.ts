@@ -189,7 +189,7 @@ Deno.test("requests for the same list share it", async () => {
   await using jobs = bus.work("g", "a");
   await jobs.ready;
   await bus.publish("a", "x");
-  await using handler = await createHubHandler(bus);
+  await using handler = await createHubHandler(bus, { anonymous: true });
   let lists = 0;
   const { groups } = bus;
   const [list, listJobs] = [groups.list.bind(groups), groups.jobs.bind(groups)];

@@ -73,7 +73,7 @@ Deno.test("headers that an event cannot have are refused with the reason", async
 
 Deno.test("a hub refuses further large events while many wait for the bus, but takes small ones", async () => {
   await using bus = new MemoryBus();
-  await using handler = await createHubHandler(bus, { maxMessageBytes: MAX_PAYLOAD_BYTES });
+  await using handler = await createHubHandler(bus, { anonymous: true, maxMessageBytes: MAX_PAYLOAD_BYTES });
   const { hub } = handler;
   const held = Promise.withResolvers<void>();
   let waiting = 0;

@@ -252,7 +252,7 @@ Deno.test("a webhook is published without the headers that an event cannot have"
 
 Deno.test("a hub without tokens keeps the headers of a webhook, and none of a plain request", async () => {
   await using bus = new RecordingBus();
-  await using hub = await createHubHandler(bus, { dashboard: false });
+  await using hub = await createHubHandler(bus, { anonymous: true, dashboard: false });
   const curl = { "user-agent": "curl/8.5.0", "accept": "*/*" };
   for (const headers of [curl, { ...curl, "x-github-event": "push" }]) {
     await hub(new Request("http://localhost/pub/n", { method: "POST", headers }));
@@ -335,10 +335,11 @@ Deno.test("a delivery that cannot be published once is refused with the remedy",
 
 Deno.test("a hub behind a tunnel names the options that let the tunnel's requests in", async () => {
   await using bus = new MemoryBus();
-  await using hub = await createHubHandler(bus, { dashboard: false });
-  const response = await hub(new Request("http://a.tunnel.example/pub/n", { method: "POST" }));
-  assert.equal(response.status, 403);
-  assert.match(await response.text(), /--allow-origin https:\/\/a\.tunnel\.example, and with --tokens FILE/);
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await assert.rejects(
+    RawWebSocket.connect(Number(new URL(hub.url).port), { headers: { Host: "a.tunnel.example" } }),
+    /403 .*--allow-origin https:\/\/a\.tunnel\.example, and with --tokens FILE/,
+  );
 });
 
 Deno.test("a line with a wrong secret is refused without quoting the secret", async () => {

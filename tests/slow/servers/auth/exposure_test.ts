@@ -41,7 +41,7 @@ Deno.test("a hub that expects strangers serves a proxy", async () => {
   }
 });
 
-Deno.test("ntfy, MQTT and a hub's handler serve a proxy only if they expect strangers", async () => {
+Deno.test("ntfy and MQTT serve a proxy only if they expect strangers", async () => {
   await using bus = new MemoryBus();
   for (const anonymous of [false, true]) {
     await using ntfy = serveNtfy(bus, { port: 0, anonymous });
@@ -49,8 +49,6 @@ Deno.test("ntfy, MQTT and a hub's handler serve a proxy only if they expect stra
     await using mqtt = await serveMqtt(bus, { port: 0, anonymous });
     const upgraded = upgrade(mqtt.url, ["mqtt"]);
     await (anonymous ? upgraded : assert.rejects(upgraded, /403/));
-    await using handler = await createHubHandler(bus, { anonymous });
-    assert.equal((await handler(new Request("http://localhost/metrics", { headers }))).status, anonymous ? 200 : 403);
   }
 });
 
