@@ -9,7 +9,7 @@ import { errorMessage, formatRootCause } from "../../platform/runtime/errors.ts"
 import { TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
-import { sendHubRequest, TOKEN_REMEDY } from "./http_request.ts";
+import { resolveHubPath, sendHubRequest, TOKEN_REMEDY } from "./http_request.ts";
 
 /** Maximum time for the HTTP server to answer, in milliseconds. */
 const PROBE_TIMEOUT_MS = 5000;
@@ -140,9 +140,10 @@ async function detectSchemeMismatch({ url, ca }: HubAddress): Promise<string | u
  *
  * @throws {Error} If there is no answer, or the browser hides it from this page.
  */
-export async function fetchAccessStatus({ url, token, ca }: HubAddress): Promise<number> {
+export async function fetchAccessStatus(address: HubAddress): Promise<number> {
+  const { token, ca } = address;
   // Behind a proxy, paths outside the hub's URL may lead to another server, which must not get the token.
-  const probeUrl = new URL("access", url.replace("ws", "http"));
+  const probeUrl = resolveHubPath(address, "access");
   const response = await (denoNetwork?.fetchWithProxyAndCa ?? fetch)(probeUrl, {
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
     redirect: "manual",

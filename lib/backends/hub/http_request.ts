@@ -33,6 +33,11 @@ export function formatHttpRefusal({ status, text, isAnonymous }: HubResponse): s
   return text.trimEnd() || `the answer was ${status}`;
 }
 
+/** Returns the HTTP URL of a path below a hub's address, whether or not that ends with a slash. */
+export function resolveHubPath({ url }: HubAddress, path: string): URL {
+  return new URL(path, url.replace(/^ws/, "http").replace(/\/?$/, "/"));
+}
+
 /**
  * Sends an HTTP request to a hub.
  *
@@ -41,13 +46,13 @@ export function formatHttpRefusal({ status, text, isAnonymous }: HubResponse): s
  * @throws {DOMException} If the hub times out, before or during its response.
  */
 export async function sendHubRequest(
-  { url, token, ca }: HubAddress,
+  address: HubAddress,
   method: string,
   path: string,
   body: string | undefined,
 ): Promise<HubResponse> {
-  const target = new URL(path, url);
-  target.protocol = target.protocol === "wss:" ? "https:" : "http:";
+  const { token, ca } = address;
+  const target = resolveHubPath(address, path);
   const abortController = new AbortController();
   try {
     const response = await awaitResponse((denoNetwork?.fetchWithProxyAndCa ?? fetch)(target, {
