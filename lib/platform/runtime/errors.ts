@@ -5,14 +5,15 @@
  */
 import { getDenoRuntime } from "./deno.ts";
 
-/** Returns the message of a thrown value. */
+/** Returns the message of a thrown value. Some libraries throw plain objects that have one. */
 export function errorMessage(thrown: unknown): string {
-  return tryOrUndefined(() => String(thrown instanceof Error ? thrown.message : thrown)) ?? "an object without a text";
+  const hasMessage = typeof thrown === "object" && thrown !== null && "message" in thrown;
+  return tryOrUndefined(() => String(hasMessage ? thrown.message : thrown)) ?? "an object without a text";
 }
 
 /** Returns a thrown value as an `Error`. */
 export function toError(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error(String(thrown));
+  return thrown instanceof Error ? thrown : new Error(errorMessage(thrown), { cause: thrown });
 }
 
 /** Returns the result of an action whose failure needs no reason, or `undefined` if it throws. */
@@ -56,7 +57,7 @@ export function createSystemError(kind: keyof typeof SYSTEM_ERROR_CODES, message
  * reason of a failure only in a cause.
  */
 export function formatCauseChain(thrown: unknown): string {
-  if (!(thrown instanceof Error)) return String(thrown);
+  if (!(thrown instanceof Error)) return errorMessage(thrown);
   const line = "code" in thrown && typeof thrown.code === "string"
     ? `${thrown.code} ${thrown.message}`
     : thrown.message;
@@ -94,7 +95,7 @@ const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working
 export function errorReason(error: unknown, directory?: string): string {
   // A query of Deno's permissions throws this as a string.
   if (CWD_REMOVED.test(errorMessage(error))) return CWD_REMOVED_REASON;
-  if (!(error instanceof Error)) return String(error);
+  if (!(error instanceof Error)) return errorMessage(error);
   const permissionProblem = explainPermissionError(error.message, directory);
   if (permissionProblem !== undefined) return permissionProblem;
   const reason = (/^(.+?)\.? \(os error \d+\)/.exec(error.message) ?? /^E[A-Z]+: (.+?), /.exec(error.message))?.[1];

@@ -9,7 +9,7 @@ import { FilterError } from "../../core/filter/filter.ts";
 import { BusError, ERROR_CODE_HEADER, ERROR_CODES } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
-import { errorStack } from "../../platform/runtime/errors.ts";
+import { errorStack, toError } from "../../platform/runtime/errors.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { LimitError } from "../auth/usage.ts";
 import { type Context, Hono } from "./hono.ts";
@@ -44,7 +44,7 @@ const HOST_PATTERN = /^(\[[\da-f:.]+\]|[^\s@/?#\\:[\]]{1,253})(:\d{0,5})?$/i;
 /** Makes an app without routes. */
 export function createApp<Socket>(options: AppOptions): App<Socket> {
   const { originPolicy, onRefused, format = toTextResponse, log } = options;
-  const prefix = new URL(options.prefix ?? "", "http://localhost").pathname.replace(/\/$/, "");
+  const prefix = normalizePrefix(options.prefix);
   // Hono's own `getPath` decodes some characters, and `param` would then decode them a second time.
   const getPath = (request: Request) => parseRequestUrl(request)?.pathname.slice(prefix.length) || "/";
   const app = new Hono<{ Bindings: Peer<Socket> }>({ getPath });
@@ -58,7 +58,7 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
     const request = context.req.raw;
     const url = parseRequestUrl(request);
     if (url === undefined) throw new HttpError(400, "the host of this request is malformed");
-    if (!`${url.pathname}/`.startsWith(`${prefix}/`)) {
+    if (!isBelowPrefix(url.pathname, prefix)) {
       throw new HttpError(404, `there is no ${url.pathname} here: each path begins with ${prefix}/`);
     }
     const refusal = originPolicy.findViolation(request, url);
@@ -80,9 +80,20 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
     } catch {
       throw new HttpError(400, "the path is not UTF-8 in percent-encoding; write a % as %25");
     }
-    return next();
+    // Hono passes only an `Error` to `onError`. A program's verifier or bus can throw any value.
+    return next().catch((thrown) => Promise.reject(toError(thrown)));
   });
   return app;
+}
+
+/** Returns a prefix as a URL has it, and without a last slash. */
+export function normalizePrefix(prefix = ""): string {
+  return new URL(prefix, "http://localhost").pathname.replace(/\/$/, "");
+}
+
+/** Whether a path is a normalized prefix, or below it. */
+export function isBelowPrefix(path: string, prefix: string): boolean {
+  return `${path}/`.startsWith(`${prefix}/`);
 }
 
 /** A method that a route can take. `GET` includes `HEAD`. */
@@ -176,3 +187,6 @@ export function createUncachedResponse(
 ): Response {
   return createSizedResponse(body, { status, headers: { "content-type": type, "cache-control": "no-store" } });
 }
+
+/** The headers of a stream. They keep proxies and compressing middleware from holding back its events. */
+export const STREAM_HEADERS = { "cache-control": "no-store, no-transform", "x-accel-buffering": "no" } as const;

@@ -4,6 +4,7 @@
  * @module
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Duplex } from "node:stream";
 import type { Bus } from "../../core/bus/bus.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { ByteStream } from "../../platform/network/byte_stream.ts";
@@ -11,7 +12,7 @@ import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 import { createDenoPeer } from "../http/transports/deno.ts";
-import type { WsConnections } from "../http/transports/ws.ts";
+import type { MountedHandler } from "../http/transports/mounted.ts";
 import type { Hub } from "./hub.ts";
 import { DRAIN_TIMEOUT_MS, type HubHandlerOptions } from "./options.ts";
 import type { HubServer } from "./routes/server.ts";
@@ -42,10 +43,17 @@ export interface HubHandler extends HubControls {
    * @param info the second argument of a handler of `Deno.serve`, which Hono calls `env`. It has the client's address
    */
   (request: Request, info?: Pick<ByteStream, "remoteAddr">): Promise<Response>;
-  /** Responds to a request of `node:http` or Express. No middleware may have read its body. */
+  /**
+   * Responds to a request of `node:http` or Express, unless a middleware has responded. No middleware may have read its
+   * body. The promise never rejects: `log` receives an internal error, and the client a status of 500.
+   */
   handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void>;
-  /** Opens a WebSocket. It takes the arguments of the event `upgrade` of a server of `node:http`. */
-  handleUpgrade(request: IncomingMessage, socket: unknown, head: Uint8Array): Promise<void>;
+  /**
+   * Opens a WebSocket below the prefix. It takes the arguments of the event `upgrade` of a server of `node:http`, which
+   * passes no middleware. It leaves other upgrades to the other listeners, and closes those that none has taken within
+   * the server's `headersTimeout`. The promise never rejects.
+   */
+  handleUpgrade(request: IncomingMessage, socket: Duplex, head: Uint8Array): Promise<void>;
 }
 
 /**
@@ -86,21 +94,24 @@ export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}
   const { maxMessageBytes = 1024 * 1024, log } = guardCallbacks(options);
   const policy = new OriginPolicy({ loopback: false, addressesOnly: anonymous, allowed });
   const server = await startServer(bus, policy, options);
-  const { handle } = server;
-  let upgraded: WsConnections | undefined;
+  const { handle, prefix } = server;
   let closed: Promise<void> | undefined;
+  let mounted: Promise<MountedHandler> | undefined;
+  // The transport `ws` takes a tenth of a second to load, and a handler of `Deno.serve` does not need it.
+  const mount = () =>
+    mounted ??= import("../http/transports/mounted.ts").then(({ MountedHandler }) =>
+      new MountedHandler({ prefix, handle, maxMessageBytes, log, isClosed: () => closed !== undefined })
+    );
   const close = () =>
-    closed ??= server.waitUntilClosed(server.close().then(() => upgraded?.shutdown()), DRAIN_TIMEOUT_MS);
+    closed ??= server.waitUntilClosed(server.close().then(async () => (await mounted)?.shutdown()), DRAIN_TIMEOUT_MS);
   const members: Pick<HubHandler, keyof HubHandler> = {
     hub: server.hub,
-    handleRequest: async (request, response) => await (await loadWs()).respondOnNode(request, response, handle),
-    async handleUpgrade(request, _socket, head) {
-      // `node:http` has removed its own listener, and an error without one would end the process.
-      request.socket.on("error", () => {});
-      const { WsConnections } = await loadWs();
-      if (closed !== undefined) return void request.socket.destroy();
-      upgraded ??= new WsConnections({ isSecure: false, maxMessageBytes, log });
-      upgraded.serveUpgrade(request, head, handle);
+    handleRequest: async (request, response) => await (await mount()).handleRequest(request, response),
+    async handleUpgrade(request, stream, head) {
+      // `node:http` has removed its own listener, and an error without one would end the process. If the request has a
+      // body, Node 26 passes a stream that wraps the socket.
+      for (const emitter of [stream, request.socket]) emitter.on("error", () => {});
+      (await mount()).handleUpgrade(request, stream, head, members.handleUpgrade);
     },
     changeTokens: (tokens) => server.changeTokens(tokens),
     close,
@@ -110,11 +121,6 @@ export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}
     async (...[request, info]: Parameters<HubHandler>) => await handle(request, createDenoPeer(request, info)),
     members,
   );
-}
-
-/** Loads the transport `ws`, which takes a tenth of a second. */
-export function loadWs(): Promise<typeof import("../http/transports/ws.ts")> {
-  return import("../http/transports/ws.ts");
 }
 
 /**

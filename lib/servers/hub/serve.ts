@@ -13,7 +13,7 @@ import { isDeno } from "../../platform/runtime/system.ts";
 import { serveOnDeno } from "../http/transports/deno.ts";
 import type { WsConnections } from "../http/transports/ws.ts";
 import { changeCertificate, createListenError, createOriginPolicy } from "../shared/listening.ts";
-import { type HubControls, loadWs, startServer } from "./handler.ts";
+import { type HubControls, startServer } from "./handler.ts";
 import {
   chooseDefaultTransport,
   DRAIN_TIMEOUT_MS,
@@ -201,4 +201,9 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+/** Loads the transport `ws`, which takes a tenth of a second. */
+function loadWs(): Promise<typeof import("../http/transports/ws.ts")> {
+  return import("../http/transports/ws.ts");
 }

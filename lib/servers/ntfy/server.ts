@@ -18,7 +18,7 @@ import { Authenticator, type AuthenticatorOptions } from "../auth/authenticator.
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import { ActiveResponses } from "../http/active_responses.ts";
-import { type App, createApp, createSizedResponse } from "../http/app.ts";
+import { type App, createApp, createSizedResponse, STREAM_HEADERS } from "../http/app.ts";
 import { readBody } from "../http/event_message.ts";
 import { openEventStream } from "../http/event_stream.ts";
 import { checkHandshake, type Handler, isWebSocketUpgrade, type Peer } from "../http/transports/transport.ts";
@@ -143,9 +143,7 @@ export class NtfyServer {
       if (action === "ws") checkWebSocket(request);
       const { body, contentType } = await this.#subscribe(request, visitor, filters, topic, action, env.address);
       if (action === "ws") return upgrade(env, body);
-      return new Response(body, {
-        headers: { "content-type": contentType, "cache-control": "no-store", "x-accel-buffering": "no" },
-      });
+      return new Response(body, { headers: { "content-type": contentType, ...STREAM_HEADERS } });
     });
     app.all("*", ({ req }) => {
       const paths = "POST /TOPIC, and GET /TOPIC/json, /TOPIC/sse, /TOPIC/raw and /TOPIC/ws";

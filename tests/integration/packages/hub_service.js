@@ -8,12 +8,25 @@ import { createInterface } from "node:readline";
 import { openBus } from "@ollie/ollie";
 import { createHubHandler, serveHub, Tokens } from "@ollie/ollie/hub";
 
-async function mountInExpress(bus, options) {
+/** Adds the service's own WebSocket, which echoes. The hub closes other upgrades after a short time. */
+async function addChat(server) {
+  const { WebSocketServer } = await import("ws");
+  const chat = new WebSocketServer({ noServer: true });
+  server.headersTimeout = 500;
+  server.on("upgrade", (request, socket, head) => {
+    if (request.url !== "/chat") return;
+    chat.handleUpgrade(request, socket, head, (client) => client.on("message", (data) => client.send(`${data}`)));
+  });
+}
+
+async function mountInExpress(bus, { chat, ...options }) {
   const { default: express } = await import("express");
+  const { default: compression } = await import("compression");
   const hub = await createHubHandler(bus, { ...options, prefix: "/bus" });
-  const app = express().use("/bus/pub/parsed", express.json()).use("/bus", hub.handleRequest);
+  const app = express().use(compression()).use("/bus/pub/parsed", express.json()).use("/bus", hub.handleRequest);
   const server = app.listen(0, "127.0.0.1").on("upgrade", hub.handleUpgrade);
   await once(server, "listening");
+  if (chat) await addChat(server);
   return { url: `http://127.0.0.1:${server.address().port}/bus`, close: () => hub.close().then(() => server.close()) };
 }
 

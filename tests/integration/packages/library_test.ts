@@ -17,10 +17,12 @@ import { RUNTIMES } from "../runtimes.ts";
 import { certificate, getOverTls } from "../../support/certificate.ts";
 import { installLibrary, run, succeed, TYPESCRIPT } from "./npm_project.ts";
 
+const PACKAGES = [TYPESCRIPT, "@types/node@26.6.12", "express@5.1.0", "compression@1.8.1", "ws@8.23.0"];
+
 const directory = temporaryDirectory();
 addEventListener("unload", () => directory[Symbol.dispose]());
 const project = directory.path;
-await installLibrary(project, { types: true, packages: [TYPESCRIPT, "@types/node@26.6.12", "express@5.1.0"] });
+await installLibrary(project, { types: true, packages: PACKAGES });
 Deno.copyFileSync(new URL("hub_service.js", import.meta.url), `${project}/hub_service.js`);
 
 const SPECIFIERS = Object.keys(LIBRARY.exports).map((name) => posix.join(LIBRARY.name, name));
@@ -182,6 +184,35 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
       });
     });
   }
+
+  Deno.test(`a mounted hub in ${runtime} responds behind compression`, async () => {
+    const address = `sqlite:${project}/${runtime}-compression.db`;
+    await using hub = await startService(executable, "express", { address, anonymous: true });
+    const body = "x".repeat(200_000);
+    await fetchText(`${hub.url}/pub/a`, { method: "POST", body });
+    const { events } = await within(fetch(`${hub.url}/history/a`).then((page) => page.json()), "the history");
+    assert.equal(events[0].payload, body);
+  });
+
+  Deno.test(`a mounted hub in ${runtime} closes only the upgrades that the service does not take`, async () => {
+    await using hub = await startService(executable, "express", { anonymous: true, chat: true });
+    const port = Number(new URL(hub.url).port);
+    using chat = await RawWebSocket.connect(port, { path: "/chat" });
+    await assert.rejects(within(RawWebSocket.connect(port, { path: "/none" }), "the close"), /no answer/);
+    await chat.say("hello");
+    assert.equal(await chat.text(), '"hello"');
+  });
+
+  Deno.test(`a mounted hub in ${runtime} survives the reset of an upgrade with a body`, async () => {
+    await using hub = await startService(executable, "express", { anonymous: true });
+    const port = Number(new URL(hub.url).port);
+    const socket = connect(port, "127.0.0.1").on("error", () => {});
+    socket.write(handshakeText(port, { path: "/bus/", headers: { "Content-Length": "5" } }));
+    await within(once(socket, "data"), "the response");
+    socket.resetAndDestroy();
+    assert.match(await fetchText(`${hub.url}/healthz`), /^200 /);
+    await hub.expectExit();
+  });
 
   Deno.test(`a mounted hub in ${runtime} refuses a body that comes with an offer of h2c`, async () => {
     await using hub = await startService(executable, "express", { anonymous: true });

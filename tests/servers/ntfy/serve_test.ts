@@ -71,7 +71,9 @@ Deno.test("a poll returns the stored messages in each format", async () => {
 
 Deno.test("a stream begins with an open message, then has what is published", async () => {
   await using served = serveDirectory();
-  const lines = new Lines((await fetch(`${served.url}/a/json`)).body ?? assert.fail());
+  const { headers, body } = await fetch(`${served.url}/a/json`);
+  assert.equal(headers.get("cache-control"), "no-store, no-transform");
+  const lines = new Lines(body ?? assert.fail());
   const next = async () => parseMessages(await lines.next() ?? "")[0];
   assert.deepEqual(await next(), { event: "open", topic: "a" });
   await served.bus.publish("a", "x".repeat(5000));

@@ -4,8 +4,7 @@
  *
  * @module
  */
-import { createServer, type IncomingMessage, ServerResponse } from "node:http";
-import type { Socket } from "node:net";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import { Account, Client, isTurnOver, runFor, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { EVICTION_REASON, runAcceptLoop } from "../../../platform/network/accept.ts";
@@ -15,15 +14,15 @@ import { type Listener, ServerListener } from "../../../platform/network/listene
 import { adaptNodeSocket, NodeStream } from "../../../platform/network/node_stream.ts";
 import { errorStack, hasCode } from "../../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../../platform/runtime/memory_budget.ts";
-import { createSizedResponse } from "../app.ts";
 import {
-  type Handler,
-  type HttpServer,
-  type HttpServerOptions,
-  isWebSocketUpgrade,
-  type Peer,
-  SMALL_BODY_BYTES,
-} from "./transport.ts";
+  createUpgradeRefusal,
+  MAX_PIPELINED_REQUESTS,
+  refuseOtherProtocol,
+  refuseUpgrade,
+  sendResponse,
+  toRequest,
+} from "./node_messages.ts";
+import { type Handler, type HttpServer, type HttpServerOptions, isWebSocketUpgrade, type Peer } from "./transport.ts";
 import { CLIENT_TIMEOUT_MS, isTransferTooSlow, type WsSocket, WsUpgrader } from "./ws_socket.ts";
 
 /** How long a connection stays open for another request, and how long its client may read nothing, in milliseconds. */
@@ -36,9 +35,6 @@ const EVICTABLE_STALL_MS = 1000;
 const TIMEOUT_CHECK_INTERVAL_MS = 500;
 
 const MAX_HEADER_BYTES = 32 * 1024;
-
-/** Maximum number of requests of a connection that wait for earlier ones. */
-const MAX_PIPELINED_REQUESTS = 100;
 
 /** Maximum bytes of all incomplete messages together; or a few of the largest messages, if that is more. */
 const RECEIVE_BUDGET_BYTES = 256 * 1024 * 1024;
@@ -221,7 +217,12 @@ export class WsConnections {
   /** Takes over a connection for which another server of `node:http` has emitted `upgrade`. */
   serveUpgrade(incoming: IncomingMessage, head: Uint8Array, handle: Handler<WsSocket>): void {
     incoming.socket.unshift(head);
-    this.#enqueue(this.#addConnection(adaptNodeSocket(incoming.socket), handle), incoming, undefined);
+    const connection = this.#addConnection(adaptNodeSocket(incoming.socket), handle);
+    // Until the WebSocket is open, no read finds that the client has disconnected.
+    incoming.socket.once("close", () => {
+      if (connection.socket === undefined) connection.destroy();
+    });
+    this.#enqueue(connection, incoming, undefined);
   }
 
   #addConnection(stream: DuplexStream, handle: Handler<WsSocket>): HttpConnection {
@@ -303,10 +304,12 @@ export class WsConnections {
       // `node:http` reads no body after it has emitted `upgrade`, so the handler would get an empty one.
       const request =
         outgoing === undefined && incoming.method !== "GET" && !isWebSocketUpgrade(incoming.headers.upgrade)
-          ? createBadRequestResponse("it offers another protocol, such as h2c; make the client use HTTP/1.1")
+          ? refuseOtherProtocol()
           : toRequest(incoming, this.#options.isSecure, disconnected.signal);
       const response = request instanceof Request ? await connection.handle(request, peer) : request;
-      if (!isUpgraded) await sendResponse(response, outgoing ?? createUpgradeRefusal(incoming), disconnected.signal);
+      if (!isUpgraded) {
+        await sendResponse(response, outgoing ?? createUpgradeRefusal(incoming, connection), disconnected.signal);
+      }
     } catch (error) {
       this.#options.log(`internal error: ${errorStack(error)}`);
       connection.destroy();
@@ -324,122 +327,7 @@ export class WsConnections {
   }
 }
 
-/** Responds to a request that another server of `node:http` has received. That server keeps the connection. */
-export async function respondOnNode(
-  incoming: IncomingMessage,
-  outgoing: ServerResponse,
-  handle: Handler<WsSocket>,
-): Promise<void> {
-  const disconnected = new AbortController();
-  outgoing.on("close", () => disconnected.abort());
-  if (incoming.socket.destroyed) return;
-  const request = toRequest(incoming, false, disconnected.signal);
-  const peer = { address: incoming.socket.remoteAddress, upgrade: refuseUpgrade };
-  const response = request instanceof Request ? await runFor(new Client(), () => handle(request, peer)) : request;
-  await sendResponse(response, outgoing, disconnected.signal);
-  incoming.resume();
-}
-
-function refuseUpgrade(): Response {
-  return createBadRequestResponse("it is not a WebSocket handshake");
-}
-
 function asConnection(stream: Duplex): HttpConnection {
   // The server has no other streams.
   return stream as HttpConnection;
-}
-
-function createBadRequestResponse(reason: string): Response {
-  return createSizedResponse(`cannot read this request: ${reason}\n`, { status: 400, headers: {} });
-}
-
-/** Converts a request, or returns the response that refuses it. Express shortens `url`, and keeps `originalUrl`. */
-function toRequest(
-  incoming: IncomingMessage & { readonly originalUrl?: string },
-  isSecure: boolean,
-  signal: AbortSignal,
-): Request | Response {
-  const { method, originalUrl: url = incoming.url ?? "/", rawHeaders, headers: { host = "localhost" } } = incoming;
-  if (incoming.readableDidRead) return createBadRequestResponse("its body is gone; mount the hub before body parsers");
-  const scheme = isSecure || "encrypted" in incoming.socket && incoming.socket.encrypted ? "https" : "http";
-  // Each character of the target is a byte.
-  const target = url.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`).replace(/^\*$/, "/");
-  try {
-    return new Request(target.startsWith("/") ? `${scheme}://${host}${target}` : target, {
-      method,
-      headers: rawHeaders.flatMap((name, index): [string, string][] =>
-        index % 2 === 0 ? [[name, rawHeaders[index + 1]]] : []
-      ),
-      body: method === "GET" || method === "HEAD" ? undefined : toBody(incoming),
-      signal,
-      // Node needs this for a stream, and Deno's types lack it.
-      ...{ duplex: "half" },
-    });
-  } catch {
-    return createBadRequestResponse("its method or its host is malformed");
-  }
-}
-
-function toBody(incoming: IncomingMessage): BodyInit {
-  const length = Number(incoming.headers["content-length"] ?? Infinity);
-  if (length <= SMALL_BODY_BYTES && incoming.complete) return incoming.read() ?? new Uint8Array();
-  // A handler that cancels the body may still respond.
-  const chunks = incoming.iterator({ destroyOnReturn: false });
-  return ReadableStream.from(length <= SMALL_BODY_BYTES ? joinChunks(chunks, length) : chunks);
-}
-
-/**
- * Joins the small chunks of a body. A client can send each byte by itself, and a list of such chunks would take
- * hundreds of times their size.
- */
-async function* joinChunks(chunks: AsyncIterable<Uint8Array>, length: number): AsyncGenerator<Uint8Array> {
-  const body = new Uint8Array(length);
-  let offset = 0;
-  for await (const chunk of chunks) {
-    body.set(chunk, offset);
-    offset += chunk.length;
-  }
-  yield body.subarray(0, offset);
-}
-
-/** Makes the response to a request for a WebSocket that the handler refuses. It is the last one of its connection. */
-function createUpgradeRefusal(incoming: IncomingMessage): ServerResponse {
-  const socket: Socket = incoming.socket;
-  const outgoing = new ServerResponse(incoming);
-  outgoing.shouldKeepAlive = false;
-  outgoing.assignSocket(socket);
-  return outgoing.once("finish", () => socket.end().resume());
-}
-
-/**
- * Sends a response, and its body as it is produced. Cancels a body of unknown length when `disconnected` is aborted.
- */
-async function sendResponse(
-  { status, headers, body }: Response,
-  outgoing: ServerResponse,
-  disconnected: AbortSignal,
-): Promise<void> {
-  const connection = outgoing.req.socket;
-  const reader = body?.getReader();
-  const cancel = () => reader?.cancel().catch(() => {});
-  let resolveWrite = () => {};
-  const stop = () => resolveWrite();
-  connection.on("close", stop);
-  try {
-    outgoing.writeHead(status, [...headers].flat());
-    if (reader !== undefined && !headers.has("content-length")) {
-      outgoing.flushHeaders();
-      if (disconnected.aborted) cancel();
-      else disconnected.addEventListener("abort", cancel);
-    }
-    for (let chunk; (chunk = (await reader?.read())?.value) !== undefined && !connection.destroyed;) {
-      await new Promise<void>((resolve) => outgoing.write(chunk, resolveWrite = () => resolve()));
-    }
-    if (!connection.destroyed) await new Promise<void>((resolve) => outgoing.end(resolveWrite = resolve));
-  } catch {
-    // The stream has failed, and the client must not take its end for the end of the body.
-    connection.destroy();
-  }
-  connection.off("close", stop);
-  await cancel();
 }

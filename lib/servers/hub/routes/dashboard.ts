@@ -37,21 +37,28 @@ const CONTENT_SECURITY_POLICY = [
 /**
  * Adds the routes of the static files: the dashboard and the client scripts.
  *
+ * @param prefix the path under which the routes are, without a last slash
  * @param hasDashboard `false` serves only the client scripts
  */
-export function addStaticRoutes(router: Router, hasDashboard: boolean): void {
+export function addStaticRoutes(router: Router, prefix: string, hasDashboard: boolean): void {
+  // The page names its files relative to itself. Without the last slash, they need the last segment of the prefix. A
+  // redirect would loop in a framework that removes the slash, as Next.js does.
+  const folder = prefix.split("/").at(-1);
+  const servePageAtPrefix = createHandler("index.html", FILES["index.html"].replaceAll('"page/', `"./${folder}/page/`));
   for (const [name, text] of Object.entries(FILES)) {
     if (!hasDashboard && name in GET_DASHBOARD_FILE) continue;
-    const serveFile = createFileHandler(text, {
-      "content-type": CONTENT_TYPES[name.split(".")[1]],
-      "content-security-policy": CONTENT_SECURITY_POLICY,
-      "referrer-policy": "no-referrer",
-    }, name === "spoke.js" ? decodeBase64(SPOKE_BROTLI) : undefined);
-    router.addUnauthenticated(GET_DASHBOARD_FILE[name] ?? defineClientScript(name), (context) => {
-      // The page names its files relative to itself, so a prefix must end with a slash.
-      const { pathname, search } = new URL(context.req.url);
-      if (name === "index.html" && !pathname.endsWith("/")) return context.redirect(`${pathname}/${search}`, 308);
-      return serveFile(context.req.raw);
-    });
+    const serveFile = createHandler(name, text);
+    router.addUnauthenticated(
+      GET_DASHBOARD_FILE[name] ?? defineClientScript(name),
+      ({ req: { raw } }) => new URL(raw.url).pathname === prefix ? servePageAtPrefix(raw) : serveFile(raw),
+    );
   }
+}
+
+function createHandler(name: string, text: string): (request: Request) => Promise<Response> {
+  return createFileHandler(text, {
+    "content-type": CONTENT_TYPES[name.split(".")[1]],
+    "content-security-policy": CONTENT_SECURITY_POLICY,
+    "referrer-policy": "no-referrer",
+  }, name === "spoke.js" ? decodeBase64(SPOKE_BROTLI) : undefined);
 }

@@ -30,7 +30,7 @@ import { ClientLimiter } from "../../auth/limiter.ts";
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
 import type { Visitor } from "../../auth/visitor.ts";
 import { ActiveResponses } from "../../http/active_responses.ts";
-import { type App, createApp, createUncachedResponse } from "../../http/app.ts";
+import { type App, createApp, createUncachedResponse, normalizePrefix } from "../../http/app.ts";
 import type { BodyLimits } from "../../http/event_message.ts";
 import { checkHandshake, type Handler, isWebSocketUpgrade } from "../../http/transports/transport.ts";
 import {
@@ -92,6 +92,8 @@ export class HubServer {
   readonly hub: Hub;
   /** Responds to a request. */
   readonly handle: Handler<TextSocket>;
+  /** The path under which the routes are, without a last slash. */
+  readonly prefix: string;
   readonly #bus: Bus;
   readonly #options: HubHandlerOptions;
   readonly #proxies: readonly AddressRange[];
@@ -112,6 +114,7 @@ export class HubServer {
     const options = guardCallbacks(handlerOptions);
     const { tokens, anonymous = false, trustedProxies = [], maxMessageBytes = 1024 * 1024, log } = options;
     const app = createApp<TextSocket>({ ...options, originPolicy, log });
+    this.prefix = normalizePrefix(options.prefix);
     this.#proxies = trustedProxies.map(parseProxy);
     this.#bus = bus;
     this.#options = options;
@@ -153,7 +156,7 @@ export class HubServer {
     router.add(GET_ACCESS, (context) => this.#describeAccess(context));
     router.addUnauthenticated(LOG_IN, ({ req }) => this.#login(req.raw));
     router.addUnauthenticated(LOG_OUT, ({ req }) => createLoginResponse(req.raw, undefined));
-    addStaticRoutes(router, this.#options.dashboard ?? true);
+    addStaticRoutes(router, this.prefix, this.#options.dashboard ?? true);
     router.mount(app);
     app.all("*", ({ req }) => {
       const hint = req.path.startsWith("/work/")

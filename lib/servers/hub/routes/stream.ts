@@ -17,6 +17,7 @@ import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import type { Visitor } from "../../auth/visitor.ts";
 import type { ActiveResponses } from "../../http/active_responses.ts";
 import { decodeHeader, parseMediaType } from "../../http/event_message.ts";
+import { STREAM_HEADERS } from "../../http/app.ts";
 import {
   type EventStream,
   NO_POSITION,
@@ -123,8 +124,7 @@ function createStreamResponse(
   return new Response(stream.body, {
     headers: {
       "content-type": contentType,
-      "cache-control": "no-store",
-      "x-accel-buffering": "no",
+      ...STREAM_HEADERS,
       // In percent-encoding, so that it can follow `after=` in a URL.
       ...position === undefined ? {} : { "ollie-position": encodeURIComponent(position) },
     },

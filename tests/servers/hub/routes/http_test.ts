@@ -350,7 +350,7 @@ Deno.test("a stream has an id in each event, and resumes after the one that its 
   const { headers } = first.response;
   assert.deepEqual(
     [headers.get("content-type"), headers.get("cache-control")],
-    ["text/event-stream", "no-store"],
+    ["text/event-stream", "no-store, no-transform"],
   );
 
   // The header contains the UTF-8 bytes of an id with other letters than ASCII.
