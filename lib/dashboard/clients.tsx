@@ -5,8 +5,9 @@
  * @module
  */
 import type { Signal } from "@preact/signals";
+import { resolveHubPath } from "../backends/hub/http_request.ts";
 import type { ConnectionStatus } from "../servers/shared/connection_status.ts";
-import { type AccessInfo, fetchAccessInfo } from "./connection.ts";
+import { type AccessInfo, fetchAccessInfo, HUB_ADDRESS } from "./connection.ts";
 import { formatAge, formatCount, formatElapsed, pluralize } from "./format.ts";
 import { usePoll } from "./poll.ts";
 import { loadCount } from "./state.ts";
@@ -84,7 +85,7 @@ function Row({ client }: { client: ConnectionStatus }) {
 }
 
 async function listClients(): Promise<readonly ConnectionStatus[]> {
-  const response = await fetch("connections");
+  const response = await fetch(resolveHubPath(HUB_ADDRESS, "connections"));
   if (!response.ok) throw new Error(await response.text());
   return await response.json();
 }

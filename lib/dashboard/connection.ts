@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { parseHubAddress } from "../backends/hub/address.ts";
-import { sendHubRequest } from "../backends/hub/http_request.ts";
+import { type HubAddress, parseHubAddress } from "../backends/hub/address.ts";
+import { resolveHubPath, sendHubRequest } from "../backends/hub/http_request.ts";
 import { HubDelayedEvents, HubGroups } from "../backends/hub/hub_api.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
@@ -28,8 +28,11 @@ const DEDUPLICATION_WINDOW_EVENTS = 10_000;
 
 const MATCH_ALL: readonly string[] = [">"];
 
-/** The hub that serves this page, which a proxy may serve under a path. The browser sends the token in a cookie. */
-const HUB_ADDRESS = parseHubAddress("./");
+/**
+ * The hub that serves this page, perhaps under a path. The address ends with a slash only if that of the page does,
+ * since a WebSocket follows no redirect. The browser sends the token in a cookie.
+ */
+export const HUB_ADDRESS: HubAddress = parseHubAddress(location.origin + location.pathname);
 
 /** State of the connection. */
 export type ConnectionState =
@@ -102,7 +105,7 @@ export class Connection {
    * @throws {TypeError} If the hub does not answer.
    */
   async logIn(token: string): Promise<void> {
-    const { status, text } = await sendHubRequest(parseHubAddress("./", token), "POST", "login", undefined);
+    const { status, text } = await sendHubRequest(parseHubAddress(HUB_ADDRESS.url, token), "POST", "login", undefined);
     if (status === 400) throw new BusError("invalid", text.trimEnd());
     if (status === 401) return this.#listener.onStateChange({ is: "refused", hadToken: true });
     this.#listener.onStateChange({ is: "connecting" });
@@ -238,5 +241,5 @@ export interface AccessInfo {
  * @throws {Error} If the hub does not answer, or does not know the token.
  */
 export async function fetchAccessInfo(): Promise<AccessInfo> {
-  return await (await fetch("access")).json();
+  return await (await fetch(resolveHubPath(HUB_ADDRESS, "access"))).json();
 }

@@ -44,13 +44,10 @@ Deno.test("a program serves a hub under a prefix with permission for its bus and
   assert.deepEqual(await takeTexts(colors, 1), ["red"]);
   assert.deepEqual(await ask(`http://${host}/bus/last/color`), [200, "red"]);
   assert.deepEqual(await remote.groups?.list(), []);
+  await using withoutSlash = await openBus(`ws://${host}/bus`);
+  assert.deepEqual(await withoutSlash.groups?.list(), []);
   assert.deepEqual(await ask(`http://${host}/pub/color`), [200, "my app"]);
   assert.equal((await ask(`http://${host}/busy/healthz`))[0], 404);
-
-  const page = await fetch(`http://${host}/bus`);
-  assert.equal(page.url, `http://${host}/bus/`);
-  assert.match(await page.text(), /<script type="module" src="page\/page.js">/);
-  assert.equal((await ask(`http://${host}/bus/page/page.js`))[0], 200);
 });
 
 Deno.test("a hub in a Hono app checks tokens and origins, also of WebSockets", async () => {
@@ -94,5 +91,19 @@ Deno.test("an anonymous hub serves other machines and proxies, but only under th
   const headers = { "x-forwarded-for": "192.0.2.8" };
   for (const [host, status] of [["localhost", 200], ["shop.example", 200], ["rebound.example", 403]]) {
     assert.equal((await hub(new Request(`http://${host}/healthz`, { headers }), { remoteAddr })).status, status);
+  }
+});
+
+Deno.test("the dashboard names its files correctly with and without the last slash", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await createHubHandler(bus, { prefix: "/api/bus", anonymous: true });
+  for (const url of ["http://localhost/api/bus", "http://localhost/api/bus/"]) {
+    const page = await hub(new Request(url));
+    assert.equal(page.status, 200);
+    const links = (await page.text()).matchAll(/(?:href|src)="(.*?)"/g);
+    assert.deepEqual(
+      Array.from(links, ([, link]) => new URL(link, url).pathname),
+      ["/api/bus/page/icon.svg", "/api/bus/page/page.css", "/api/bus/page/page.js"],
+    );
   }
 });
