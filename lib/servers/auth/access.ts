@@ -275,7 +275,8 @@ export interface TokenVerifier {
    *
    * @param onRefused receives the reason for a refusal, if the verifier has one that the client may see
    * @returns `undefined` if the token is unknown or has expired
-   * @throws {BusError} If the token cannot be checked now.
+   * @throws {BusError} If the token cannot be checked now. The server logs any other error, and the client sees only
+   * "internal error".
    */
   authenticate(token: string, onRefused?: (reason: string) => void): Promise<Access | undefined>;
 }

@@ -4,13 +4,15 @@
  * @module
  */
 import type { Bus } from "../../core/bus/bus.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import { EVICTION_REASON, runAcceptLoop, throttleLog } from "../../platform/network/accept.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog, formatDrop } from "../../platform/network/drop_log.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { ServerListener } from "../../platform/network/listener.ts";
-import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
+import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
+import { errorStack } from "../../platform/runtime/errors.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
 import { Authenticator } from "../auth/authenticator.ts";
@@ -115,7 +117,7 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     maxPacketBytes: maxMessageBytes,
     maxSubscriptions,
     filters: new FilterQuota(Math.max(MAX_FILTERS, MIN_CLIENTS_IN_FILTER_QUOTA * maxSubscriptions), () => clients),
-    logIn: (password: string | undefined) => logIn(authenticator, password),
+    logIn: (password: string | undefined) => logIn(authenticator, password, log),
     warn: throttleLog(log),
     report: onReport ?? (() => {}),
   };
@@ -179,13 +181,17 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
 }
 
 /** Finds a client by its password. */
-async function logIn(authenticator: Authenticator, password: string | undefined): Promise<Visitor> {
+async function logIn(authenticator: Authenticator, password: string | undefined, log: Log): Promise<Visitor> {
   try {
     // A password may have characters that no token has. It then counts as missing.
     const token = password?.trim() ?? "";
     return await authenticator.authenticatePassword(/^[!-\xff]+$/.test(token) ? token : undefined);
   } catch (error) {
-    if (!(error instanceof HttpError)) throw error;
+    if (error instanceof BusError) throw error;
+    if (!(error instanceof HttpError)) {
+      log(`internal error: ${errorStack(error)}`);
+      throw new MqttError(Reason.serverUnavailable, "internal error");
+    }
     throw new MqttError(
       Reason.badUserNameOrPassword,
       password === undefined

@@ -3,8 +3,10 @@
  *
  * @module
  */
-import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import type { Log } from "../../../platform/runtime/callbacks.ts";
+import { errorStack } from "../../../platform/runtime/errors.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import { readMembers } from "../../../protocols/hub/message.ts";
 import { CLOSE_OTHER_NAME } from "../../../protocols/hub/subprotocols.ts";
@@ -28,11 +30,13 @@ export class SessionRenewal {
   isUsed = false;
   readonly #session: ClientSession;
   readonly #renewToken: AddConnectionOptions["renewToken"];
+  readonly #log: Log;
   #isVerifying = false;
 
-  constructor(session: ClientSession, renewToken: AddConnectionOptions["renewToken"]) {
+  constructor(session: ClientSession, renewToken: AddConnectionOptions["renewToken"], log: Log) {
     this.#session = session;
     this.#renewToken = renewToken;
+    this.#log = log;
   }
 
   /**
@@ -64,8 +68,13 @@ export class SessionRenewal {
       const lifetimeMs = expires === undefined ? undefined : Math.max(0, expires - Date.now());
       this.#session.sendControl("__authenticated", { ref, name, expires_in_ms: lifetimeMs });
     } catch (error) {
-      const code = toErrorCode(error);
-      this.#session.sendError(code, formatPublicError(error), undefined, ref, code === "forbidden");
+      if (error instanceof BusError) {
+        this.#session.sendError(error.code, formatPublicError(error), undefined, ref, error.code === "forbidden");
+      } else {
+        // The error of a program's verifier may show its queries or secrets.
+        this.#log(`internal error: ${errorStack(error)}`);
+        this.#session.sendError("failed", "internal error", undefined, ref);
+      }
     } finally {
       this.#isVerifying = false;
     }

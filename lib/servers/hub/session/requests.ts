@@ -85,7 +85,7 @@ export class ClientRequests implements FilterOwner {
     this.#assembler = new MessageAssembler(context.limits.maxMessageBytes);
     this.#subscriptions = new SessionSubscriptions(session, fanOut, context);
     this.#jobs = new SessionJobs(session, context);
-    this.#renewal = new SessionRenewal(session, renewToken);
+    this.#renewal = new SessionRenewal(session, renewToken, context.options.log);
     this.#processing = started?.then(() => session.visitor.run(() => this.#processQueue()));
   }
 
