@@ -179,9 +179,9 @@ export class Authenticator {
   async #revalidate(session: WatchedSession): Promise<void> {
     const verifier = this.#verifier;
     const { token } = session;
-    let access: Access | undefined;
+    let access: Access | string;
     try {
-      access = await verifier?.authenticate(token);
+      access = await verifyToken(verifier, token);
       // Thousands of checks can end at once, and a client can have thousands of filters.
       if (isTimeSliceOver()) await yieldToEventLoop();
     } catch {
@@ -190,7 +190,7 @@ export class Authenticator {
     }
     // If the tokens have changed meanwhile, the answer is out of date, and another check is under way.
     if (!this.#sessions.has(session) || verifier !== this.#verifier || token !== session.token) return;
-    if (access === undefined) return this.#revoke(session, "the token is not valid any more");
+    if (typeof access === "string") return this.#revoke(session, "the token is not valid any more");
     // The name decides which `direct:NAME` the client may read, and which jobs and subscriptions belong to it.
     if (access.name !== session.name) return this.#revoke(session, "the token has another name now");
     if (access.mustSign) return this.#revoke(session, SIGNED_ONLY_REASON);
@@ -227,8 +227,13 @@ export class Authenticator {
 async function verifyToken(verifier: TokenVerifier | undefined, token: string): Promise<Access | string> {
   let refusal = "this hub does not know that token, or it has expired; ask its operator for one";
   const access = await verifier?.authenticate(token, (reason) => refusal = `${TOKEN_REFUSAL_PREFIX}${reason}`);
-  if (access?.name === ANONYMOUS) return `${TOKEN_REFUSAL_PREFIX}the name "${ANONYMOUS}" is reserved; use another`;
-  return access ?? refusal;
+  // A verifier in JavaScript may return anything, such as `null` or the row of a user.
+  if (!access) return refusal;
+  if (!(access instanceof Access)) {
+    throw new TypeError("cannot use the result of authenticate: return new Access({ ... }), or undefined to refuse");
+  }
+  if (access.name === ANONYMOUS) return `${TOKEN_REFUSAL_PREFIX}the name "${ANONYMOUS}" is reserved; use another`;
+  return access;
 }
 
 function readCredentials(request: Request, token = readHeaderToken(request)): Pick<Credentials, "token" | "cookie"> {

@@ -13,7 +13,7 @@
  * @module
  */
 import type { Bus } from "../../core/bus/bus.ts";
-import { isAnswer, isLost, type Job, type JobAction, type JobLease, type SettleResult } from "../../core/work/job.ts";
+import { isAnswer, isLost, type Job, type JobAction, type SettleResult } from "../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../core/work/rules.ts";
 import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { WorkerJobs } from "../../core/work/worker_jobs.ts";

@@ -85,6 +85,19 @@ Deno.test("a hub keeps a connection when its verifier fails on a renewal", async
   });
 });
 
+Deno.test("a hub lets no client in when its verifier returns something other than an Access", async () => {
+  const results: Record<string, unknown> = { missing: null, row: { name: "ann" } };
+  // A verifier in JavaScript has no types.
+  const tokens = { authenticate: (token: string) => Promise.resolve(results[token] as Access) };
+  const logged: string[] = [];
+  await using bus = new MemoryBus();
+  await using hub = await createHubHandler(bus, { tokens, log: (message) => void logged.push(message) });
+  const list = async (token: string) =>
+    (await hub(new Request("http://localhost/later", { headers: { authorization: `Bearer ${token}` } }))).status;
+  assert.deepEqual([await list("missing"), await list("row")], [401, 500]);
+  assert.match(logged.join(), /return new Access/);
+});
+
 Deno.test("ntfy responds with 500 when its verifier fails", async () => {
   const { options, tryEach } = prepareVerifier();
   await using bus = new MemoryBus();
