@@ -14,7 +14,7 @@ import type { Published, SubscribeOptions } from "../core/bus/bus.ts";
 import { GapError } from "../core/event/errors.ts";
 import { checkTopic } from "../core/event/topic.ts";
 import { filterCovers } from "../core/filter/filter.ts";
-import { BusError } from "../platform/errors/bus_error.ts";
+import { BusError, classifyHttpStatus } from "../platform/errors/bus_error.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
 import { formatJsonEnvelope } from "../protocols/hub/envelope.ts";
 import { CLOSE_UNAUTHORIZED } from "../protocols/hub/subprotocols.ts";
@@ -101,12 +101,12 @@ export class Connection {
   /**
    * Connects with a token, which the browser keeps in a cookie until it is closed.
    *
-   * @throws {BusError} If the token cannot be sent, or does not fit in a cookie.
+   * @throws {BusError} If the token cannot be sent or checked, or does not fit in a cookie.
    * @throws {TypeError} If the hub does not answer.
    */
   async logIn(token: string): Promise<void> {
     const { status, text } = await sendHubRequest(parseHubAddress(HUB_ADDRESS.url, token), "POST", "login", undefined);
-    if (status === 400) throw new BusError("invalid", text.trimEnd());
+    if (status === 400 || status >= 500) throw new BusError(classifyHttpStatus(status), text.trimEnd());
     if (status === 401) return this.#listener.onStateChange({ is: "refused", hadToken: true });
     this.#listener.onStateChange({ is: "connecting" });
     this.#filters = MATCH_ALL;

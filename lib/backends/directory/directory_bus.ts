@@ -178,7 +178,7 @@ export class DirectoryBus extends AbstractBus {
     return this.#publisher.database.isOnNetwork ? NETWORK_CAPABILITIES : FILE_CAPABILITIES;
   }
 
-  /** Returns why a `startRetention` of this directory cannot make room for the events of a topic; otherwise `undefined`. */
+  /** Returns why a `startRetention` of this directory cannot make room on a topic; otherwise `undefined`. */
   findFullRule(topic: string): string | undefined {
     for (const [directory, retention] of runningRetentions) {
       const reason = retention.findFullRule(topic);

@@ -5,6 +5,7 @@
  * @module
  */
 import { checkDirectorySupport, isPath, quoteAddress } from "../../core/bus/address.ts";
+import { quoteShellWord } from "../../platform/encoding/printable.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { resolveParentSegments } from "../../platform/files/trust.ts";
 import { UsageError } from "../errors.ts";
@@ -149,11 +150,6 @@ export function mayBeBus(operand: string): boolean {
 /** Whether an operand is a bus, at a position where a topic or a payload may also have a colon or a slash. */
 export function looksLikeBus(operand: string): boolean {
   return /^\.{0,2}\/|:\/\/|^(?:unix|tcp|dir|sqlite):/.test(operand);
-}
-
-/** Returns a text as one word of a shell, for a command line that an error suggests. */
-export function quoteShellWord(text: string): string {
-  return /^[\w%+,./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /**

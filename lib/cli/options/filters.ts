@@ -7,9 +7,10 @@
  * @module
  */
 import { toFilterList } from "../../core/filter/filter.ts";
+import { quoteShellWord } from "../../platform/encoding/printable.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands } from "./args.ts";
-import { looksLikeBus, parseBusOperand, quoteShellWord } from "./bus.ts";
+import { looksLikeBus, parseBusOperand } from "./bus.ts";
 import type { Option } from "./command.ts";
 
 /** The names of `ollie pub --topic`, which `mosquitto_sub` has for its filters, too. */

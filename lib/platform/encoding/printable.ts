@@ -1,6 +1,6 @@
 /**
  * Makes text from other users safe for a terminal. Control characters could move its cursor, change its title or type
- * commands for the user, and bidirectional ones could show text in another order.
+ * commands for the user, and bidirectional ones could show text in another order. Also quotes text for a shell.
  *
  * @module
  */
@@ -56,4 +56,9 @@ export function createChunkEscaper(): (chunk: Uint8Array) => Uint8Array {
 function escapeCharacter(character: string): string {
   const code = character.charCodeAt(0).toString(16);
   return code.length > 2 ? `\\u${code.padStart(4, "0")}` : `\\x${code.padStart(2, "0")}`;
+}
+
+/** Returns a text as one word of a shell, for a command line that an error suggests. */
+export function quoteShellWord(text: string): string {
+  return /^[\w%+,./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

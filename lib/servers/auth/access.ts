@@ -11,7 +11,10 @@ import { findAnnouncedTopic, isAnnouncement } from "../../core/work/announcement
 
 /** Options of {@linkcode Access}. The client may do only what they list. */
 export interface AccessOptions {
-  /** The name of the client. Only this client receives events of the type `direct` whose id is this name. */
+  /**
+   * The name of the client. Only this client receives events of the type `direct` whose id is this name. Restricted
+   * clients without a name share one inbox and the limits of `anonymous`, and cannot schedule events.
+   */
   readonly name?: string;
   /**
    * Filters of the topics that the client may publish.
@@ -81,6 +84,33 @@ const INBOX_FILTER = /^reply\.(?![*>](?:\.|$))/;
 /** Matches a filter for private events that names a client or the start of a name, unlike `direct:*`. */
 const RECIPIENT_FILTER = /^direct:(?!\*(?:\.|$)|$)/;
 
+const LIST = "an array of strings";
+
+const OPTION_TYPES: Readonly<Record<string, string | undefined>> = {
+  name: "a string",
+  publish: LIST,
+  schedule: LIST,
+  priority: "a number",
+  subscribe: LIST,
+  work: LIST,
+  link: "a boolean",
+  expires: "a number",
+  secrets: LIST,
+} satisfies Record<keyof AccessOptions, string>;
+
+/** In JavaScript, a wrong type could allow more: the string `"mail-eu"` includes the group `mail`. */
+function checkOptionTypes(options: AccessOptions): void {
+  for (const [option, value] of Object.entries(options)) {
+    const expected = OPTION_TYPES[option];
+    const isList = Array.isArray(value) && value.every((item) => typeof item === "string");
+    if (value === undefined || expected === (isList ? LIST : `a ${typeof value}`)) continue;
+    const reason = expected === undefined
+      ? `is unknown; use ${Object.keys(OPTION_TYPES).join(", ")}`
+      : `has the wrong type; pass ${expected}`;
+    throw new TypeError(`cannot create an Access: the option ${JSON.stringify(option)} ${reason}`);
+  }
+}
+
 /**
  * Returns the only client that may read a topic, as {@linkcode Access.recipient} has it; `undefined` if the topic is
  * not for a single client.
@@ -128,9 +158,11 @@ export class Access {
   /**
    * Checks and compiles the filters.
    *
+   * @throws {TypeError} If an option is unknown, or has another type.
    * @throws {FilterError} If one of the filters is invalid.
    */
   constructor(options: AccessOptions) {
+    checkOptionTypes(options);
     const { name, publish = [], subscribe = [], schedule = [], work = [], link = false, expires, secrets = [] } =
       options;
     this.name = name;
@@ -170,10 +202,10 @@ export class Access {
   /**
    * Whether the client may publish on a topic.
    *
-   * @param isVerified whether the event is signed with one of the {@linkcode Access.secrets}
+   * @param isSigned whether the event is signed with one of the {@linkcode Access.secrets}
    */
-  mayPublish(topic: string, isVerified = false): boolean {
-    return (isVerified || !this.mustSign) && this.#mayPublish(topic);
+  mayPublish(topic: string, isSigned = false): boolean {
+    return (isSigned || !this.mustSign) && this.#mayPublish(topic);
   }
 
   /** Whether the client has no filter to subscribe to, no work group, and may not link buses. */

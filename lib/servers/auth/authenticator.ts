@@ -7,7 +7,9 @@
 import type { Bus } from "../../core/bus/bus.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
+import { throttleLog } from "../../platform/network/accept.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
+import { errorStack } from "../../platform/runtime/errors.ts";
 import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
 import { readCookieToken, readHeaderToken, readUrlToken, TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import { Access, ANONYMOUS, formatClientName, type TokenVerifier } from "./access.ts";
@@ -22,6 +24,8 @@ export interface AuthenticatorOptions {
   readonly tokens: TokenVerifier | undefined;
   /** Whether to accept clients without a token, even if there are `tokens`. */
   readonly anonymous: boolean;
+  /** Receives messages for the operator. */
+  readonly log: (message: string) => void;
 }
 
 /** The token that a client has sent, and the rules for it. */
@@ -60,11 +64,13 @@ const ANONYMOUS_ACCESS = /* @__PURE__ */ new Access({ name: ANONYMOUS, publish: 
 /** Authenticates the clients of one server. */
 export class Authenticator {
   readonly #options: AuthenticatorOptions;
+  readonly #logThrottled: (kind: string, message: string) => void;
   #verifier: TokenVerifier | undefined;
   readonly #sessions = new Set<WatchedSession>();
 
   constructor(options: AuthenticatorOptions) {
     this.#options = options;
+    this.#logThrottled = throttleLog(options.log);
     this.#verifier = options.tokens;
   }
 
@@ -184,7 +190,8 @@ export class Authenticator {
       access = await verifyToken(verifier, token);
       // Thousands of checks can end at once, and a client can have thousands of filters.
       if (isTimeSliceOver()) await yieldToEventLoop();
-    } catch {
+    } catch (error) {
+      if (!(error instanceof BusError)) this.#logThrottled("verifier", `internal error: ${errorStack(error)}`);
       // Change nothing: a token that cannot be checked now may still be valid.
       return;
     }
@@ -233,7 +240,7 @@ async function verifyToken(verifier: TokenVerifier | undefined, token: string): 
     throw new TypeError("cannot use the result of authenticate: return new Access({ ... }), or undefined to refuse");
   }
   if (access.name === ANONYMOUS) return `${TOKEN_REFUSAL_PREFIX}the name "${ANONYMOUS}" is reserved; use another`;
-  return access;
+  return (access.expires ?? Infinity) > Date.now() ? access : `${TOKEN_REFUSAL_PREFIX}it has expired; get a new one`;
 }
 
 function readCredentials(request: Request, token = readHeaderToken(request)): Pick<Credentials, "token" | "cookie"> {

@@ -66,14 +66,16 @@ export class OriginPolicy {
     }
     if (this.#addressesOnly && !isIpLiteral(hostname) && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {
       return "this hub accepts clients without a token, so it refuses unknown host names: " +
-        `connect to its IP address, or allow ${JSON.stringify(host)} with --allow-origin ${protocol}//${host}`;
+        `connect to its IP address, or allow ${JSON.stringify(host)} with --allow-origin ${protocol}//${host} ` +
+        "(allowedOrigins in a program)";
     }
     const origin = request.headers.get("origin");
     if (origin === "null") {
       return "a page that is opened as a file has no origin, and may not talk to this hub: serve it by HTTP";
     }
     if (origin !== null && origin !== url.origin && !this.#allowedOrigins.has(origin)) {
-      return `pages from ${JSON.stringify(origin)} may not talk to this hub, unless --allow-origin names it`;
+      return `pages from ${JSON.stringify(origin)} may not talk to this hub, unless --allow-origin names it ` +
+        "(allowedOrigins in a program)";
     }
     return undefined;
   }

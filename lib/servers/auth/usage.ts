@@ -55,7 +55,7 @@ export interface ClientLimits {
   readonly cpu?: number;
 }
 
-/** The error for a user who has hit a limit. Over HTTP, the status is 429. */
+/** The error for a restricted user who must retry later. Over HTTP, the status is 429. */
 export class LimitError extends BusError {
   readonly retryAfterMs: number;
 

@@ -5,9 +5,9 @@
  * | step | the event |
  * | --- | --- |
  * | permissions | needs those for its topic, its schedule, its `via`, its priority and its reply topic |
+ * | rate | counts towards its user's rates. A batch counts as a whole, before its lines are read |
  * | room | is refused if the client is restricted, and retention cannot make room on the topic |
  * | key scope and author | gets the client's name in its idempotency key, its producer and its headers |
- * | rate | counts towards its user's rates |
  * | quota | is refused if it is a schedule, and its user has too many |
  * | window | waits until the bus has answered most earlier events of its user |
  *
@@ -33,9 +33,10 @@ import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import { toError } from "../../platform/runtime/errors.ts";
-import { Access, formatClientName, scopeKey } from "./access.ts";
+import { Access, ANONYMOUS, formatClientName, scopeKey } from "./access.ts";
 import { type ClientLimiter, FIND_USAGE } from "./limiter.ts";
 import { LimitError, type Usage } from "./usage.ts";
+import { verifyWebhook, type WebhookScheme } from "./webhook_signature.ts";
 
 /**
  * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
@@ -90,8 +91,6 @@ export interface AdmissionOptions extends BatchOptions {
   readonly send?: Bus["publishBatch"];
   /** Whether {@linkcode Visitor.reserveRate} or {@linkcode Visitor.chargeRate} has counted the events. */
   readonly isCharged?: boolean;
-  /** Whether the request has a valid signature. */
-  readonly isSigned?: boolean;
 }
 
 /** The permissions of a client from the revocation of its token until its connection has closed. */
@@ -107,6 +106,8 @@ export class Visitor {
   readonly #client = getClient() ?? new Client();
   #access: Access | undefined;
   #name: string | undefined;
+  /** Whether the body of the client's request has a valid signature. */
+  #isSigned = false;
 
   constructor({ bus, limiter, access, login, link }: VisitorOptions) {
     this.#bus = bus;
@@ -150,7 +151,7 @@ export class Visitor {
 
   /** The limiter removes an idle usage, so the visitor must not keep it. */
   get #usage(): Usage | undefined {
-    return this.isRestricted && this.#name !== undefined ? this.#limiter[FIND_USAGE](this.#name) : undefined;
+    return this.isRestricted ? this.#limiter[FIND_USAGE](this.#name ?? ANONYMOUS) : undefined;
   }
 
   /** Replaces the permissions, and charges the client's further time to their user. */
@@ -166,8 +167,8 @@ export class Visitor {
   }
 
   /**
-   * Waits for the client's turn, and looks up the permissions of its token again. Call it after a long wait, such as for
-   * a body.
+   * Waits for the client's turn, and looks up the permissions of its token again. Call it after a long wait, such as
+   * for a body.
    *
    * @throws {HttpError} If the token is not valid any more.
    * @throws {BusError} If the token cannot be checked now.
@@ -211,8 +212,8 @@ export class Visitor {
   // Publishing.
 
   /**
-   * Admits events, and publishes those that pass. Unless {@linkcode mayDelay} is true for them, they have been sent when
-   * the call returns its promise.
+   * Admits events, and publishes those that pass. Unless {@linkcode mayDelay} is true for them, they have been sent
+   * when the call returns its promise.
    *
    * @returns a result for each event, as {@linkcode Bus.publishBatch} does
    */
@@ -221,7 +222,7 @@ export class Visitor {
     const verdicts = events.map((event) => {
       if (hasFailed) return createSkippedError(event.topic);
       try {
-        return this.#admit(event, options.isSigned);
+        return this.#admit(event, options);
       } catch (error) {
         hasFailed = options.stopOnFailure ?? false;
         return toError(error);
@@ -231,6 +232,19 @@ export class Visitor {
     const results = admitted.length === 0 ? [] : await this.#submit(admitted, options);
     let index = 0;
     return verdicts.map((verdict) => verdict instanceof Error ? verdict : results[index++]);
+  }
+
+  /**
+   * Verifies the signature of the client's request, if its token needs one.
+   *
+   * @returns the scheme of the signature; `undefined` if the token needs none
+   * @throws {HttpError} If the signature is missing or wrong.
+   */
+  async verifySignature(headers: Headers, body: Uint8Array): Promise<WebhookScheme | undefined> {
+    if (!this.#access?.mustSign) return undefined;
+    const scheme = await verifyWebhook(headers, body, this.#access.secrets);
+    this.#isSigned = true;
+    return scheme;
   }
 
   /** Whether {@linkcode publish} may hold events back. A later call could then overtake them. */
@@ -256,9 +270,10 @@ export class Visitor {
   /**
    * Checks the permissions for an event, as {@linkcode publish} does. An interface calls it before the event waits.
    *
+   * @param isSigned whether to assume a valid signature, for a request whose body has yet to arrive
    * @throws {BusError} With `forbidden`, if the client lacks a permission.
    */
-  checkPublish({ topic, options = {} }: Omit<BatchEvent, "payload">, isSigned = false): void {
+  checkPublish({ topic, options = {} }: Omit<BatchEvent, "payload">, isSigned: boolean = this.#isSigned): void {
     const access = this.#access;
     const refusal = access && findEventRefusal(access, topic, options, isSigned);
     if (refusal !== undefined) throw new RefusedEventError(`${formatClientName(this)} ${refusal}`, FORBIDDEN);
@@ -270,8 +285,8 @@ export class Visitor {
           "the operator of this hub can add the word link to its token",
       );
     }
-    if (access === undefined) return;
-    for (const [name, value] of Object.entries(options.headers ?? {})) {
+    if (access === undefined || options.headers === undefined) return;
+    for (const [name, value] of Object.entries(options.headers)) {
       if (name.toLowerCase() === REPLY_TO) checkReplyTopic(access, value);
       if (name.toLowerCase() === PRIORITY_HEADER) checkPriority(access, value, options.via !== undefined);
     }
@@ -282,8 +297,9 @@ export class Visitor {
   }
 
   /** Checks an event, and returns it as the bus gets it. */
-  #admit(event: BatchEvent, isSigned: boolean | undefined): BatchEvent {
-    this.checkPublish(event, isSigned);
+  #admit(event: BatchEvent, { isCharged = false }: AdmissionOptions): BatchEvent {
+    this.checkPublish(event);
+    if (!isCharged) this.#usage?.charge(1, measureEvent(event));
     const { topic, payload, options = {} } = event;
     const fullRule = this.isRestricted ? this.#bus.findFullRule?.(topic) : undefined;
     if (fullRule !== undefined) throw new LimitError(`cannot publish ${JSON.stringify(topic)}: ${fullRule}`);
@@ -304,15 +320,10 @@ export class Visitor {
 
   /** Sends admitted events within the limits of the client's user. */
   async #submit(events: readonly BatchEvent[], options: AdmissionOptions): Promise<PublishResult[]> {
-    const { stopOnFailure, isCharged, send = (...batch) => this.#bus.publishBatch(...batch) } = options;
+    const { stopOnFailure, send = (...batch) => this.#bus.publishBatch(...batch) } = options;
     const usage = this.#usage;
     const sendInWindow = (batch: readonly BatchEvent[]) =>
       runInWindow(batch.length, () => send(batch, { stopOnFailure }));
-    try {
-      if (!isCharged) usage?.charge(events.length, events.reduce((sum, event) => sum + measureEvent(event), 0));
-    } catch (error) {
-      return events.map(() => toError(error));
-    }
     if (usage === undefined || !events.some(isSchedule)) return await sendInWindow(events);
     // The bus must have each schedule before the next one is counted.
     const results: PublishResult[] = [];
@@ -414,6 +425,12 @@ export class Visitor {
     return forbidden === undefined ? undefined : `may not subscribe to ${JSON.stringify(forbidden)}`;
   }
 
+  /** @throws {BusError} With `forbidden`, if the client may not join the group. */
+  checkJoin(request: WorkRequest): void {
+    const refusal = this.findJoinRefusal(request);
+    if (refusal !== undefined) throw new BusError("forbidden", `${formatClientName(this)} ${refusal}`);
+  }
+
   /** Whether the client may use a lease. Knowing its secret is not enough. */
   mayUseLease(group: string, { topic }: JobLease): boolean {
     // An action on a job shows no payload.
@@ -461,6 +478,8 @@ function findEventRefusal(access: Access, topic: string, options: PublishOptions
   if (!access.mayPublish(topic, isSigned)) return `may not publish ${JSON.stringify(topic)}`;
   if (!isScheduled(options) || access.mayDoEverything) return undefined;
   if (!access.maySchedule(topic)) return `may not schedule ${JSON.stringify(topic)}: its token needs schedule=FILTER`;
+  // The quota counts the schedules by their author.
+  if (access.name === undefined) return `may not schedule ${JSON.stringify(topic)}: its Access needs a name`;
   // The occurrences count towards no rate, since the bus publishes them.
   if (options.cron === undefined || !recursWithinMinute(options.cron)) return undefined;
   return `may not repeat ${JSON.stringify(topic)} more than once a minute: that needs a full token; ` +

@@ -105,7 +105,7 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     return new MemoryBudget(Math.max(bytes, MIN_PACKETS_IN_BUDGET * maxMessageBytes));
   });
   const { limiter = new ClientLimiter({ maxConnections, log }) } = options;
-  const authenticator = new Authenticator({ bus, limiter, tokens, anonymous });
+  const authenticator = new Authenticator({ bus, limiter, tokens, anonymous, log });
   const host = {
     bus,
     capabilities,
@@ -183,9 +183,7 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
 /** Finds a client by its password. */
 async function logIn(authenticator: Authenticator, password: string | undefined, log: Log): Promise<Visitor> {
   try {
-    // A password may have characters that no token has. It then counts as missing.
-    const token = password?.trim() ?? "";
-    return await authenticator.authenticatePassword(/^[!-\xff]+$/.test(token) ? token : undefined);
+    return await authenticator.authenticatePassword(password?.trim() || undefined);
   } catch (error) {
     if (error instanceof BusError) throw error;
     if (!(error instanceof HttpError)) {

@@ -37,13 +37,17 @@ async function canReadScheduled({ later }: Bus): Promise<boolean> {
   }
 }
 
-/** Returns the scheduled messages of some topics, in the order in which they are due. ntfy has no recurring ones. */
+/**
+ * Returns the scheduled messages of some topics that a client may cancel, in the order in which they are due. ntfy has
+ * no recurring ones.
+ */
 export async function* readScheduledEvents(
   { later }: Bus,
+  visitor: Visitor,
   matchesTopic: (topic: string) => boolean,
 ): AsyncGenerator<EventParts> {
   if (later === undefined) return;
-  for (const { id, topic, cron } of await later.list()) {
+  for (const { id, topic, cron } of await visitor.listSchedules()) {
     const event = cron === undefined && matchesTopic(topic) ? await later.read(id) : undefined;
     if (event !== undefined) yield event;
   }
@@ -63,9 +67,8 @@ export async function findReplacedIds(
 ): Promise<string[]> {
   if (!await canReadScheduled(bus)) return [];
   const ids: string[] = [];
-  for (const { id, topic: other, cron } of await visitor.listSchedules()) {
-    const event = cron === undefined && other === topic ? await bus.later?.read(id) : undefined;
-    if (event !== undefined && (event.headers?.[SEQUENCE_HEADER] ?? id) === sequenceId) ids.push(id);
+  for await (const { id, headers } of readScheduledEvents(bus, visitor, (other) => other === topic)) {
+    if ((headers?.[SEQUENCE_HEADER] ?? id) === sequenceId) ids.push(id);
   }
   return ids;
 }

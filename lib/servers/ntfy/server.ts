@@ -38,8 +38,6 @@ export interface NtfyServerOptions extends AuthenticatorOptions {
   readonly maxMessageBytes: number;
   /** Receives a sentence when the server refuses a request. */
   readonly onReport: (message: string) => void;
-  /** Receives messages for the operator. */
-  readonly log: (message: string) => void;
 }
 
 /** Maximum bytes of all incomplete messages together, and the number of messages of the maximum size that must fit. */
@@ -230,7 +228,7 @@ export class NtfyServer {
     const since = typeof from === "object" && "since" in from ? from.since : "";
     async function* streamStoredThenScheduled(): AsyncGenerator<Uint8Array> {
       yield* stream.body;
-      for await (const event of readScheduledEvents(bus, matches)) {
+      for await (const event of readScheduledEvents(bus, visitor, matches)) {
         // The stream has ended, so nothing else watches for permission changes.
         await visitor.refresh();
         if (!visitor.mayReadSchedule(event)) continue;

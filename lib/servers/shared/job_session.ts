@@ -17,8 +17,6 @@ import { isAnswer, isLost, type Job, type JobAction, type SettleResult } from ".
 import { WORKER_LOST_REASON } from "../../core/work/rules.ts";
 import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { WorkerJobs } from "../../core/work/worker_jobs.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { formatClientName } from "../auth/access.ts";
 import type { Visitor } from "../auth/visitor.ts";
 
 /**
@@ -67,7 +65,7 @@ export class JobSession {
   constructor(bus: Bus, request: WorkRequest, client: JobClient) {
     this.request = request;
     this.#client = client;
-    this.checkAccess();
+    client.visitor?.checkJoin(request);
     const { group, filters, options } = request;
     const worker = [client.visitor?.name, options.worker ?? client.name].filter(Boolean).join(" ");
     this.#jobs = bus.work(group, filters, { ...options, worker, address: client.address, proxy: true });
@@ -93,13 +91,6 @@ export class JobSession {
   /** Whether the session holds a job. */
   has(name: string): boolean {
     return this.#activeJobs.has(name);
-  }
-
-  /** @throws {BusError} If the client's present permissions do not allow this session. */
-  checkAccess(): void {
-    const { visitor } = this.#client;
-    const refusal = visitor?.findJoinRefusal(this.request);
-    if (visitor && refusal) throw new BusError("forbidden", `${formatClientName(visitor)} ${refusal}`);
   }
 
   /**

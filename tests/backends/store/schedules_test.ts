@@ -22,8 +22,9 @@ async function explainListings(action: () => Promise<unknown>): Promise<string[]
 const BY_AUTHOR = "SEARCH schedules USING INDEX by_author";
 
 Deno.test("the requests of a restricted user read only that user's schedules", async () => {
-  await using bus = await openBus("mem:");
-  const tokens = await Tokens.parse("1 ann pub=todo schedule=todo");
+  using directory = temporaryDirectory();
+  await using bus = await openBus(`sqlite:${directory.path}/bus`);
+  const tokens = await Tokens.parse("1 ann pub=todo sub=todo schedule=todo");
   await using hub = await serveHub(bus, { port: 0, tokens, dashboard: false });
   await using ntfy = await serveNtfy(bus, { port: 0, tokens });
   await bus.publish("todo", "", { due: FAR });
@@ -33,6 +34,7 @@ Deno.test("the requests of a restricted user read only that user's schedules", a
       ["GET", `${hub.url}/later`],
       ["GET", `${hub.url}/later/page`],
       ["POST", `${ntfy.url}/todo/sequence?in=1h`],
+      ["GET", `${ntfy.url}/todo/json?poll=1&sched=1`],
     ]
   ) {
     const plans = await explainListings(async () => {

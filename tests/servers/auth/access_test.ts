@@ -187,6 +187,13 @@ Deno.test("a name with dots or colons shares its private topic with no other nam
   }
 });
 
+Deno.test("an Access refuses an option that is unknown or has the wrong type", () => {
+  const mistakes: object[] = [{ work: "mail-eu" }, { link: "false" }, { name: 17 }, { expires: null }, { expiry: 1 }];
+  for (const options of mistakes) {
+    assert.throws(() => new Access(options), { name: "TypeError", message: new RegExp(Object.keys(options)[0]) });
+  }
+});
+
 Deno.test("a right for one segment does not cover an id, which may have dots", () => {
   const allows = (right: string) => new Access({ subscribe: [right] }).maySubscribe("a.b:*");
   assert.deepEqual(["a.*", "a.*.>", "a.b:*.>", "a.>", "a.b:*", "*.b:*"].filter(allows), ["a.>", "a.b:*", "*.b:*"]);

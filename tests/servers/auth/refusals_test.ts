@@ -3,7 +3,14 @@ import assert from "node:assert/strict";
 import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
 import type { BatchEvent, PublishOptions } from "../../../lib/core/bus/bus.ts";
 import { ALL_PERMISSIONS } from "../../../lib/servers/auth/access.ts";
-import { Access, type AccessOptions, ClientLimiter, HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
+import {
+  Access,
+  type AccessOptions,
+  ClientLimiter,
+  type ClientLimits,
+  HubBus,
+  serveHub,
+} from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
@@ -14,12 +21,12 @@ import { TestClient } from "../mqtt/mqtt_client.ts";
 
 type Outcome = ErrorCode | "allowed";
 
-/** Serves one bus on all interfaces. The token `eve` has the permissions, and may have one schedule. */
-async function serve(permissions: AccessOptions) {
+/** Serves one bus on all interfaces. The token `eve` has the permissions. */
+async function serve(permissions: AccessOptions, limits?: ClientLimits) {
   const stack = new AsyncDisposableStack();
   const bus = stack.use(new SqliteBus(`${stack.use(temporaryDirectory()).path}/bus.db`, { sync: false }));
   const tokens = { authenticate: (name: string) => Promise.resolve(new Access({ name, ...permissions })) };
-  const options = { port: 0, tokens, limiter: new ClientLimiter({ schedules: 1, scheduledBytes: 100, bytes: 10 }) };
+  const options = { port: 0, tokens, limiter: new ClientLimiter(limits) };
   const hub = stack.use(await serveHub(bus, options)).url;
   const address = hub.replace("http", "ws");
   return Object.assign(stack, {
@@ -119,8 +126,7 @@ interface PublishRule {
   readonly outcome: Outcome;
   /** Whether unfinished jobs fill the retention rule of the topic. */
   readonly isRuleFull?: boolean;
-  /** Whether the event is beyond the rate. */
-  readonly exceedsRate?: boolean;
+  readonly limits?: ClientLimits;
 }
 
 const CHAT = { publish: ["chat"] };
@@ -137,20 +143,33 @@ const PUBLISH_RULES: Record<string, PublishRule> = {
     permissions: { subscribe: [">"], schedule: [">"], work: ["*"] },
     outcome: "forbidden",
   },
+  "expired permissions": { permissions: { ...CHAT, expires: 1 }, outcome: "forbidden" },
   "no signature": { permissions: { ...CHAT, secrets: ["s3cret"] }, outcome: "forbidden" },
   "a listed schedule": { permissions: REMINDERS, options: LATER, outcome: "allowed" },
   "an unlisted schedule": { permissions: CHAT, options: LATER, outcome: "forbidden" },
+  "a schedule without an author": {
+    permissions: { ...REMINDERS, name: undefined },
+    options: LATER,
+    outcome: "forbidden",
+  },
   "an unlisted cron": { permissions: CHAT, options: recur("0 0 1 1 *"), outcome: "forbidden" },
   "a cron with one second": { permissions: REMINDERS, options: recur("30 * * 29 2 *"), outcome: "allowed" },
   "a cron with two seconds": { permissions: REMINDERS, options: recur("0,30 0 0 29 2 *"), outcome: "forbidden" },
   "a cron with every second": { permissions: REMINDERS, options: recur(" *  * * * * *"), outcome: "forbidden" },
   "one schedule too many": {
     permissions: REMINDERS,
-    earlier: { payload: "", options: LATER },
+    limits: { schedules: 1 },
+    earlier: { payload: "x", options: LATER },
     options: LATER,
     outcome: "overloaded",
   },
-  "too large a schedule": { permissions: REMINDERS, payload: "x".repeat(101), options: LATER, outcome: "refused" },
+  "too large a schedule": {
+    permissions: REMINDERS,
+    limits: { scheduledBytes: 1 },
+    payload: "xx",
+    options: LATER,
+    outcome: "refused",
+  },
   "an unlisted priority": { permissions: CHAT, options: { headers: { "job-priority": "1" } }, outcome: "forbidden" },
   "another's reply topic": { permissions: CHAT, options: { headers: { "reply-to": "reply.1" } }, outcome: "forbidden" },
   "a full retention rule": { permissions: CHAT, isRuleFull: true, outcome: "overloaded" },
@@ -159,13 +178,19 @@ const PUBLISH_RULES: Record<string, PublishRule> = {
     permissions: CHAT,
     earlier: { payload: "x".repeat(4000) },
     outcome: "overloaded",
-    exceedsRate: true,
+    limits: { bytes: 1 },
+  },
+  "payloads beyond the rate and no name": {
+    permissions: { ...CHAT, name: undefined },
+    earlier: { payload: "x".repeat(4000) },
+    outcome: "overloaded",
+    limits: { bytes: 1 },
   },
   "keys beyond the rate": {
     permissions: CHAT,
     earlier: { payload: "x", options: { deduplicationId: "x".repeat(990) } },
     outcome: "overloaded",
-    exceedsRate: true,
+    limits: { bytes: 1 },
   },
 };
 
@@ -175,9 +200,9 @@ for (
   for (const [way, { publish, ...protocol }] of Object.entries(PUBLISHERS)) {
     const names = Object.keys({ ...earlier?.options, ...options });
     if (!names.every((name) => protocol.options.some((known) => known === name))) continue;
-    if (expected.exceedsRate && protocol.isThrottled) continue;
+    if (expected.limits?.bytes !== undefined && protocol.isThrottled) continue;
     Deno.test(`an event with ${rule} is ${expected.outcome} by ${way}`, async () => {
-      await using servers = await serve(permissions);
+      await using servers = await serve(permissions, expected.limits);
       const { bus } = servers;
       if (expected.isRuleFull) bus.findFullRule = () => "unfinished jobs fill the retention limit";
       if (earlier) assert.equal(await publish(servers, "chat", earlier.payload, earlier.options ?? {}), "allowed");

@@ -49,8 +49,8 @@ const CHANNEL_DENIED_MARK = "!";
  * the retained events. In the third key, the field without a name counts the events.
  *
  * Arguments: number of the batch, prefix of the hashes of receipts, 1 if events go to channels, too. Then
- * for each event: topic, payload, the name of its key and its window in seconds, the name of its producer's slot and its
- * sequence, number of further arguments for `XADD`, these arguments, and the channel and its message.
+ * for each event: topic, payload, the name of its key and its window in seconds, the name of its producer's slot and
+ * its sequence, number of further arguments for `XADD`, these arguments, and the channel and its message.
  */
 const PUBLISH_SCRIPT = `${RETAIN_FUNCTION}${RECEIPT_FUNCTIONS}
 if not redis.acl_check_cmd('EXPIRE', KEYS[2], '1') then redis.call('EXPIRE', KEYS[2], 1) end

@@ -1,13 +1,15 @@
 /**
  * Finds the rules for which retention cannot make room, since work groups hold their events.
  *
- * The event of an unfinished job stays beyond all limits, so one old dead job keeps a bus above its limit for ever. That
- * must not stop publishers. A rule is full only once the held events beyond its limit exceed that limit by themselves.
+ * The event of an unfinished job stays beyond all limits, so one old dead job keeps a bus above its limit for ever.
+ * That must not stop publishers. A rule is full only once the held events beyond its limit exceed that limit by
+ * themselves.
  * The rule then has about twice its limit.
  *
  * @module
  */
 import { compileFilters } from "../../../core/filter/filter.ts";
+import { quoteShellWord } from "../../../platform/encoding/printable.ts";
 import type { EventTable, Row } from "../event_table.ts";
 import type { Counts } from "../summaries.ts";
 import type { Hold } from "../work/group_position.ts";
@@ -105,7 +107,7 @@ export function formatRefusal({ limit }: FullQuota): string {
 
 /** Returns the warning for the operator, with the commands that make room. */
 export function formatWarning({ rule, topic, limit, hold: { group, state } }: FullQuota, busName: string): string {
-  const command = (action: string) => `"ollie jobs ${action} -g ${group} ${busName}"`;
+  const command = (action: string) => `"ollie jobs ${action} -g ${group} ${quoteShellWord(busName)}"`;
   const [jobs, remedy] = {
     dead: ["dead jobs of the group", `run ${command("retry")} or ${command("drop")}`],
     paused: ["waiting jobs of the paused group", `run ${command("resume")}`],

@@ -164,7 +164,7 @@ export const BODY_ERRORS = {
 
 /** The errors of each operation that uses the bus. */
 export const BUS_ERRORS = {
-  429: "The user has reached a rate limit or a quota.",
+  429: "The user has reached a rate limit or a quota, or unfinished jobs fill the topic's retention rule.",
   409: "The group or stream does not exist, or the request contradicts its state.",
   500: "A stored event cannot be read.",
   501: "The bus lacks this feature.",

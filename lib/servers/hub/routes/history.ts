@@ -17,7 +17,8 @@ const utf8 = new TextDecoder();
 /**
  * Responds with `{ events, has_more, unreadable }`.
  *
- * @throws {BusError} If the client may not subscribe to the filter, the bus keeps no events, or `before` is not one of its ids.
+ * @throws {BusError} If the client may not subscribe to the filter, the bus keeps no events, or `before` is not one
+ * of its ids.
  */
 export async function serveHistory(
   context: RequestContext,

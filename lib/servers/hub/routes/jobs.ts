@@ -77,7 +77,7 @@ export class HttpJobs {
       const source = format === "cloudevents" ? await getCloudEventSource(bus) : undefined;
       // The permissions may have changed while the group was opened.
       await visitor.refresh();
-      session.checkAccess();
+      visitor.checkJoin(workRequest);
       const isPermitted = () => visitor.findJoinRefusal(workRequest) === undefined;
       const reader = { request, visitor, address, kind: "worker", filters: filters ?? [], group, isPermitted } as const;
       const secret = crypto.randomUUID();

@@ -16,20 +16,13 @@ import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { readHeaderToken, readUrlToken } from "../../../protocols/credentials.ts";
 import type { Visitor } from "../../auth/visitor.ts";
-import { readDeliveryId, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
+import { readDeliveryId, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import { type BodyLimits, parseMediaType, readBody, toEventHeaders } from "../../http/event_message.ts";
 import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
 import { type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
 import { extractWebhookHeaders, hasWebhookHeader } from "./webhook_headers.ts";
 import "../../../platform/time/register_croner.ts";
-
-/** An event that a client asks to publish. */
-export interface PublishRequest {
-  readonly event: BatchEvent;
-  /** Whether the request has a valid signature. */
-  readonly isSigned: boolean;
-}
 
 /** The parameters of a request. Without a topic in the path, the type of the CloudEvent is the topic. */
 export type PublishInput = Omit<Input<typeof PUBLISH>, "params"> & { readonly params?: { readonly topic: string } };
@@ -56,7 +49,7 @@ export async function readPublishRequest(
   request: Request,
   { params, query, headers: { "Idempotency-Key": idempotencyKey } }: PublishInput,
   options: ReadPublishOptions,
-): Promise<PublishRequest> {
+): Promise<BatchEvent> {
   const { visitor, capabilities } = options;
   const { due, cron, tz, ttl, priority } = query;
   // Refuse at once a topic that no signature would allow.
@@ -66,8 +59,7 @@ export async function readPublishRequest(
   let verifiedScheme: WebhookScheme | undefined;
   const body = await readBody(request, visitor, options, async (sent) => {
     await visitor.refresh();
-    const { access } = visitor;
-    if (access?.mustSign) verifiedScheme = await verifyWebhook(request.headers, sent, access.secrets);
+    verifiedScheme = await visitor.verifySignature(request.headers, sent);
   });
   const urlToken = readUrlToken(request);
   // Deno sorts the headers for each pass over them.
@@ -96,8 +88,7 @@ export async function readPublishRequest(
   // The sender of a webhook cannot leave out its id.
   const supported = isWebhook ? limitDeduplication(requested, capabilities) : requested;
   await visitor.refresh();
-  const event = { topic: resolvedTopic, payload: content.payload, options: supported };
-  return { event, isSigned: verifiedScheme !== undefined };
+  return { topic: resolvedTopic, payload: content.payload, options: supported };
 }
 
 /** Returns the options with which a bus publishes a webhook once, however often its sender retries. */

@@ -121,7 +121,7 @@ export class HubServer {
     const { maxConnections, limiter = new ClientLimiter({ maxConnections, log }) } = options;
     this.hub = new Hub(bus, { ...options, limiter });
     this.#limiter = limiter;
-    this.#authenticator = new Authenticator({ bus, limiter, tokens, anonymous });
+    this.#authenticator = new Authenticator({ bus, limiter, tokens, anonymous, log });
     this.#responses = new ActiveResponses(() => this.#checkConnectionLimit(), { log });
     const memory = new MemoryBudget(Math.max(MAX_PARTIAL_BODY_BYTES, MIN_PARTIAL_BODIES * maxMessageBytes));
     this.#limits = { maxBytes: maxMessageBytes, memory };
@@ -282,13 +282,13 @@ export class HubServer {
     return createLoginResponse(request, token);
   }
 
-  /** Publishes the event of a request, or with `isBatch`, its lines. */
-  async #publish(request: Request, parseInput: () => PublishInput, isBatch: boolean): Promise<Response> {
+  /** Publishes the event of a request, or with `hasLines`, those of its batch. */
+  async #publish(request: Request, parseInput: () => PublishInput, hasLines: boolean): Promise<Response> {
     try {
       const visitor = await this.#authenticator.authenticatePublisher(request);
       const options = { ...this.#limits, capabilities: this.#bus.capabilities, visitor };
       const send: Bus["publishBatch"] = (...batch) => this.hub.publishBatch(...batch);
-      if (isBatch) {
+      if (hasLines) {
         return await publishBatch(request, parseInput(), {
           ...options,
           send,
@@ -296,8 +296,8 @@ export class HubServer {
           log: (message) => this.#options.log?.(message),
         });
       }
-      const { event, isSigned } = await readPublishRequest(request, parseInput(), options);
-      const publish = () => visitor.publish([event], { send, isSigned });
+      const event = await readPublishRequest(request, parseInput(), options);
+      const publish = () => visitor.publish([event], { send });
       const { id, time, duplicate } = unwrapResult((await this.#withReservation(event.payload.length, publish))[0]);
       return createJsonResponse<typeof RECEIPT>({ id, time, duplicate }, 201);
     } catch (error) {

@@ -16,8 +16,8 @@ import { HttpError } from "../../../platform/network/http_error.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import type { Visitor } from "../../auth/visitor.ts";
 import type { ActiveResponses } from "../../http/active_responses.ts";
-import { decodeHeader, parseMediaType } from "../../http/event_message.ts";
 import { STREAM_HEADERS } from "../../http/app.ts";
+import { decodeHeader, parseMediaType } from "../../http/event_message.ts";
 import {
   type EventStream,
   NO_POSITION,
@@ -55,6 +55,7 @@ export interface RequestContext {
  *
  * @param filter the filter in the URL's path, if there is one
  * @throws {HttpError} If the stream cannot be what the client asks for.
+ * @throws {BusError} If the client may not subscribe to one of the filters.
  * @throws {FilterError} If one of the filters is not a filter.
  */
 export async function serveEventStream(

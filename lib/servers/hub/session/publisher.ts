@@ -46,7 +46,7 @@ export interface QueuedEvent extends BatchEvent {
   readonly bytes: number;
 }
 
-/** Publishes the events of one client. Each passes the throttle, then the queue, and then goes to the bus in a batch. */
+/** Publishes the events of one client. Each passes the throttle and the queue, and goes to the bus in a batch. */
 export class ClientPublisher {
   readonly #session: ClientSession;
   readonly #fanOut: FanOut;

@@ -4,6 +4,7 @@ import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
 import { systemClock } from "../../../../lib/core/bus/mod.ts";
 import { isTimeSliceOver } from "../../../../lib/platform/async/event_loop.ts";
 import { createIncreasingClock } from "../../../../lib/platform/time/clock.ts";
+import { ALL_PERMISSIONS } from "../../../../lib/servers/auth/access.ts";
 import { Access, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../../mod.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
@@ -131,7 +132,7 @@ class SlowAccess extends Access {
 }
 
 Deno.test("a client that polls gets all stored events from a busy hub", async () => {
-  const access = new SlowAccess({ subscribe: ["n"] });
+  const access = new SlowAccess(ALL_PERMISSIONS);
   await using served = await ServedDirectory.start({ tokens: { authenticate: () => Promise.resolve(access) } });
   for (const payload of ["1", "2", "3", "4", "5"]) await served.bus.publish("n", payload);
   for (const [end, payloads] of [["limit=4", [1, 2, 3, 4]], ["wait=300", [1, 2, 3, 4, 5]]] as const) {

@@ -152,7 +152,7 @@ Deno.test("a hub without tokens refuses foreign host names that resolve to it, a
   );
   assert.match(
     new TextDecoder().decode(await new BytesReader(connection).rest()),
-    /^HTTP\/1\.1 403 .*\r\nthis hub .*, or allow "bus\.example" with --allow-origin http:\/\/bus\.example\n$/s,
+    /^HTTP\/1\.1 403 .*\r\nthis hub .*, or allow "bus\.example" with --allow-origin http:\/\/bus\.example \(.*\)\n$/s,
   );
 });
 
