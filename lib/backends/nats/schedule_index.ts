@@ -2,8 +2,8 @@
  * Lists the schedules of a bus on NATS. The server cannot search messages by a header, such as the author. So this
  * process reads each schedule once, and remembers it without its payload.
  *
- * The sequence of the stream shows which schedules are new. Nothing shows which have ended, so each listing asks the
- * server whether the schedules that it returns still exist.
+ * The sequence of the stream shows which schedules are new. Nothing shows which have ended. So once the stream has
+ * removed a message, a listing asks the server whether the schedules that it returns still exist.
  *
  * @module
  */
@@ -28,6 +28,10 @@ export class ScheduleIndex {
   readonly #updates = new FairSingleFlight();
   /** The schedules by their subjects. Some may have ended. */
   readonly #schedules = new Map<string, Schedule>();
+  /** Number of messages that the stream had removed at the last update. */
+  #removedCount = 0;
+  /** The schedules that are known to have existed since that number was reached. */
+  #confirmed = new WeakSet<Schedule>();
   /** The last message that has been read. A stream that was created again has other sequences. */
   #readUpTo: { readonly created: string; readonly sequence: number } | undefined;
 
@@ -58,9 +62,12 @@ export class ScheduleIndex {
     return (await Promise.all(checks)).flatMap((schedule) => schedule?.author === author ? schedule : []);
   }
 
-  /** Reads a schedule again, and forgets it if it has ended. */
+  /** Reads a schedule again if it may have ended, and forgets it if it has. */
   async #confirm(stream: Stream, subject: string, known: Schedule): Promise<Schedule | undefined> {
+    const confirmed = this.#confirmed;
+    if (confirmed.has(known)) return known;
     const [, current] = await this.#read(stream, { last_by_subj: subject }) ?? [];
+    if (current !== undefined) confirmed.add(known);
     // An update may have found a new schedule with the same key meanwhile.
     if (current === undefined && this.#schedules.get(subject) === known) this.#schedules.delete(subject);
     return current;
@@ -70,6 +77,8 @@ export class ScheduleIndex {
   async #update(stream: Stream, scope: "new" | "all"): Promise<void> {
     const { created, state: { last_seq: sequence, messages } } = await stream.manager.streams.info(stream.name);
     const newCount = this.#readUpTo?.created === created ? sequence - this.#readUpTo.sequence : Infinity;
+    if (sequence - messages !== this.#removedCount) this.#confirmed = new WeakSet();
+    this.#removedCount = sequence - messages;
     const canCatchUp = newCount >= 0 && newCount <= messages;
     if (canCatchUp) {
       await this.#add(stream, Array.from({ length: newCount }, (_, at) => ({ seq: sequence - newCount + at + 1 })));

@@ -7,12 +7,14 @@
  *
  * @module
  */
+import type { PublishOptions } from "../../../core/bus/bus.ts";
 import {
   type BatchEvent,
   createSkippedError,
   MAX_BATCH_SIZE,
   type PublishResult,
 } from "../../../core/bus/publish/batch.ts";
+import { isScheduled } from "../../../core/bus/publish/options.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { fitToWindow } from "../../../platform/async/semaphore.ts";
@@ -38,6 +40,7 @@ const MAX_BATCH_BYTES = 64 * 1024;
 
 /** An event of a client. */
 export interface QueuedEvent extends BatchEvent {
+  readonly options: PublishOptions;
   /** The reference that the answer repeats. Without it, the client gets no answer. */
   readonly ref: unknown;
   /** The member of the envelope that chains the event to an earlier one. */
@@ -63,6 +66,7 @@ export class ClientPublisher {
   #drained: Promise<void> | undefined;
   #pongTimer: Timer | undefined;
   #producerId: string | undefined;
+  #isProducerOffered = false;
   /** Whether the client has several producers, as a chained server has. Not all of them may send their events again. */
   #hasOtherProducers = false;
 
@@ -134,9 +138,8 @@ export class ClientPublisher {
     }
     this.#bytes += event.bytes;
     if (event.ref === undefined) this.#unconfirmedCount++;
-    const wasThrottled = this.#throttle.released !== undefined;
     if (!this.#throttle.hold(event)) this.#queue.push(event);
-    else if (!wasThrottled) this.#offerProducer();
+    else if (!this.#isProducerOffered) this.#offerProducer();
     this.#context.messageQuota.add(event.bytes);
   }
 
@@ -180,7 +183,9 @@ export class ClientPublisher {
       this.#session.close(1013, "the client has another connection with this producer");
     };
     throttledProducers.set(id, supersede);
-    await this.#throttle.released;
+    this.#isProducerOffered = true;
+    while (this.#throttle.released !== undefined) await this.#throttle.released;
+    this.#isProducerOffered = false;
     if (throttledProducers.get(id) === supersede) throttledProducers.delete(id);
   }
 
@@ -209,7 +214,7 @@ export class ClientPublisher {
     return this.#fanOut.isCongested ? this.#fanOut.waitForCapacity() : undefined;
   }
 
-  /** Takes the next events of one chain, or the next unchained events. */
+  /** Takes the next events of one chain, the next unchained events, or one schedule. */
   #takeBatch(): QueuedEvent[] {
     const batch: QueuedEvent[] = [];
     const maxSize = fitToWindow(MAX_BATCH_SIZE);
@@ -269,6 +274,8 @@ export class ClientPublisher {
 }
 
 function continuesBatch(last: QueuedEvent, next: QueuedEvent): boolean {
+  // A bus holds back the rest of a chain until it has stored a schedule, so the next batch would overtake that rest.
+  if (isScheduled(last.options) || isScheduled(next.options)) return false;
   return last.follows === undefined ? next.follows === undefined : next.follows === (last.ref ?? NaN);
 }
 

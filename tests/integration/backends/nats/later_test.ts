@@ -120,8 +120,11 @@ Deno.test("a listing by author on NATS reads the schedules of others only once",
   const second = await schedule("ann");
   await writer.later?.cancel(first.id);
   const reads = mock.method(Stream.prototype, "withReadSlot");
-  assert.deepEqual(await listIds().finally(() => reads.mock.restore()), [second.id]);
+  using _ = { [Symbol.dispose]: () => reads.mock.restore() };
+  assert.deepEqual(await listIds(), [second.id]);
   assert.equal(reads.mock.callCount(), 3, "the new message, and both schedules of the author");
+  assert.deepEqual(await listIds(), [second.id]);
+  assert.equal(reads.mock.callCount(), 3, "nothing has ended since");
 });
 
 Deno.test("recurring events on NATS keep their keys when the caller reuses its options", async () => {

@@ -131,6 +131,26 @@ Deno.test("publishers that wait for the hub go on when it catches up, even if no
   await yieldToEventLoop();
 });
 
+Deno.test("no event overtakes a chain that has a schedule", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path, { sync: false });
+  const hub = new Hub(bus);
+  await using events = bus.subscribe("door");
+  await Promise.all([hub.ready, events.ready]);
+  const socket = new ManualSocket();
+  hub.addConnection(socket);
+  const messages = [
+    // The others gather while this one is stored.
+    { type: "first", payload: "", follows: null, ref: 0 },
+    { type: "door", payload: "reminder", due: "2999-01-01T00:00:00Z", follows: 0, ref: 1 },
+    { type: "door", payload: "open", follows: 1, ref: 2 },
+    { type: "door", payload: "closed", ref: 3 },
+  ];
+  for (const message of messages) hub.receive(socket, JSON.stringify(message));
+  assert.deepEqual((await take(events, 2)).map((event) => event.text()), ["open", "closed"]);
+  await hub.close();
+});
+
 /** Five events of a client. Most of them have to wait for their turn. */
 const LONG = Array(5).fill(JSON.stringify({ type: "n", payload: Array(200_000).fill(1) }));
 

@@ -272,6 +272,17 @@ Deno.test("a throttled producer that reconnects replaces its own queue, and that
   assert.deepEqual(await takeTexts(events, 3), ["ann", "eve", "end"]);
 });
 
+Deno.test("a producer replaces its queue also if it was throttled before its first event", async () => {
+  await using served = await serve({ bytes: 1 });
+  await post(`${served.hub.url}/pub/chat`, "eve", LONG_TEXT);
+  const event = { type: "chat", payload: 1, producer: { id: "p", sequence: 0, oldest: 0 }, ref: 1 };
+  const first = await sendMessages(served.hub.url, "eve", [{ type: "chat", payload: 0 }, event]);
+  const second = await sendMessages(served.hub.url, "eve", [event]);
+  await untilClosed(first);
+  await served.hub.close();
+  await untilClosed(second);
+});
+
 Deno.test("a name cannot multiply its filters by its connections", async () => {
   await using served = await serve({});
   const sockets = [];
