@@ -139,7 +139,7 @@ export class ClientPublisher {
     this.#bytes += event.bytes;
     if (event.ref === undefined) this.#unconfirmedCount++;
     if (!this.#throttle.hold(event)) this.#queue.push(event);
-    else if (!this.#isProducerOffered) this.#offerProducer();
+    else if (this.#producerId !== undefined && !this.#isProducerOffered) this.#offerProducer(this.#producerId);
     this.#context.messageQuota.add(event.bytes);
   }
 
@@ -173,10 +173,8 @@ export class ClientPublisher {
   }
 
   /** Lets another connection take over the client's producer, for as long as the client is throttled. */
-  async #offerProducer(): Promise<void> {
+  async #offerProducer(id: string): Promise<void> {
     const { throttledProducers } = this.#context;
-    const id = this.#producerId;
-    if (id === undefined) return;
     const supersede = () => {
       if (this.#hasOtherProducers) return;
       this.dropQueued();
