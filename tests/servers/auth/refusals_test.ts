@@ -24,7 +24,7 @@ type Outcome = ErrorCode | "allowed";
 /** Serves one bus on all interfaces. The token `eve` has the permissions. */
 async function serve(permissions: AccessOptions, limits?: ClientLimits) {
   const stack = new AsyncDisposableStack();
-  const bus = stack.use(new SqliteBus(`${stack.use(temporaryDirectory()).path}/bus.db`, { sync: false }));
+  const bus = stack.use(new SqliteBus(`${stack.use(temporaryDirectory()).path}/bus.db`));
   const tokens = { authenticate: (name: string) => Promise.resolve(new Access({ name, ...permissions })) };
   const options = { port: 0, tokens, limiter: new ClientLimiter(limits) };
   const hub = stack.use(await serveHub(bus, options)).url;

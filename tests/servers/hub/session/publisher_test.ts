@@ -133,7 +133,7 @@ Deno.test("publishers that wait for the hub go on when it catches up, even if no
 
 Deno.test("no event overtakes a chain that has a schedule", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path, { sync: false });
+  await using bus = new DirectoryBus(directory.path);
   const hub = new Hub(bus);
   await using events = bus.subscribe("door");
   await Promise.all([hub.ready, events.ready]);
