@@ -5,7 +5,8 @@
  */
 import { HelpRequest, UsageError } from "./lib/cli/errors.ts";
 import { importModule } from "./lib/cli/modules.ts";
-import { checkEncoding, findClosestMatch, formatList, printHelp } from "./lib/cli/options/args.ts";
+import { checkEncoding, formatList, printHelp } from "./lib/cli/options/args.ts";
+import { findClosestMatch } from "./lib/platform/encoding/spelling.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
 import { cronerLoader } from "./lib/platform/time/croner_loader.ts";
 

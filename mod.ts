@@ -30,9 +30,9 @@
  * | `@ollie/ollie/redis` | `RedisBus`: a bus on Redis or Valkey | Deno |
  * | `@ollie/ollie/spoke` | `Spoke`: the client of a hub, as an `EventTarget` | anywhere |
  * | `@ollie/ollie/pubsub` | `createPubSub`: typed events by `type:id`, over a `Spoke` or a bus | anywhere |
- * | `@ollie/ollie/filter` | `FilterTree`, `compileFilter`: matching topics | anywhere |
- * | `@ollie/ollie/backend` | `AbstractBus`, `Log` and `LogSubscriptions`: a backend of your own | anywhere |
- * | `@ollie/ollie/conformance` | `testBackend`: the tests that a backend must pass | servers |
+ * | `@ollie/ollie/unstable/backend` | `FilterTree`, `compileFilter`: matching topics | anywhere |
+ * | `@ollie/ollie/unstable/backend` | `AbstractBus`, `Log` and `LogSubscriptions`: a backend of your own | anywhere |
+ * | `@ollie/ollie/unstable/conformance` | `testBackend`: the tests that a backend must pass | servers |
  * | `@ollie/ollie/cli` | `main`: the command line | Deno |
  *
  * Servers are Deno 2.9, Node 22.20 and 24.7, Bun 1.4 and later releases; Node and Bun install the package from npm.
@@ -42,28 +42,28 @@
  *
  * @module
  */
-export { openBus } from "./lib/backends/open.ts";
+export { openRawBus as openBus } from "./lib/backends/open_raw.ts";
 export type { BusOptions } from "./lib/backends/registry.ts";
 export { type Link, link, type LinkEnd, type LinkOptions } from "./lib/core/link/link.ts";
 export { MemoryBus, type MemoryBusOptions } from "./lib/backends/memory/memory_bus.ts";
 export type {
-  Bus,
   Published,
-  PublishOptions,
+  RawBus,
+  RawPublishOptions,
+  RawSubscribeOptions,
+  RawSubscription,
   RequestOptions,
-  SubscribeOptions,
-  Subscription,
 } from "./lib/core/bus/bus.ts";
 export type { BatchEvent, BatchOptions, PublishResult } from "./lib/core/bus/publish/batch.ts";
 export type { Capabilities } from "./lib/core/bus/capabilities.ts";
 export type { DelayedEvent } from "./lib/core/bus/delayed.ts";
 export type { CursorStore } from "./lib/core/bus/position/cursor_store.ts";
-export { BusEvent, type EventHeaders } from "./lib/core/event/event.ts";
+export { type EventHeaders, RawEvent } from "./lib/core/event/event.ts";
 export { MAX_PAYLOAD_BYTES } from "./lib/core/event/limits.ts";
 export { BusError, type ErrorCode, RefusedEventError, SlowConsumerError } from "./lib/platform/errors/bus_error.ts";
 export { GapError, UnreadableEventError } from "./lib/core/event/errors.ts";
 export { reply, RequestError } from "./lib/core/bus/request.ts";
-export { Job, type JobAnswer, JobCancelledError, type RetryOptions } from "./lib/core/work/job.ts";
+export { type JobAnswer, JobCancelledError, RawJob, type RetryOptions } from "./lib/core/work/job.ts";
 export type {
   GroupFilter,
   GroupStatus,
@@ -72,8 +72,8 @@ export type {
   JobStatus,
   JobWorker,
   JobWorkerOptions,
+  RawWorkOptions,
   WorkerStatus,
-  WorkOptions,
 } from "./lib/core/work/work.ts";
 export type { Position, StartPosition } from "./lib/core/bus/position/position.ts";
 export { TopicError } from "./lib/core/event/topic.ts";

@@ -61,7 +61,7 @@ for (const [name, file] of Object.entries(exports)) {
       // A spoke and Iroh speak the protocol of a hub.
       const usesHub = ["./spoke", "./iroh"].includes(name) && folder?.endsWith("/hub");
       // The conformance suite also tests a backend through a hub and a 9P server.
-      const isTested = name === "./conformance" && /\/(hub|ninep)$/.test(folder ?? "");
+      const isTested = name === "./unstable/conformance" && /\/(hub|ninep)$/.test(folder ?? "");
       const isOwn = own.includes(folder) || usesHub || isTested;
       return folder !== undefined && !SHARED.includes(folder) && !isOwn;
     });
@@ -81,7 +81,7 @@ Deno.test("the exports for directories, 9P and browsers load no package", () => 
     "./mqtt",
     "./ntfy",
     "./pubsub",
-    "./conformance",
+    "./unstable/conformance",
   ]);
 });
 

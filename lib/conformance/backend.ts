@@ -2,7 +2,7 @@
  * The backends of the conformance suite, and the servers through which clients reach them. Each module of the suite
  * exports functions that register the same test bodies for any backend. They use only the public API.
  */
-import type { Bus } from "../core/bus/bus.ts";
+import type { RawBus } from "../core/bus/bus.ts";
 import { isDeno } from "../platform/runtime/system.ts";
 import { HubBus, serveHub } from "../servers/hub/mod.ts";
 import { NinepBus, serveNinep } from "../servers/ninep/mod.ts";
@@ -10,7 +10,7 @@ import { NinepBus, serveNinep } from "../servers/ninep/mod.ts";
 /** Stored events, of which the first can be removed. */
 export interface Store {
   /** Opens the bus. A bus that stays open during `remove` may still cache the removed events. */
-  open(): Bus;
+  open(): RawBus;
   /**
    * Prunes the first few of the stored events, which have these ids. Unfinished jobs stay.
    *
@@ -21,8 +21,8 @@ export interface Store {
 
 /** Serves a bus, if clients reach it at a server. */
 export interface Access {
-  serve(bus: Bus, port: number): Promise<{ readonly port: number; close(): Promise<unknown> }>;
-  connect(bus: Bus, port: number): Bus;
+  serve(bus: RawBus, port: number): Promise<{ readonly port: number; close(): Promise<unknown> }>;
+  connect(bus: RawBus, port: number): RawBus;
 }
 
 /** Uses the bus itself. */
@@ -57,7 +57,7 @@ export interface Backend {
   /** The prefix of the names of the backend's tests. */
   readonly name: string;
   /** Starts the backend's server, if it has one, until the end of the test. Returns a bus without events. */
-  open(stack: AsyncDisposableStack): Promise<Bus>;
+  open(stack: AsyncDisposableStack): Promise<RawBus>;
 }
 
 /** A backend that keeps events. */
@@ -75,7 +75,7 @@ export function defineStoringBackend(name: string, start: StoringBackend["start"
 }
 
 /** Serves a bus until a stack is disposed, and returns a client. */
-export async function connectThrough(access: Access, bus: Bus, stack: AsyncDisposableStack): Promise<Bus> {
+export async function connectThrough(access: Access, bus: RawBus, stack: AsyncDisposableStack): Promise<RawBus> {
   const server = await access.serve(bus, 0);
   stack.defer(async () => void await server.close());
   return stack.use(access.connect(bus, server.port));
@@ -92,7 +92,7 @@ export function registerTest(name: string, run: (stack: AsyncDisposableStack) =>
 }
 
 /** Registers a test that gets a new bus. */
-export function testOn(backend: Backend, name: string, run: (bus: Bus) => Promise<void>): void {
+export function testOn(backend: Backend, name: string, run: (bus: RawBus) => Promise<void>): void {
   registerTest(`${backend.name}: ${name}`, async (stack) => await run(await backend.open(stack)));
 }
 

@@ -1,6 +1,6 @@
 /** Delayed events on each backend, and through each server. */
 import assert from "node:assert/strict";
-import type { Bus, PublishOptions } from "../core/bus/bus.ts";
+import type { RawBus, RawPublishOptions } from "../core/bus/bus.ts";
 import { PUBLISHED_BY } from "../core/event/headers.ts";
 import { HubBus, serveHub } from "../servers/hub/mod.ts";
 import { ACCESSES, type Backend, connectThrough, direct, testOn } from "./backend.ts";
@@ -9,12 +9,12 @@ import { awaitReady, takeTexts } from "./support/reading.ts";
 const FAR_FUTURE = "2999-12-24T18:00:00.000000000Z";
 
 /** Publishes an event on one bus, and expects it on another when it is due. */
-async function checkDelay(publisher: Bus, subscriber: Bus): Promise<void> {
+async function checkDelay(publisher: RawBus, subscriber: RawBus): Promise<void> {
   await using events = await awaitReady(subscriber.subscribe("n"));
   await publisher.publish("n", "at once", { due: "2000-01-01T00:00Z" });
   assert.equal((await events.next()).value?.text(), "at once");
-  await publisher.publish("n", "replaced", { due: FAR_FUTURE, deduplicationId: "k" });
-  await publisher.publish("n", "moved", { due: new Date(Date.now() + 30).toISOString(), deduplicationId: "k" });
+  await publisher.publish("n", "replaced", { due: FAR_FUTURE, key: "k" });
+  await publisher.publish("n", "moved", { due: new Date(Date.now() + 30).toISOString(), key: "k" });
   assert.equal((await events.next()).value?.text(), "moved");
   const due = new Date(Date.now() + 30).toISOString();
   await publisher.publish("n", "later", { due, headers: { a: "b" }, via: ["0".repeat(32)] });
@@ -25,7 +25,7 @@ async function checkDelay(publisher: Bus, subscriber: Bus): Promise<void> {
 }
 
 /** Delays events on a bus and on its servers, and cancels one. */
-async function checkBus(bus: Bus): Promise<void> {
+async function checkBus(bus: RawBus): Promise<void> {
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   for (const access of Object.values(ACCESSES)) {
     await using stack = new AsyncDisposableStack();
@@ -50,7 +50,7 @@ async function checkBus(bus: Bus): Promise<void> {
  * Lists events in the order in which they are due. Events that are due at the same moment are in the order of
  * publication.
  */
-async function checkOrder(bus: Bus): Promise<void> {
+async function checkOrder(bus: RawBus): Promise<void> {
   const ids = [];
   for (let i = 0; i < 3; i++) ids.push((await bus.publish("n", `${i}`, { due: FAR_FUTURE })).id);
   const first = await bus.publish("a", "", { due: "2999-01-01T00:00Z" });
@@ -58,17 +58,17 @@ async function checkOrder(bus: Bus): Promise<void> {
 }
 
 /** Lists the events of one author while they change, on a bus and through its hub. */
-async function checkAuthors(bus: Bus): Promise<void> {
+async function checkAuthors(bus: RawBus): Promise<void> {
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using client = new HubBus(hub.url);
-  const schedule = (author: string, payload: string, options: PublishOptions) =>
+  const schedule = (author: string, payload: string, options: RawPublishOptions) =>
     bus.publish("n", payload, { ...options, headers: { [PUBLISHED_BY]: author } });
   const expectListed = async (author: string | undefined, expected: readonly string[]) => {
     for (const { later } of [bus, client]) {
       assert.deepEqual((await later?.list({ author }))?.map(({ author, size }) => `${author} ${size}`), expected);
     }
   };
-  const keyed = { due: FAR_FUTURE, deduplicationId: "k" };
+  const keyed = { due: FAR_FUTURE, key: "k" };
   const { id } = await schedule("ann", "é", keyed);
   await bus.publish("n", "", { due: "2999-01-01T00:00Z" });
   await expectListed("ann", ["ann 2"]);
@@ -83,7 +83,7 @@ async function checkAuthors(bus: Bus): Promise<void> {
 }
 
 /** Reads a delayed and a recurring event, on a bus and through its hub. */
-async function checkRead(bus: Bus): Promise<void> {
+async function checkRead(bus: RawBus): Promise<void> {
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using client = new HubBus(hub.url);
   const headers = { a: "b" };
@@ -100,22 +100,22 @@ async function checkRead(bus: Bus): Promise<void> {
 }
 
 /** Schedules events with one key on two topics. */
-async function checkKeyTopics(bus: Bus): Promise<void> {
-  for (const topic of ["a", "b", "a"]) await bus.publish(topic, "", { due: FAR_FUTURE, deduplicationId: "k" });
+async function checkKeyTopics(bus: RawBus): Promise<void> {
+  for (const topic of ["a", "b", "a"]) await bus.publish(topic, "", { due: FAR_FUTURE, key: "k" });
   assert.deepEqual((await bus.later?.list())?.map(({ topic }) => topic).sort(), ["a", "b"]);
 }
 
 /** Uses a key again after its event was cancelled, and after it was published. */
-async function checkFreedKey(bus: Bus): Promise<void> {
+async function checkFreedKey(bus: RawBus): Promise<void> {
   await using events = await awaitReady(bus.subscribe("n"));
-  const { id } = await bus.publish("n", "cancelled", { due: FAR_FUTURE, deduplicationId: "k" });
+  const { id } = await bus.publish("n", "cancelled", { due: FAR_FUTURE, key: "k" });
   await bus.later?.cancel(id);
   for (const payload of ["first", "second"]) {
-    await bus.publish("n", payload, { due: new Date(Date.now() + 30).toISOString(), deduplicationId: "k" });
+    await bus.publish("n", payload, { due: new Date(Date.now() + 30).toISOString(), key: "k" });
     assert.deepEqual(await takeTexts(events, 1), [payload]);
   }
   if (!bus.capabilities.deduplication) return;
-  await bus.publish("n", "at once", { deduplicationId: "k" });
+  await bus.publish("n", "at once", { key: "k" });
   assert.deepEqual(await takeTexts(events, 1), ["at once"]);
 }
 

@@ -1,6 +1,6 @@
 /** Live events, and the input that every bus refuses. */
 import assert from "node:assert/strict";
-import type { Bus, PublishOptions } from "../core/bus/bus.ts";
+import type { RawBus, RawPublishOptions } from "../core/bus/bus.ts";
 import type { Capabilities } from "../core/bus/capabilities.ts";
 import { reply } from "../core/bus/request.ts";
 import { trySubscribe } from "../core/bus/subscription/probe.ts";
@@ -12,7 +12,7 @@ import { within } from "./support/deadline.ts";
 import { awaitReady, decodePayloads, take, takeTexts } from "./support/reading.ts";
 
 /** Calls `publish` with a value that its type forbids, as JavaScript can. */
-const publishAny = (bus: Pick<Bus, "publish">, topic: unknown, payload: unknown): Promise<unknown> =>
+const publishAny = (bus: Pick<RawBus, "publish">, topic: unknown, payload: unknown): Promise<unknown> =>
   Reflect.apply(bus.publish, bus, [topic, payload]);
 
 /** Values that are not a payload, and their names in the error. */
@@ -190,16 +190,16 @@ export function testEvents(backend: Backend): void {
 // The capabilities of a bus: it has each feature that it reports, and refuses the others.
 
 /** Options of `publish`, each with the capability that it needs. */
-const OPTIONS: readonly [keyof Capabilities, PublishOptions][] = [
+const OPTIONS: readonly [keyof Capabilities, RawPublishOptions][] = [
   ["headers", { headers: { a: "b" } }],
   ["headers", { via: ["0".repeat(32)] }],
   ["headers", { time: "2026-05-08T12:34:56.123456789Z" }],
-  ["deduplication", { deduplicationId: "short" }],
-  ["longDeduplication", { deduplicationId: "long", deduplicationWindow: "days" }],
+  ["deduplication", { key: "short" }],
+  ["longDeduplication", { key: "long", deduplicationWindow: "days" }],
   ["producers", { producer: { id: "counting", sequence: 0, oldest: 0 } }],
   ["scheduling", { due: "2100-01-01T00:00:00Z" }],
   ["scheduling", { cron: "0 3 1 1 *", timeZone: "UTC" }],
-  ["scheduling", { due: "2100-01-01T00:00:00Z", deduplicationId: "delayed" }],
+  ["scheduling", { due: "2100-01-01T00:00:00Z", key: "delayed" }],
   ["sync", { sync: true }],
 ];
 
@@ -208,7 +208,7 @@ const INVALID_OPTIONS: typeof OPTIONS = [
   ["headers", { headers: { "a b": "c" } }],
   ["headers", { time: "yesterday" }],
   ["headers", { via: ["nowhere"] }],
-  ["deduplication", { deduplicationId: "" }],
+  ["deduplication", { key: "" }],
   ["producers", { producer: { id: "counting", sequence: 1024, oldest: 0 } }],
   ["expiry", { ttlMs: -1 }],
   ["scheduling", { due: "soon" }],
@@ -237,7 +237,7 @@ function testCapabilities(backend: Backend): void {
       }
       const published = await publish();
       if ((options.due ?? options.cron) !== undefined) continue;
-      if (options.deduplicationId !== undefined) assert.deepEqual(await publish(), { ...published, duplicate: true });
+      if (options.key !== undefined) assert.deepEqual(await publish(), { ...published, duplicate: true });
       if (options.producer !== undefined) assert.deepEqual(await publish(), published);
       const [event] = await take(events, 1);
       assert.deepEqual([event.text(), event.headers, event.via], [payload, options.headers, options.via]);
@@ -252,7 +252,7 @@ function testCapabilities(backend: Backend): void {
     await bus.ping();
     if (!bus.capabilities.deduplication) return;
     await using events = await awaitReady(bus.subscribe(["a", "b"]));
-    const publish = (topic: string, payload: string) => bus.publish(topic, payload, { deduplicationId: "k" });
+    const publish = (topic: string, payload: string) => bus.publish(topic, payload, { key: "k" });
     const [a, b] = [await publish("a", "a1"), await publish("b", "b1")];
     assert.deepEqual(await publish("a", "a2"), { ...a, duplicate: true });
     assert.deepEqual(await publish("b", "b2"), { ...b, duplicate: true });
@@ -277,11 +277,11 @@ function testCapabilities(backend: Backend): void {
     if (!bus.capabilities.producers || !bus.capabilities.scheduling) return;
     const overdue = {
       due: "2020-01-01T00:00:00Z",
-      deduplicationId: "k",
+      key: "k",
       producer: { id: "p", sequence: 0, oldest: 0 },
     };
     const first = await bus.publish("n", "overdue", overdue);
-    const { id } = await bus.publish("n", "later", { due: "2100-01-01T00:00:00Z", deduplicationId: "k" });
+    const { id } = await bus.publish("n", "later", { due: "2100-01-01T00:00:00Z", key: "k" });
     assert.deepEqual(await bus.publish("n", "overdue", overdue), first);
     if (bus.later !== undefined) assert.deepEqual((await bus.later.list()).map(({ id }) => id), [id]);
   });

@@ -2,7 +2,7 @@
  * Which subscribers get a gap when events are removed while they are away: on each backend, directly and at a server.
  */
 import assert from "node:assert/strict";
-import type { Bus, SubscribeOptions } from "../core/bus/bus.ts";
+import type { RawBus, RawSubscribeOptions } from "../core/bus/bus.ts";
 import { type Access, ACCESSES, type Store, type StoringBackend, testOnStores } from "./backend.ts";
 import { within } from "./support/deadline.ts";
 import { awaitPortRelease, freePort } from "./support/ports.ts";
@@ -56,7 +56,7 @@ async function resume(
   const found: string[] = [];
   let saved: string | undefined;
   const cursor = resumes === "cursor" ? { load: () => saved, save: (text: string) => void (saved = text) } : undefined;
-  const subscribe = (bus: Bus, from: SubscribeOptions["from"]) =>
+  const subscribe = (bus: RawBus, from: RawSubscribeOptions["from"]) =>
     awaitReady(bus.subscribe("n", { from, cursor, onGap: () => found.push("GAP") }));
   const readUntil = async (last: string) => {
     while (found.at(-1) !== last) {
@@ -161,7 +161,7 @@ async function initCursor(cursor: string, store: Store, access: Access): Promise
 }
 
 /** Returns the stored events and the gaps of one run. It acknowledges each event but one. */
-async function readStored(bus: Bus, options: SubscribeOptions, unacknowledged?: string): Promise<string> {
+async function readStored(bus: RawBus, options: RawSubscribeOptions, unacknowledged?: string): Promise<string> {
   const found: string[] = [];
   await using events = bus.subscribe("n", { until: "now", ...options, ack: "manual", onGap: () => found.push("GAP") });
   for await (const event of events) {

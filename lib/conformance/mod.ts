@@ -35,7 +35,7 @@ export interface ConformanceOptions {
  * @example
  * ```ts
  * import { MemoryBus } from "@ollie/ollie";
- * import { testBackend } from "@ollie/ollie/conformance";
+ * import { testBackend } from "@ollie/ollie/unstable/conformance";
  *
  * function registerTests() {
  *   testBackend({ name: "memory", open: (stack) => Promise.resolve(stack.use(new MemoryBus())) });

@@ -3,7 +3,7 @@
  * its server.
  */
 import assert from "node:assert/strict";
-import type { Bus, Published, SubscribeOptions, Subscription } from "../core/bus/bus.ts";
+import type { Published, RawBus, RawSubscribeOptions, RawSubscription } from "../core/bus/bus.ts";
 import { readHistoryPage } from "../servers/shared/history.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { within } from "./support/deadline.ts";
@@ -16,7 +16,7 @@ const ORIGINAL_TIME = "2026-05-08T12:34:56.123456789Z";
 
 /** Where a subscription begins, and which events of the history it returns then. */
 interface Period {
-  readonly from: (history: readonly Published[]) => SubscribeOptions["from"];
+  readonly from: (history: readonly Published[]) => RawSubscribeOptions["from"];
   readonly events: string;
   /** Whether a subscription that begins later returns other stored events. */
   readonly isMoving?: boolean;
@@ -34,14 +34,14 @@ const PERIODS: readonly (Period & { readonly name: string })[] = [
 ];
 
 /** Publishes the stored events under a topic. */
-async function publishHistory(bus: Bus, topic: string): Promise<Published[]> {
+async function publishHistory(bus: RawBus, topic: string): Promise<Published[]> {
   const history: Published[] = [];
   for (const [color, payload] of HISTORY) history.push(await bus.publish(`${topic}.${color}`, payload));
   return history;
 }
 
 /** Returns the payloads of all events until the subscription ends. */
-async function readAllTexts(bus: Bus, filter: string, options: SubscribeOptions): Promise<string> {
+async function readAllTexts(bus: RawBus, filter: string, options: RawSubscribeOptions): Promise<string> {
   await using events = bus.subscribe(filter, options);
   return (await takeTexts(events, Infinity)).join(" ");
 }
@@ -54,10 +54,13 @@ function setClockBack(milliseconds: number): Disposable {
 }
 
 /** Tests one case on a bus, with events under a topic of its own. */
-type Case = (bus: Bus, topic: string) => Promise<void>;
+type Case = (bus: RawBus, topic: string) => Promise<void>;
 
 /** Returns a case with a period that ends. */
-function createBoundedCase(period: Period, until: (history: readonly Published[]) => SubscribeOptions["until"]): Case {
+function createBoundedCase(
+  period: Period,
+  until: (history: readonly Published[]) => RawSubscribeOptions["until"],
+): Case {
   return async (bus, topic) => {
     const history = await publishHistory(bus, topic);
     const options = { from: period.from(history), until: until(history) };
@@ -173,7 +176,7 @@ const CASES: Readonly<Record<string, Case>> = {
     await publishHistory(bus, topic);
     const idle = Promise.withResolvers<void>();
     const onIdle = (): unknown => events.caughtUp !== false && idle.resolve();
-    await using events: Subscription = bus.subscribe(`${topic}.none`, { from: "start", onIdle });
+    await using events: RawSubscription = bus.subscribe(`${topic}.none`, { from: "start", onIdle });
     events.next();
     await within(idle.promise, "the call");
   },
@@ -220,7 +223,7 @@ const CASES: Readonly<Record<string, Case>> = {
     assert.equal(await readAllTexts(bus, topic, { from: { after }, until: "now" }), "late");
   },
   "equal copies with three idempotency keys": async (bus, topic) => {
-    const publish = (id: number) => bus.publish(topic, "1", { time: ORIGINAL_TIME, deduplicationId: `${topic}/${id}` });
+    const publish = (id: number) => bus.publish(topic, "1", { time: ORIGINAL_TIME, key: `${topic}/${id}` });
     const published = await Promise.all([1, 2, 3].map(publish));
     assert.deepEqual(
       await Promise.all([1, 2, 3].map(publish)),
@@ -231,8 +234,7 @@ const CASES: Readonly<Record<string, Case>> = {
     assert.equal(new Set(published.map(({ time }) => time)).size, 3);
   },
   "copies of three times with one idempotency key": async (bus, topic) => {
-    const publish = (day: number) =>
-      bus.publish(topic, "1", { time: `2020-01-0${day}T00:00Z`, deduplicationId: topic });
+    const publish = (day: number) => bus.publish(topic, "1", { time: `2020-01-0${day}T00:00Z`, key: topic });
     const first = { ...await publish(1), duplicate: true };
     assert.deepEqual([await publish(2), await publish(3)], [first, first]);
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1");

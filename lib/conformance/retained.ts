@@ -1,6 +1,6 @@
 /** Retained events: which ones a bus returns, and that they outlast the removal of old events. */
 import assert from "node:assert/strict";
-import type { Bus } from "../core/bus/bus.ts";
+import type { RawBus } from "../core/bus/bus.ts";
 import { subscribeResumably } from "../servers/shared/resumable_subscription.ts";
 import { type Backend, type StoringBackend, testOn, testOnStores } from "./backend.ts";
 import { within } from "./support/deadline.ts";
@@ -9,13 +9,13 @@ import { awaitReady, REJECT_ON_LOSS, take, takeTexts } from "./support/reading.t
 const RETAIN = { headers: { retain: "true" } };
 
 /** Returns the topic and the payload of each retained event, sorted. */
-async function listRetained(bus: Bus, filter: string | string[] = ">"): Promise<string[]> {
+async function listRetained(bus: RawBus, filter: string | string[] = ">"): Promise<string[]> {
   await using retained = bus.subscribe(filter, { from: "retained", until: "now", ...REJECT_ON_LOSS });
   return (await Array.fromAsync(retained, (event) => `${event.topic} ${event.text()}`)).sort();
 }
 
 /** Returns the retained count and the later ones, up to a number. */
-async function readCounts(bus: Bus, last: number): Promise<number[]> {
+async function readCounts(bus: RawBus, last: number): Promise<number[]> {
   await using events = bus.subscribe("count", { ...REJECT_ON_LOSS, from: "retained" });
   const counts: number[] = [];
   while (counts.at(-1) !== last) counts.push(...(await takeTexts(events, 1)).map(Number));
@@ -95,10 +95,10 @@ export function testRetained(backend: Backend): void {
 /** Tests the retained events of a backend that stores events, and removes old ones. */
 export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEvents = true } = {}): void {
   testOn(backend, "an event that deduplication drops is not retained", async (bus) => {
-    await bus.publish("door", "open", { ...RETAIN, deduplicationId: "1" });
-    await bus.publish("door", "ajar", { ...RETAIN, deduplicationId: "1" });
-    await bus.publish("door", "knock", { deduplicationId: "2" });
-    await bus.publish("door", "closed", { ...RETAIN, deduplicationId: "2" });
+    await bus.publish("door", "open", { ...RETAIN, key: "1" });
+    await bus.publish("door", "ajar", { ...RETAIN, key: "1" });
+    await bus.publish("door", "knock", { key: "2" });
+    await bus.publish("door", "closed", { ...RETAIN, key: "2" });
     assert.deepEqual(await listRetained(bus), ["door open"]);
   });
 

@@ -1,8 +1,8 @@
 /** Work groups: which worker receives which job, and the effect of each answer. */
 import assert from "node:assert/strict";
-import type { Bus } from "../core/bus/bus.ts";
+import type { RawBus } from "../core/bus/bus.ts";
 import type { JobLease } from "../core/work/job.ts";
-import type { WorkGroups, WorkOptions } from "../core/work/work.ts";
+import type { RawWorkGroups, RawWorkOptions } from "../core/work/work.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { until, within } from "./support/deadline.ts";
@@ -10,7 +10,7 @@ import { awaitReady, takeJob } from "./support/reading.ts";
 
 const HOUR_MS = 3_600_000;
 
-type WorkBus = Bus & { readonly groups: WorkGroups };
+type WorkBus = RawBus & { readonly groups: RawWorkGroups };
 
 function test(backend: Backend, name: string, run: (bus: WorkBus) => Promise<void>): void {
   testOn(backend, name, async (bus) => {
@@ -19,12 +19,12 @@ function test(backend: Backend, name: string, run: (bus: WorkBus) => Promise<voi
   });
 }
 
-function hasGroups(bus: Bus): bus is WorkBus {
+function hasGroups(bus: RawBus): bus is WorkBus {
   return bus.groups !== undefined;
 }
 
 /** Publishes an event for the group `g`, and leases its job from a worker that then leaves. */
-async function leaseJob(bus: Bus, leaseMs: number, options: WorkOptions = {}): Promise<JobLease> {
+async function leaseJob(bus: RawBus, leaseMs: number, options: RawWorkOptions = {}): Promise<JobLease> {
   await using jobs = await awaitReady(bus.work("g", "n", options));
   const { id } = await bus.publish("n", "x");
   await (await takeJob(jobs)).perform({ type: "lease", secret: "s3cret", leaseMs });

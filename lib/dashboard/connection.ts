@@ -10,7 +10,7 @@ import { HubDelayedEvents, HubGroups } from "../backends/hub/hub_api.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import { createUrlTransport } from "../backends/hub/transport.ts";
-import type { Published, SubscribeOptions } from "../core/bus/bus.ts";
+import type { Published, RawSubscribeOptions } from "../core/bus/bus.ts";
 import { GapError } from "../core/event/errors.ts";
 import { checkTopic } from "../core/event/topic.ts";
 import { filterCovers } from "../core/filter/filter.ts";
@@ -165,7 +165,7 @@ export class Connection {
   }
 
   /** Subscribes to all topics that the user may read, with a replay if the bus stores events. */
-  async #subscribe(client: HubClient, from: SubscribeOptions["from"]): Promise<void> {
+  async #subscribe(client: HubClient, from: RawSubscribeOptions["from"]): Promise<void> {
     try {
       await this.#follow(client, from).ready;
       this.#listener.onSubscribed();
@@ -185,7 +185,7 @@ export class Connection {
     }
   }
 
-  #follow(client: HubClient, from: SubscribeOptions["from"]): ClientSubscription {
+  #follow(client: HubClient, from: RawSubscribeOptions["from"]): ClientSubscription {
     const listener = this.#listener;
     const delivered = new Set(this.#recentIds);
     const reportResumeFailure = () => {

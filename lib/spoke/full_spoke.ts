@@ -10,10 +10,10 @@ import { topicToTypeAndId, type TypeAndId } from "../core/event/topic.ts";
 import { type AnyEvents, type EventMap, eventNameToFilter } from "../core/event/typed_events.ts";
 import type { DeclaredName, ExtractPayload, UndeclaredFilter } from "../core/event/typed_events.ts";
 import { toFilterList } from "../core/filter/filter.ts";
-import { Job } from "../core/work/job.ts";
+import { RawJob } from "../core/work/job.ts";
 import { JobWorkers } from "../core/work/job_worker.ts";
 import { checkGroupSettings } from "../core/work/work.ts";
-import type { JobDetails, JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../core/work/work.ts";
+import type { JobDetails, JobHandler, Jobs, JobWorker, JobWorkerOptions, RawWorkOptions } from "../core/work/work.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { BaseSpoke, getClient } from "./spoke.ts";
 
@@ -31,7 +31,7 @@ import { BaseSpoke, getClient } from "./spoke.ts";
  * }
  * ```
  */
-export class SpokeJob<Detail = unknown, Type extends string = string> extends Job {
+export class SpokeJob<Detail = unknown, Type extends string = string> extends RawJob {
   /** The payload, as a JSON value. */
   readonly detail: Detail = this.value();
   /** Type and id as the application published them: `{ type: "room", id: "Living Room" }`. */
@@ -180,14 +180,14 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends BaseSpok
   work<const Filter extends JobFilter<Events> = undefined>(
     group: string,
     filter?: Filter | readonly Filter[],
-    options?: WorkOptions,
+    options?: RawWorkOptions,
   ): Jobs<SelectedJob<Events, Filter>>;
-  work(group: string, names?: Names, handler: JobHandler<never> | WorkOptions = {}, options?: JobWorkerOptions) {
+  work(group: string, names?: Names, handler: JobHandler<never> | RawWorkOptions = {}, options?: JobWorkerOptions) {
     // The filters select the jobs that the handler takes.
     return this.#workers.work((options) => this.#joinGroup(group, names, options), handler as JobHandler, options);
   }
 
-  #joinGroup(group: string, names: Names, options: WorkOptions): Jobs {
+  #joinGroup(group: string, names: Names, options: RawWorkOptions): Jobs {
     checkGroupSettings(group, options);
     const client = getClient(this);
     if ([...client.observers].some((worker) => worker instanceof HubWorker && worker.group === group)) {

@@ -17,9 +17,9 @@ export { formatPermissions, type TokenPermissions, type TopicPermissions } from 
 // This `Spoke` replaces the smaller one of `without_jobs.ts`.
 export { type DeclaredJob, type JobFilter, type SelectedJob, Spoke, SpokeJob, type TypeMatch } from "./full_spoke.ts";
 export type { BaseSpoke } from "./spoke.ts";
-export { BusEvent, type EventHeaders, type EventParts } from "../core/event/event.ts";
-export { Job, JobCancelledError } from "../core/work/job.ts";
+export { type EventHeaders, type EventParts, RawEvent } from "../core/event/event.ts";
+export { JobCancelledError, RawJob } from "../core/work/job.ts";
 export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner } from "../core/work/job.ts";
-export type { GroupSettings, Jobs, Rate, WorkOptions, WorkOrder } from "../core/work/work.ts";
+export type { GroupSettings, Jobs, Rate, RawWorkOptions, WorkOrder } from "../core/work/work.ts";
 export type { JobHandler, JobWorker, JobWorkerOptions } from "../core/work/work.ts";
 export type { Attempt, JobDetails, JobState, JobStatus } from "../core/work/work.ts";

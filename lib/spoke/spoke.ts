@@ -11,7 +11,7 @@ import { HubClient } from "../backends/hub/hub_client.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import type { TokenProvider } from "../backends/hub/token_source.ts";
 import { createSocketTransport, toTransport, type Transport } from "../backends/hub/transport.ts";
-import type { Published, PublishOptions, RequestOptions } from "../core/bus/bus.ts";
+import type { Published, RawPublishOptions, RequestOptions } from "../core/bus/bus.ts";
 import { request } from "../core/bus/request.ts";
 import { addPriorityHeader, normalizeHeaders } from "../core/event/headers.ts";
 import { RESERVED_PREFIX, type TypeAndId } from "../core/event/topic.ts";
@@ -67,8 +67,8 @@ export interface SpokeOptions {
 
 /** Options of {@linkcode Spoke.publish}. */
 export type SpokePublishOptions = Pick<
-  PublishOptions,
-  "headers" | "priority" | "deduplicationId" | "due" | "cron" | "timeZone" | "ttlMs"
+  RawPublishOptions,
+  "headers" | "priority" | "key" | "due" | "cron" | "timeZone" | "ttlMs"
 >;
 
 /**
@@ -320,7 +320,7 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    */
   publish(name: UndeclaredName<Events>, payload?: unknown, options?: SpokePublishOptions): Promise<Published>;
   async publish(name: string | TypeAndId, payload?: unknown, options: SpokePublishOptions = {}): Promise<Published> {
-    const known = ["headers", "priority", "deduplicationId", "due", "cron", "timeZone", "ttlMs"] as const;
+    const known = ["headers", "priority", "key", "due", "cron", "timeZone", "ttlMs"] as const;
     checkOptions("publish", name, options, known);
     return await this.#publish(name, payload, options);
   }

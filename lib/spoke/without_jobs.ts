@@ -3,7 +3,7 @@
  *
  * @module
  */
-export type { Published, PublishOptions, RequestOptions } from "../core/bus/bus.ts";
+export type { Published, RawPublishOptions, RequestOptions } from "../core/bus/bus.ts";
 export { BusError, type ErrorCode, RefusedEventError, SlowConsumerError } from "../platform/errors/bus_error.ts";
 export { reply, RequestError } from "../core/bus/request.ts";
 export type { NodeWorker, Port, WebPort } from "../platform/network/port.ts";

@@ -1,8 +1,8 @@
 /** A bus and a cursor stay where their paths first led, when a link or the working directory changes. */
 import assert from "node:assert/strict";
-import { DirectoryBus, trustPath } from "../../lib/backends/directory/mod.ts";
+import { DirectoryBus, openRawBus } from "../../lib/backends/mod.ts";
+import { trustPath } from "../../lib/backends/directory/mod.ts";
 import { CursorFile } from "../../lib/core/bus/position/cursor_file.ts";
-import { openBus } from "../../mod.ts";
 import { awaitReady, storedTexts, takeJob, takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
@@ -33,12 +33,12 @@ for (const [change, prepare] of Object.entries(CHANGES)) {
   for (const scheme of ["dir:", "sqlite:"]) {
     Deno.test(`a bus at ${scheme} keeps its files when ${change}`, async () => {
       using releases = createReleases();
-      await using old = await openBus(`${scheme}${releases.path}/old/bus`);
+      await using old = await openRawBus(`${scheme}${releases.path}/old/bus`);
       await old.publish("n", "1");
       const [parent, leadElsewhere] = prepare(releases);
-      await using bus = await openBus(`${scheme}${parent}/bus`);
+      await using bus = await openRawBus(`${scheme}${parent}/bus`);
       leadElsewhere();
-      await bus.publish("n", "2", { headers: { a: "b" }, deduplicationId: "k" });
+      await bus.publish("n", "2", { headers: { a: "b" }, key: "k" });
       await using jobs = bus.work("g");
       assert.equal((await takeJob(jobs)).text(), "1");
       assert.equal(await bus.identity(), await old.identity());
@@ -86,10 +86,10 @@ Deno.test("an error names a bus by the path that the user has written", async ()
 for (const scheme of ["dir:", "sqlite:"]) {
   Deno.test(`a bus at ${scheme} refuses a link that another user may have planted, until it is trusted`, async () => {
     using releases = createReleases();
-    await using old = await openBus(`${scheme}${releases.path}/old/bus`);
+    await using old = await openRawBus(`${scheme}${releases.path}/old/bus`);
     await old.publish("n", "1");
     Deno.chmodSync(releases.path, 0o777);
-    await using bus = await openBus(`${scheme}${releases.path}/current/bus`);
+    await using bus = await openRawBus(`${scheme}${releases.path}/current/bus`);
     await assert.rejects(bus.publish("n", "2"), /a symbolic link that another user may have created/);
     trustPath(releases.path);
     await bus.publish("n", "2");

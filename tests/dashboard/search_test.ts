@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { FilterError } from "../../lib/core/filter/mod.ts";
+import { FilterError } from "../../mod.ts";
 import { parseSearch } from "../../lib/dashboard/events/search.ts";
 import { appendMembers, formatEnvelope } from "../../lib/protocols/hub/envelope.ts";
 

@@ -5,7 +5,7 @@ import { buffer } from "node:stream/consumers";
 import { brotliDecompressSync, gunzipSync } from "node:zlib";
 import { serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
 import type { Spoke } from "../../lib/spoke/mod.ts";
-import { MemoryBus } from "../../mod.ts";
+import { MemoryBus } from "../../lib/backends/mod.ts";
 import served from "../../lib/dashboard/served.json" with { type: "json" };
 
 Deno.test("the dashboard has the licenses of its packages", () => {

@@ -1,6 +1,6 @@
 /** Each line of JSON is valid for strict parsers, and no byte of a payload changes in silence. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../lib/backends/mod.ts";
 import { RefusedEventError } from "../../mod.ts";
 import { RawWebSocket } from "../servers/hub/raw_websocket.ts";
 import { ollie, Running, shell, succeed } from "../support/ollie.ts";
@@ -155,7 +155,7 @@ Deno.test("a publisher gets an error when UTF-8 cannot encode its text", async (
   await using bus = new DirectoryBus(directory.path);
   await assert.rejects(async () => await bus.publish("t", "\ud83d"), RefusedEventError);
   await assert.rejects(async () => await bus.publish("t", "", { headers: { a: "\ud83d" } }), RefusedEventError);
-  for (const members of [{ topic: "\ud83d" }, { headers: { a: "\ud83d" } }, { deduplication_id: "\ud83d" }]) {
+  for (const members of [{ topic: "\ud83d" }, { headers: { a: "\ud83d" } }, { key: "\ud83d" }]) {
     const stdin = JSON.stringify({ topic: "t", payload: "", ...members });
     assert.notEqual((await ollie(["pub", "--json", directory.path], { stdin })).code, 0, stdin);
   }

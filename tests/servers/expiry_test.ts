@@ -1,13 +1,13 @@
 /** Events that expire between a server and the code of its client. */
 import assert from "node:assert/strict";
 import { NinepClient } from "../../lib/backends/ninep/client.ts";
-import { SqliteBus } from "../../lib/backends/sqlite/mod.ts";
+import { HubBus, SqliteBus } from "../../lib/backends/mod.ts";
 import { hub as hubAccess, ninep as ninepAccess } from "../../lib/conformance/backend.ts";
 import { within } from "../../lib/conformance/support/deadline.ts";
 import { take, takeJob, takeTexts } from "../../lib/conformance/support/reading.ts";
-import type { Bus } from "../../lib/core/bus/bus.ts";
+import type { RawBus } from "../../lib/core/bus/bus.ts";
 import { link } from "../../lib/core/link/link.ts";
-import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
+import { serveHub } from "../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../lib/servers/ninep/mod.ts";
 import { Spoke, type SpokeEvent, type SpokeState } from "../../lib/spoke/mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
@@ -25,7 +25,7 @@ function waitForDelete(state: SpokeState): Promise<SpokeEvent> {
 }
 
 /** Links two buses after a value was replaced by one that has expired since. */
-async function checkLinkedState(stack: AsyncDisposableStack, store: Bus, source: Bus): Promise<void> {
+async function checkLinkedState(stack: AsyncDisposableStack, store: RawBus, source: RawBus): Promise<void> {
   const target = openBus(stack);
   const headers = { retain: "true" };
   await store.publish("valve", "open", { headers });

@@ -1,6 +1,6 @@
 /** Files, 9P and WebSocket are interfaces of one bus. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../lib/backends/mod.ts";
 import { ACCESSES, connectThrough, hub, ninep } from "../../lib/conformance/backend.ts";
 import { nameAt } from "../backends/directory/bus_files.ts";
 import { moveEvent, moveOversizedEvent } from "../backends/directory/move_event.ts";

@@ -1,8 +1,8 @@
 /** Subscriptions at a hub and at a 9P server that is restarted in the middle of their stored events. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
+import { DirectoryBus, type RawPublishOptions, type RawSubscribeOptions } from "../../lib/backends/mod.ts";
+import { prune } from "../../lib/backends/directory/mod.ts";
 import { type Access, hub, ninep } from "../../lib/conformance/backend.ts";
-import type { PublishOptions, SubscribeOptions } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { awaitPortRelease, freePort } from "../support/ports.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
@@ -19,9 +19,9 @@ const RETAIN = { headers: { retain: "true" } };
  */
 async function readAcrossRestart(
   access: Access,
-  options: SubscribeOptions,
+  options: RawSubscribeOptions,
   meanwhile: (bus: DirectoryBus, path: string) => Promise<unknown>,
-  publishOptions?: PublishOptions,
+  publishOptions?: RawPublishOptions,
 ): Promise<string[]> {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

@@ -1,8 +1,8 @@
 /** A reader that comes late to a server without a directory. */
 import assert from "node:assert/strict";
 import { hub, ninep } from "../../lib/conformance/backend.ts";
-import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../mod.ts";
+import { HubBus, MemoryBus } from "../../lib/backends/mod.ts";
+import { serveHub } from "../../lib/servers/hub/mod.ts";
 import { Switchboard } from "../servers/hub/switchboard.ts";
 import { within } from "../support/deadline.ts";
 import { OLLIE, Running, startServer, succeed } from "../support/ollie.ts";

@@ -1,14 +1,14 @@
 /** A hub with users whose rights differ, for the tests of presence and history. */
 import { serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
-import type { Bus } from "../../mod.ts";
+import type { RawBus } from "../../lib/backends/mod.ts";
 import { awaitPortRelease, freePort } from "../support/ports.ts";
 
 /** Each token is the name of its user. */
 export const TOKENS = "ana ana sub=>\nbob bob sub=chat:garden sub=__presence\ncat cat sub=chat:*\n";
 
 /** Starts the hub. It closes with its clients and its bus. */
-export async function startChatHub(bus: Bus) {
+export async function startChatHub(bus: RawBus) {
   const stack = new AsyncDisposableStack();
   stack.use(bus);
   const options = { port: await freePort(), dashboard: false, tokens: await Tokens.parse(TOKENS) };

@@ -1,7 +1,7 @@
 /** Pages of older events, through a `Spoke` and over HTTP. */
 import assert from "node:assert/strict";
 import type { SpokeHistoryPage } from "../../lib/spoke/mod.ts";
-import { MemoryBus, openBus } from "../../mod.ts";
+import { MemoryBus, openRawBus } from "../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { startChatHub } from "./chat_hub.ts";
 import { details } from "./reading.ts";
@@ -12,7 +12,7 @@ type ChatHub = Awaited<ReturnType<typeof startChatHub>>;
 function testWithHistory(name: string, run: (hub: ChatHub, directory: string) => Promise<void>): void {
   Deno.test(name, async () => {
     await using directory = temporaryDirectory();
-    await using hub = await startChatHub(await openBus(directory.path));
+    await using hub = await startChatHub(await openRawBus(directory.path));
     for (const payload of "12345") await hub.bus.publish("chat:garden", payload);
     await run(hub, directory.path);
   });
@@ -90,7 +90,7 @@ testWithHistory("a stalled subscription receives more retained events than it ca
 });
 
 testWithHistory("a hub in front of another hub serves its pages", async ({ url }) => {
-  await using front = await startChatHub(await openBus(url.replace("//", "//:ana@")));
+  await using front = await startChatHub(await openRawBus(url.replace("//", "//:ana@")));
   const spoke = front.connect("bob");
   const { events } = await spoke.history("chat:garden", { limit: 2 });
   assert.equal(formatPage(await spoke.history("chat:garden", { before: events[0], limit: 2 })), "…23");
@@ -98,7 +98,7 @@ testWithHistory("a hub in front of another hub serves its pages", async ({ url }
 
 testWithHistory("a page is full when the upstream hub withholds events", async ({ url, bus }) => {
   for (const payload of "abcdefg") await bus.publish("direct:bob", payload);
-  await using front = await startChatHub(await openBus(url.replace("//", "//:ana@")));
+  await using front = await startChatHub(await openRawBus(url.replace("//", "//:ana@")));
   assert.equal(formatPage(await front.connect("ana").history(">", { limit: 2 })), "…45");
 });
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
 import { reply, Spoke } from "../../lib/spoke/mod.ts";
-import { MemoryBus } from "../../mod.ts";
+import { MemoryBus } from "../../lib/backends/mod.ts";
 
 /** Both users may use the same topics, and only the operator may work. */
 const TOKENS = ["ana", "bob"].map((name) => `${name} ${name} pub=> sub=> schedule=>\n`).join("") + "root root\n";

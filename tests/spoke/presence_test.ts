@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { serveHub } from "../../lib/servers/hub/mod.ts";
 import { Spoke, type SpokePresence } from "../../lib/spoke/mod.ts";
-import { MemoryBus } from "../../mod.ts";
+import { MemoryBus } from "../../lib/backends/mod.ts";
 import { until } from "../support/deadline.ts";
 import { startChatHub, TOKENS } from "./chat_hub.ts";
 

@@ -1,9 +1,9 @@
 /** An event that a client sends again, since the connection closed before its acknowledgement. */
 import assert from "node:assert/strict";
-import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../lib/servers/ninep/mod.ts";
+import { HubBus, MemoryBus, NinepBus, openRawBus } from "../../lib/backends/mod.ts";
+import { serveHub } from "../../lib/servers/hub/mod.ts";
+import { serveNinep } from "../../lib/servers/ninep/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
-import { MemoryBus, openBus } from "../../mod.ts";
 import { type Asked, ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { startLossyProxy } from "../support/lossy_proxy.ts";
 import { storedTexts } from "../support/reading.ts";
@@ -14,13 +14,13 @@ const FAR = "2999-12-24T18:00:00.000000000Z";
 for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
   Deno.test(`${store} stores a resent event once, whatever its options are`, async () => {
     using directory = temporaryDirectory();
-    await using bus = await openBus(`${scheme}${directory.path}/bus`);
+    await using bus = await openRawBus(`${scheme}${directory.path}/bus`);
     await bus.publish("start", "");
     await using hub = await serveHub(bus, { port: 0 });
     using proxy = await startLossyProxy(Number(new URL(hub.url).port));
     await using spoke = new Spoke(`ws://127.0.0.1:${proxy.port}`);
     await spoke.publish("n", 0);
-    const keyed = { deduplicationId: "k" };
+    const keyed = { key: "k" };
     const options = [{}, keyed, { due: FAR }, { ...keyed, due: "2020-01-01T00:00Z" }, {
       cron: "0 3 29 2 *",
       timeZone: "UTC",
@@ -35,7 +35,7 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
 
 Deno.test("a 9P server stores a resent event once", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openBus(`sqlite:${directory.path}/bus`);
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
   await using server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
   using proxy = await startLossyProxy(Number(server.addresses[0].split(":")[2]));
   await using client = new NinepBus(`tcp:127.0.0.1:${proxy.port}`);
@@ -47,7 +47,7 @@ Deno.test("a 9P server stores a resent event once", async () => {
 
 Deno.test("a hub whose store has no producers answers each retry with an unknown outcome", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openBus(`sqlite:${directory.path}/bus`);
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
   Object.defineProperty(bus, "capabilities", { value: { ...bus.capabilities, producers: false } });
   await using hub = await serveHub(bus, { port: 0 });
   using proxy = await startLossyProxy(Number(new URL(hub.url).port));

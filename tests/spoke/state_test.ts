@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /** The last event of each topic, as programs and pages follow it. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../lib/backends/mod.ts";
 import { Spoke, type SpokeState } from "../../lib/spoke/mod.ts";
 import { BusError, FilterError } from "../../mod.ts";
 import { LocalHub } from "../servers/hub/local_hub.ts";

@@ -1,11 +1,12 @@
 /** `Spoke.publish` and `Spoke.subscribe`: ids, types, stored events, and errors. */
 import assert from "node:assert/strict";
 import { createPubSub } from "@graphql-yoga/subscription";
-import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../lib/backends/mod.ts";
+import { prune } from "../../lib/backends/directory/mod.ts";
 import { createUrlTransport } from "../../lib/backends/hub/transport.ts";
 import { Hub, serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
 import { BusError, Spoke } from "../../lib/spoke/mod.ts";
-import { MemoryBus, TopicError } from "../../mod.ts";
+import { TopicError } from "../../mod.ts";
 import { make, nameAt } from "../backends/directory/bus_files.ts";
 import { ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { ServedDirectory } from "../servers/hub/served_directory.ts";
@@ -149,7 +150,7 @@ Deno.test("publish takes a payload and options, as on a bus", async () => {
   await using hub = await ServedDirectory.start();
   await using spoke = new Spoke(toSocketUrl(hub));
   const events = spoke.subscribe(">");
-  const options = { headers: { unit: "rgb" }, deduplicationId: "1" };
+  const options = { headers: { unit: "rgb" }, key: "1" };
   const { id } = await spoke.publish("c", "red", options);
   const { topic, detail, headers } = await next(events);
   assert.deepEqual([topic, detail, headers?.unit], ["c", "red", "rgb"]);

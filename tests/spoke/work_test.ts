@@ -1,7 +1,7 @@
 /** The jobs of a `Spoke`, and their types. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../lib/spoke/mod.ts";
-import { MemoryBus } from "../../mod.ts";
+import { MemoryBus } from "../../lib/backends/mod.ts";
 import { startChatHub } from "./chat_hub.ts";
 
 interface Events {

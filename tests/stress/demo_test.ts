@@ -1,6 +1,6 @@
 /** `deno task demo`: the commands that it suggests work, and it leaves no process or file, however it ends. */
 import assert from "node:assert/strict";
-import { MemoryBus, openBus } from "../../mod.ts";
+import { MemoryBus, openRawBus } from "../../lib/backends/mod.ts";
 import { startInvoices } from "../../tools/demo/invoices.ts";
 import { until } from "../support/deadline.ts";
 import { shell } from "../support/ollie.ts";
@@ -16,7 +16,7 @@ Deno.test("each command that the demo suggests works from any directory", async 
   assert.match(JSON.parse(orders).topic, /^(order\.(created|shipped))$/);
   assert.match(groups, /^invoices\t4\t.*\t4 at once\n$/);
   assert.equal(said, "");
-  await using bus = await openBus(`${demo.directory}/bus`);
+  await using bus = await openRawBus(`${demo.directory}/bus`);
   for await (const { payload } of bus.subscribe("message.sent:conv-123", { from: "start" })) {
     if (new TextDecoder().decode(payload) === "hello\n") break;
   }

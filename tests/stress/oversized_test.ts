@@ -1,14 +1,20 @@
 /** One event of 600 MB in a directory: each interface reports it, with its name and size, and delivers the next. */
 import { connectAsync } from "mqtt";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import {
+  DirectoryBus,
+  HubBus,
+  MAX_PAYLOAD_BYTES,
+  MemoryBus,
+  NinepBus,
+  OversizedEventError,
+  type RawBus,
+  type RawSubscription,
+} from "../../lib/backends/mod.ts";
 import { formatName } from "../../lib/backends/directory/name.ts";
 import { NinepClient } from "../../lib/backends/ninep/client.ts";
-import { OversizedEventError } from "../../lib/core/bus/mod.ts";
 import { NinepError } from "../../lib/protocols/ninep/error.ts";
-import { HubBus } from "../../lib/servers/hub/mod.ts";
-import { NinepBus } from "../../lib/servers/ninep/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
-import { type Bus, link, MAX_PAYLOAD_BYTES, MemoryBus, type Subscription, UnreadableEventError } from "../../mod.ts";
+import { link, UnreadableEventError } from "../../mod.ts";
 import { EventStream } from "../servers/hub/event_stream.ts";
 import { HubProcess } from "../servers/hub/hub_process.ts";
 import { RawWebSocket } from "../servers/hub/raw_websocket.ts";
@@ -55,7 +61,7 @@ async function poisoned(path: string): Promise<{ bus: DirectoryBus; before: stri
 type ErrorName = "OversizedEventError" | "UnreadableEventError";
 
 /** Reads a subscription to the directory: the payloads, and the name of the error in place of one. */
-async function read(subscription: Subscription): Promise<string[]> {
+async function read(subscription: RawSubscription): Promise<string[]> {
   const read: string[] = [];
   while (read.length < 3) {
     try {
@@ -94,7 +100,7 @@ Deno.test("every bus over a directory reports an event of 600 MB in its place, s
   await using hub = await HubProcess.start(directory.path);
   await using ninep = new NinepBus(`unix:${served.path}`);
   await using remote = new HubBus(hub.url.replace("http", "ws"));
-  const buses: [Bus, ErrorName][] = [
+  const buses: [RawBus, ErrorName][] = [
     [bus, "OversizedEventError"],
     [ninep, "UnreadableEventError"],
     [remote, "UnreadableEventError"],

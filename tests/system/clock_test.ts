@@ -1,6 +1,6 @@
 /** A clock that was wrong for a while, and has been corrected. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../lib/backends/mod.ts";
 import { RETAIN_HEADER } from "../../lib/core/event/headers.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { until } from "../support/deadline.ts";

@@ -2,7 +2,7 @@
  * Functions for the benchmarks of backends. They compare a bus with the client library alone, and a hub on a backend
  * with the same hub on `mem:`.
  */
-import type { Bus } from "../../mod.ts";
+import type { RawBus } from "../../lib/backends/mod.ts";
 import { type Row, runInterleaved } from "./measure.ts";
 import { type Server, startOllie } from "./server.ts";
 import { HUB_LOAD, type Wsload } from "./wsload.ts";
@@ -33,7 +33,7 @@ export function compareWithLibrary(comparisons: readonly Comparison[]): Promise<
 }
 
 /** Publishes the events of a round. */
-export async function publishAll(bus: Bus): Promise<void> {
+export async function publishAll(bus: RawBus): Promise<void> {
   for (let sent = 0; sent < EVENTS; sent += BATCH_SIZE) {
     await Promise.all(Array.from({ length: BATCH_SIZE }, () => bus.publish("color.red", PAYLOAD)));
   }

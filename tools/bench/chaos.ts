@@ -12,7 +12,7 @@
 import { parseArgs } from "node:util";
 import "../../lib/backends/nats/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
-import { openBus } from "../../mod.ts";
+import { openRawBus } from "../../lib/backends/mod.ts";
 import { until, within } from "../../tests/support/deadline.ts";
 import { followEventStream, followSpoke, History, pipelineEvents, postEvents } from "./chaos/clients.ts";
 import { BUS, Cluster, PROXY } from "./chaos/cluster.ts";
@@ -61,7 +61,7 @@ async function main(): Promise<number> {
   cluster.startWorkers((payload) => jobs.add({ id: "", payload }));
 
   const stop = new AbortController();
-  const hub = await openBus(url);
+  const hub = await openRawBus(url);
   const spoke = new Spoke(url);
   const publishing = Promise.all([
     postEvents(orders, `http://${PROXY}/pub/order.new`, token, stop.signal),
@@ -73,7 +73,7 @@ async function main(): Promise<number> {
   stop.abort();
   await within(publishing, "the last acknowledgement");
 
-  await using bus = await openBus(BUS);
+  await using bus = await openRawBus(BUS);
   const replay = bus.subscribe(">", { from: "start", until: "now" });
   const stored = await Array.fromAsync(replay, (event) => ({ id: event.id, payload: event.text() }));
   log(`${stored.length} events are stored; waiting for the last deliveries and jobs`);

@@ -1,5 +1,5 @@
 /** A directory as a bus: publishing, replay and latency, against shell commands that do the least of the same work. */
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../lib/backends/mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
 import { sleep } from "./interrupt.ts";
 import {

@@ -1,5 +1,5 @@
 /** The cost of matching one event against many filters. */
-import { FilterTree } from "../../lib/core/filter/mod.ts";
+import { FilterTree } from "../../lib/backends/mod.ts";
 import { measureMs, median, type Row } from "./measure.ts";
 
 /** Returns the time to match one topic in microseconds, when ten of a number of filters match it. */

@@ -2,7 +2,7 @@
  * The hub: its throughput to many WebSockets, compared with Bun's `publish` and with nats-server, and the costs of
  * connections and topics.
  */
-import { openBus } from "../../lib/backends/open.ts";
+import { openRawBus } from "../../lib/backends/open_raw.ts";
 import type { HubTransport } from "../../lib/servers/hub/mod.ts";
 import { formatThousands, measureMs, type Row, runInterleaved } from "./measure.ts";
 import { measureAllProtocols } from "./one_process.ts";
@@ -116,7 +116,7 @@ async function measureMemory(transport: HubTransport): Promise<Row> {
 /** With Nagle's algorithm in the client, an event over 1 KB takes 40 ms. */
 async function measurePublishLatency(): Promise<Row> {
   await using server = await startHub("ws");
-  await using bus = await openBus(`ws://127.0.0.1:${server.port}`);
+  await using bus = await openRawBus(`ws://127.0.0.1:${server.port}`);
   const time = (bytes: number) => () => measureMs(() => bus.publish("color", "x".repeat(bytes)));
   const [value, small] = await runInterleaved(1000, time(2000), time(100));
   return { label: "`ws`: `await publish` of 2,000 bytes", unit: "ms", value, baseline: ["100 bytes", small] };

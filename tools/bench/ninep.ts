@@ -1,6 +1,6 @@
 /** 9P: reads, compared with those of a server in Go, and the cost of events. The same program loads both servers. */
 import { NinepClient, type RemoteFile } from "../../lib/backends/ninep/client.ts";
-import { NinepBus } from "../../lib/servers/ninep/mod.ts";
+import { NinepBus } from "../../lib/backends/mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { DENO_RUN, execute, median, type Row, runInterleaved } from "./measure.ts";
 import { requirePrograms } from "./peers.ts";

@@ -1,6 +1,6 @@
 /** The memory of one process that serves a directory as a hub and over 9P, MQTT and ntfy. */
 import { connectAsync } from "mqtt";
-import { openBus } from "../../mod.ts";
+import { openRawBus } from "../../lib/backends/mod.ts";
 import { freePort } from "../../tests/support/ports.ts";
 import { formatThousands, type Row } from "./measure.ts";
 import { startOllie } from "./server.ts";
@@ -16,8 +16,8 @@ export async function measureAllProtocols(scratch: string): Promise<Row[]> {
   const row = (label: string): Row => ({ label, unit: "MB", value: server.memory });
   const idle = row("memory with `--9p`, `--mqtt` and `--ntfy`, idle");
 
-  await using hub = await openBus(`ws://127.0.0.1:${server.port}`);
-  await using ninep = await openBus(socket);
+  await using hub = await openRawBus(`ws://127.0.0.1:${server.port}`);
+  await using ninep = await openRawBus(socket);
   const mqtt = await connectAsync(`mqtt://127.0.0.1:${mqttPort}`);
   const ntfy = `http://127.0.0.1:${ntfyPort}/n`;
   const subscriptions = [hub.subscribe("n"), ninep.subscribe("n")];

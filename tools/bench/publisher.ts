@@ -1,5 +1,5 @@
 /** Publishers that load a directory. */
-import { openBus } from "../../mod.ts";
+import { openRawBus } from "../../lib/backends/mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
 import { sleep } from "./interrupt.ts";
 
@@ -21,7 +21,7 @@ export interface Bursts {
 
 /** Publishes a number of events to a bus, as fast as it can. */
 export async function fillBus(address: string, count: number): Promise<void> {
-  await using bus = await openBus(address);
+  await using bus = await openRawBus(address);
   for (let remaining = count; remaining > 0; remaining -= 100) {
     await Promise.all(Array.from({ length: Math.min(remaining, 100) }, () => bus.publish(TOPIC, LINE)));
   }

@@ -3,8 +3,7 @@ import { DatabaseSync } from "node:sqlite";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import { createClient } from "@redis/client";
-import { SqliteBus } from "../../lib/backends/sqlite/mod.ts";
-import type { SubscribeOptions } from "../../mod.ts";
+import { type RawSubscribeOptions, SqliteBus } from "../../lib/backends/mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
 import { connectHttp, connectSpoke, connectWebSocket, createToken, measureRate } from "./durable.ts";
 import { sleep } from "./interrupt.ts";
@@ -221,7 +220,7 @@ async function compareLatency(disk: string, honker: readonly string[]): Promise<
 }
 
 /** Opens a database, and reads some of its events. */
-async function readStored(path: string, filter: string, options: SubscribeOptions): Promise<void> {
+async function readStored(path: string, filter: string, options: RawSubscribeOptions): Promise<void> {
   await using bus = new SqliteBus(path);
   for await (const _ of bus.subscribe(filter, { until: "now", ...options }));
 }

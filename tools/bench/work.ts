@@ -3,7 +3,7 @@
  * beside `xargs`; and the time until a worker receives a job. Each queue is filled first and syncs, and its jobs do
  * nothing.
  */
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../lib/backends/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import type { JobWorker, JobWorkerOptions } from "../../mod.ts";
 import { installLibrary } from "../../tests/integration/packages/npm_project.ts";

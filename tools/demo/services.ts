@@ -4,20 +4,20 @@
  *
  * @module
  */
-import type { Bus, PublishOptions } from "../../mod.ts";
+import type { RawBus, RawPublishOptions } from "../../lib/backends/mod.ts";
 
 /** Time after a failed payment until the shop reminds the customer, in milliseconds. */
 const REMINDER_DELAY_MS = 180_000;
 
 /** Publishes an event. A payload that is not a string becomes its JSON. */
-type Publish = (topic: string, payload: unknown, options?: PublishOptions) => Promise<unknown>;
+type Publish = (topic: string, payload: unknown, options?: RawPublishOptions) => Promise<unknown>;
 
 /**
  * Runs all services.
  *
  * @returns a promise that never resolves, and rejects if an event cannot be published
  */
-export async function runServices(bus: Bus): Promise<never> {
+export async function runServices(bus: RawBus): Promise<never> {
   const publish: Publish = (topic, payload, options) =>
     bus.publish(topic, typeof payload === "string" ? payload : JSON.stringify(payload), options);
   await Promise.all([

@@ -21,15 +21,15 @@
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import { checkDirectorySupport } from "../../core/bus/address.ts";
-import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { Published, RawPublishOptions, RawSubscribeOptions, RawSubscription } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import type { BusSummary, CatalogEntry, EventCatalog } from "../../core/bus/catalog.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
-import { BusEvent, type EventHead, type EventParts } from "../../core/event/event.ts";
+import { type EventHead, type EventParts, RawEvent } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
+import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { type BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { PinnedPath, resolveTrustedPath } from "../../platform/files/pinned_path.ts";
@@ -108,7 +108,7 @@ export class DirectoryBus extends AbstractBus {
   /** The stored events by day and by name. */
   readonly catalog: EventCatalog;
   /** The work groups. All processes that use the directory share them. */
-  readonly groups: WorkGroups;
+  readonly groups: RawWorkGroups;
   /** The delayed events. A process publishes them while it subscribes to the directory or serves it. */
   readonly later: DelayedEvents;
   readonly #publisher: CompletePublisher;
@@ -194,12 +194,12 @@ export class DirectoryBus extends AbstractBus {
    * @throws {RefusedEventError} If the payload is longer than 10 MiB, or the headers or the time are not valid.
    * @throws {BusError} If the event cannot be written. Then no part of it is left.
    */
-  override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  override publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     return this.#publisher.publish(topic, payload, options);
   }
 
   /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
-  enqueue(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  enqueue(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     return this.#publisher.enqueue(topic, payload, options);
   }
 
@@ -210,12 +210,12 @@ export class DirectoryBus extends AbstractBus {
   }
 
   #reportOwnEvent(event: EventParts, stored: Promise<unknown>): void {
-    this.#reader.follower.addOwnEvent(new BusEvent(event), stored);
+    this.#reader.follower.addOwnEvent(new RawEvent(event), stored);
     for (const pending of this.#pendingSubscriptions) pending.firstPublished ??= event.id;
   }
 
   /** Subscribes as any bus does, and records the path of a cursor for `ollie stat`. */
-  override subscribe(filter: string | readonly string[], options: SubscribeOptions = {}): Subscription {
+  override subscribe(filter: string | readonly string[], options: RawSubscribeOptions = {}): RawSubscription {
     const subscription = super.subscribe(filter, options);
     const { cursor } = options;
     // A failure reaches next(), too.
@@ -231,9 +231,9 @@ export class DirectoryBus extends AbstractBus {
    */
   protected override subscribeTo(
     filters: readonly string[],
-    options: SubscribeOptions,
-    cursor?: SubscribeOptions["cursor"],
-  ): Subscription {
+    options: RawSubscribeOptions,
+    cursor?: RawSubscribeOptions["cursor"],
+  ): RawSubscription {
     return this.#subscribe(filters, { ...options, cursor }, (row) => {
       const ownEvent = this.#reader.follower.findOwnEvent(row.id);
       // A single subscription reads each event only once.
@@ -242,7 +242,7 @@ export class DirectoryBus extends AbstractBus {
   }
 
   /** Adds a worker to a work group. The directory is created if it is missing. */
-  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     return this.#workers.work(group, filters, {
       worker: `process ${Deno.pid}`,
       ...options,
@@ -250,7 +250,7 @@ export class DirectoryBus extends AbstractBus {
     });
   }
 
-  #subscribe(filters: readonly string[], options: SubscribeOptions, load: LoadEvent): Subscription {
+  #subscribe(filters: readonly string[], options: RawSubscribeOptions, load: LoadEvent): RawSubscription {
     const { from } = options;
     if (typeof from === "object" && "after" in from && !isEventName(from.after)) {
       parsePosition(from.after, FILE_NAME_ID_FORMAT);
@@ -273,7 +273,7 @@ export class DirectoryBus extends AbstractBus {
   }
 
   /** Chooses the index of a subscription, and brings it up to date. */
-  async #chooseReader(query: LogQuery, { cursor, resumable }: SubscribeOptions): Promise<DirectoryReader> {
+  async #chooseReader(query: LogQuery, { cursor, resumable }: RawSubscribeOptions): Promise<DirectoryReader> {
     const { from, isLive, signal } = query;
     const isResuming = typeof from === "object" && "after" in from;
     const needsUpdate = !isLive || (isResuming ? isEventName(from.after) : from !== "now");
@@ -402,7 +402,7 @@ class DirectoryCatalog extends TableCatalog {
     return entry;
   }
 
-  async read({ id }: EventHead): Promise<BusEvent | undefined> {
+  async read({ id }: EventHead): Promise<RawEvent | undefined> {
     if (isEventName(id)) await awaitSidecars(this.#bus.path, id);
     const event = this.#files.read(id);
     if (typeof event === "string" || isExpired(event)) return undefined;

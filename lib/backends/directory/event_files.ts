@@ -8,7 +8,7 @@
  * @module
  */
 import { OversizedEventError, UnreadableEventError } from "../../core/event/errors.ts";
-import { BusEvent } from "../../core/event/event.ts";
+import { RawEvent } from "../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
 import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
@@ -90,7 +90,7 @@ export class EventFiles {
    * @throws {UnreadableEventError} If the event is incomplete, cannot be read, or is larger than a payload may be.
    * @throws {BusError} If this process has too many open files. Another call may succeed.
    */
-  read(name: string, row?: RowContent): BusEvent | "gone" | "none" {
+  read(name: string, row?: RowContent): RawEvent | "gone" | "none" {
     const path = `${this.#bus.path}/events/${name}`;
     const parsed = parseName(name);
     if (parsed === undefined) return "none";
@@ -101,7 +101,7 @@ export class EventFiles {
       const { headers, via, fault } = readSidecars(this.#bus.path, name);
       if (fault !== undefined && Deno.lstatSync(path).isFile) throw new Error(fault);
       const payload = (row && this.#readCached(name, row)) ?? readRegularFile(path, isShared, MAX_PAYLOAD_BYTES);
-      return new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
+      return new RawEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
     } catch (error) {
       if (error instanceof FileTooLargeError) throw new OversizedEventError(this.#bus.name, head, error.bytes);
       // Deno replaces invalid UTF-8 in a name, and then cannot find the file by it.
@@ -126,12 +126,12 @@ export class EventFiles {
   }
 
   /** Reads an event as {@linkcode read} does, but without its payload and its headers. */
-  readHead(name: string): BusEvent | "gone" | "none" {
+  readHead(name: string): RawEvent | "gone" | "none" {
     const parsed = parseName(name);
     if (parsed === undefined) return "none";
     const info = ignoreNotFound(() => Deno.lstatSync(`${this.#bus.path}/events/${name}`));
     if (info === undefined) return name.includes("\ufffd") ? "none" : "gone";
-    return info.isDirectory ? "none" : new BusEvent({ id: name, ...parsed, payload: NO_BYTES });
+    return info.isDirectory ? "none" : new RawEvent({ id: name, ...parsed, payload: NO_BYTES });
   }
 
   /** Whether other users may write to the directory. */

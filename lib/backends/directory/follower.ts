@@ -23,7 +23,7 @@
  * @module
  */
 import type { TailListener } from "../../core/bus/subscription/tail.ts";
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
@@ -105,7 +105,7 @@ export class DirectoryFollower {
   /** Resolves when the two loops of the last watcher have ended. */
   #watcherLoops: Promise<unknown> | undefined;
   /** The events of the last batch that this process has published, until the next update. */
-  #ownEvents = new Map<string, BusEvent>();
+  #ownEvents = new Map<string, RawEvent>();
 
   constructor(bus: PinnedPath, options: FollowerOptions) {
     this.#bus = bus;
@@ -178,12 +178,12 @@ export class DirectoryFollower {
   }
 
   /** Reports an event of this process once it is stored, without waiting for its watch event. */
-  addOwnEvent(event: BusEvent, stored: Promise<unknown>): void {
+  addOwnEvent(event: RawEvent, stored: Promise<unknown>): void {
     this.#watcher?.addOwnEvent(event, stored);
   }
 
   /** Returns an event that this process has published a moment ago, so that its files need not be read back. */
-  findOwnEvent(name: string): BusEvent | undefined {
+  findOwnEvent(name: string): RawEvent | undefined {
     return this.#ownEvents.get(name);
   }
 

@@ -11,7 +11,7 @@
  * @module
  */
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { sleep, Wakeup } from "../../platform/async/timers.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
@@ -42,7 +42,7 @@ export interface AddedFile {
   /** The acknowledgement of the event, if this process has published it. It includes the sync of the name. */
   readonly stored?: Promise<unknown>;
   /** The event, if this process has published it and the batch has room for it. */
-  readonly event?: BusEvent;
+  readonly event?: RawEvent;
 }
 
 /** Watches one directory until it is closed. */
@@ -97,7 +97,7 @@ export class DirectoryWatcher {
   }
 
   /** Queues an event that this process has just renamed into the directory, in place of its watch event. */
-  addOwnEvent(event: BusEvent, stored: Promise<unknown>): void {
+  addOwnEvent(event: RawEvent, stored: Promise<unknown>): void {
     if (this.signal.aborted) return;
     this.#ownNames.add(event.id);
     this.#batch.bytes += estimateQueuedBytes(event);

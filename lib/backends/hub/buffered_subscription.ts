@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import { RemoteSubscription } from "../../core/bus/subscription/remote.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
@@ -22,7 +22,7 @@ const HIGH_WATER_BYTES = 4 * 1024 * 1024;
 const MAX_BUFFERED_BYTES = 16 * 1024 * 1024;
 
 /** Options of a {@linkcode BufferedSubscription}. */
-export interface BufferedOptions<Event> extends SubscribeOptions, Pick<Subscriber, "filters" | "via"> {
+export interface BufferedOptions<Event> extends RawSubscribeOptions, Pick<Subscriber, "filters" | "via"> {
   /** Converts an event to the form of the view. A `BusError` that it throws ends the subscription. */
   decode(event: ReceivedEvent): Event | UnreadableEventError;
   /** Called once, when the subscription needs the hub no more. Events may still be unread. */

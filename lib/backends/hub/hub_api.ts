@@ -14,8 +14,8 @@ import {
   type JobState,
   type JobStatus,
   type ListedJob,
+  type RawWorkGroups,
   type WorkerStatus,
-  type WorkGroups,
 } from "../../core/work/work.ts";
 import { decodeBase64 } from "../../platform/encoding/base64.ts";
 import { BusError, classifyHttpStatus } from "../../platform/errors/bus_error.ts";
@@ -92,7 +92,7 @@ class HubApi {
 const MAX_IDS_PER_REQUEST = 1000;
 
 /** The work groups of one hub. */
-export class HubGroups implements WorkGroups {
+export class HubGroups implements RawWorkGroups {
   readonly #api: HubApi;
 
   constructor(transport: Transport) {

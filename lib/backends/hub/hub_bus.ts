@@ -4,16 +4,16 @@
  * @module
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
-import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { Published, RawPublishOptions, RawSubscribeOptions, RawSubscription } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES, intersectCapabilities } from "../../core/bus/capabilities.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
-import { BusEvent, createFallbackId } from "../../core/event/event.ts";
+import { createFallbackId, RawEvent } from "../../core/event/event.ts";
 import { addPriorityHeader, normalizeHeaders } from "../../core/event/headers.ts";
 import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
 import { enforcePayloadLimit, validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
+import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import { formatEnvelope } from "../../protocols/hub/envelope.ts";
@@ -110,7 +110,7 @@ export class HubBus extends AbstractBus {
   readonly #maxQueueBytes: number | undefined;
   readonly #workers = new Set<Jobs>();
   /** The work groups of the hub's bus. A hub that is not served by `serveHub` or `ollie hub` does not report them. */
-  readonly groups: WorkGroups;
+  readonly groups: RawWorkGroups;
   /** The delayed and the recurring events of the hub's bus, as far as the token may subscribe to their topics. */
   readonly later: DelayedEvents;
   readonly #clients = new Map<HubClient, ClientLoad>();
@@ -157,7 +157,7 @@ export class HubBus extends AbstractBus {
   override async publish(
     topic: string,
     payload: Uint8Array | string,
-    options: PublishOptions = {},
+    options: RawPublishOptions = {},
   ): Promise<Published> {
     return await this.enqueue(topic, payload, options);
   }
@@ -166,7 +166,7 @@ export class HubBus extends AbstractBus {
   enqueue(
     topic: string,
     payload: Uint8Array | string,
-    options: PublishOptions = {},
+    options: RawPublishOptions = {},
     series?: object,
   ): Promise<Published> {
     checkTopic(topic);
@@ -208,7 +208,7 @@ export class HubBus extends AbstractBus {
   }
 
   /** Subscribes, on the shared connection. */
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const bounded = options.until === undefined ? 0 : 1;
     const [client, load] = this.#connect(filters.length, bounded);
     const addLoad = (sign: 1 | -1) => {
@@ -218,11 +218,11 @@ export class HubBus extends AbstractBus {
     };
     addLoad(1);
     client.reconnectNow();
-    return new BufferedSubscription<BusEvent>(client, {
+    return new BufferedSubscription<RawEvent>(client, {
       ...options,
       filters,
       via: true,
-      decode: (event) => enforcePayloadLimit(client.name, new BusEvent(toEventParts(client.name, addIdAndTime(event)))),
+      decode: (event) => enforcePayloadLimit(client.name, new RawEvent(toEventParts(client.name, addIdAndTime(event)))),
       onUnsubscribed: () => {
         addLoad(-1);
         if (load.subscriptions === 0 && client !== this.#publisher) client.close();
@@ -234,7 +234,7 @@ export class HubBus extends AbstractBus {
    * Adds a worker to a work group. If its connection closes, the hub gives its jobs to other workers, and the worker
    * joins the group again. The `signal` of each job is then aborted, and an answer to it is rejected.
    */
-  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     if (this.#isClosed) throw new BusError("closed", `the bus at ${this.#transport.name} was closed`);
     const jobs = connectWorker(this.#transport, { group, filters, options }, () => this.#workers.delete(jobs));
     this.#workers.add(jobs);

@@ -5,7 +5,7 @@
  * @module
  */
 import { formatJobAction, formatWorkOptions } from "../../core/work/fields.ts";
-import { Job, type JobAction, type JobAnswer, JobCancelledError, type JobOutput } from "../../core/work/job.ts";
+import { type JobAction, type JobAnswer, JobCancelledError, type JobOutput, RawJob } from "../../core/work/job.ts";
 import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
@@ -30,8 +30,8 @@ const IDLE_TIMEOUT_FRACTIONS = { ping: 0.1, idle: 0.5, pong: 0.3 };
 const ACTION_OVERHEAD_BYTES = 200;
 const MAX_JSON_BYTES_PER_CHARACTER = 6;
 
-/** A request to join a group, with the class of its jobs if that is not `Job`. */
-type HubWorkRequest = WorkRequest & { readonly jobClass?: typeof Job };
+/** A request to join a group, with the class of its jobs if that is not `RawJob`. */
+type HubWorkRequest = WorkRequest & { readonly jobClass?: typeof RawJob };
 
 /**
  * Starts a worker on a connection of its own, since a hub has one worker of each group for a connection.
@@ -207,7 +207,7 @@ export class HubWorker implements ClientObserver {
       const job: HubJob = { name, id: parts.id, abortController: new AbortController() };
       this.#activeJobs.set(name, job);
       this.jobs.deliver(
-        new (this.#request.jobClass ?? Job)(parts, {
+        new (this.#request.jobClass ?? RawJob)(parts, {
           group,
           attempt,
           signal: job.abortController.signal,

@@ -93,7 +93,7 @@ export class PortSocket {
   }
 
   #publishToPeer({ ref, ...envelope }: Envelope): void {
-    if ((envelope.due ?? envelope.cron ?? envelope.deduplication_id) !== undefined) {
+    if ((envelope.due ?? envelope.cron ?? envelope.key) !== undefined) {
       return this.#refuse(ref, "delayed events or deduplication");
     }
     const event = { ...envelope, at: `${this.#idPrefix}-${ref}`, time: formatEpochMs(Date.now()) };

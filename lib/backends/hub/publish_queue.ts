@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { ProducerSequence, Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { ProducerSequence, Published, RawPublishOptions } from "../../core/bus/bus.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { encodeProducer, normalizePublishOptions, PRODUCER_WINDOW } from "../../core/bus/publish/options.ts";
 import { PendingEvents } from "../../core/bus/publish/pending_events.ts";
@@ -30,7 +30,7 @@ const DEFAULT_MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 
 /** Options of a queued event. Its envelope has the headers. */
-export interface QueuedEventOptions extends PublishOptions {
+export interface QueuedEventOptions extends RawPublishOptions {
   /** The series of the event, which fails if an earlier event of the same series does. */
   readonly series?: object;
 }
@@ -117,11 +117,11 @@ export class PublishQueue {
     return result.promise;
   }
 
-  #formatOptions(topic: string, options: PublishOptions): string {
+  #formatOptions(topic: string, options: RawPublishOptions): string {
     const { via, time, due, ttlMs } = normalizePublishOptions(topic, { ...options, headers: undefined });
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
-    const { deduplicationId: deduplication_id } = options;
-    const members: Partial<Envelope> = { via, time, due, cron, tz, ttl_ms: ttlMs, deduplication_id };
+    const { key } = options;
+    const members: Partial<Envelope> = { via, time, due, cron, tz, ttl_ms: ttlMs, key };
     return JSON.stringify(members);
   }
 

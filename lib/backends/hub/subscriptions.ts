@@ -10,7 +10,7 @@
  *
  * @module
  */
-import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
 import { formatStart } from "../../core/bus/subscription/period.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
@@ -382,7 +382,7 @@ function isUnreadableEvent({ code, topic }: HubPayload<"__error">): boolean {
 }
 
 /** The events that a view asks for, and its callbacks. None is called before `add` has returned. */
-export interface Subscriber extends Pick<SubscribeOptions, "from" | "until" | "includeExpired"> {
+export interface Subscriber extends Pick<RawSubscribeOptions, "from" | "until" | "includeExpired"> {
   /** Valid filters. */
   readonly filters: readonly string[];
   /** Texts that an event must contain. They need an `until`. */

@@ -30,7 +30,7 @@ const EXTENSION_MEMBERS: { readonly [Member in keyof Envelope]?: string } = {
   ttl_ms: "expiry",
   via: "links",
   time: "original times",
-  deduplication_id: "deduplication",
+  key: "deduplication",
 };
 
 /**

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { HubBus } from "../hub/hub_bus.ts";
 import { driver } from "./backend.ts";
 import { irohTransport, waitForEndpointsToClose } from "./client.ts";
@@ -21,7 +21,7 @@ export function registerIroh(importPackage: () => Promise<IrohLibrary>): void {
  *
  * @throws {BusError} If the text is not an address, or the library cannot be loaded.
  */
-async function openIrohBus(address: string): Promise<Bus> {
+async function openIrohBus(address: string): Promise<RawBus> {
   const transport = irohTransport(address);
   await loadIroh();
   return new IrohBus(transport);

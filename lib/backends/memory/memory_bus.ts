@@ -5,16 +5,16 @@
  * @module
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
-import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { Published, RawPublishOptions, RawSubscribeOptions, RawSubscription } from "../../core/bus/bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
-import { BusEvent } from "../../core/event/event.ts";
+import { RawEvent } from "../../core/event/event.ts";
 import { findExpiry, hasPassed, isRetained } from "../../core/event/headers.ts";
 import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
+import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { notifyInBatches, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { BusError, RefusedEventError, wrapError } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
@@ -79,7 +79,7 @@ export class MemoryBus extends AbstractBus {
   readonly #subscriptionsByFilter = new FilterTree<QueuedSubscription>();
   readonly #subscriptions = new Set<QueuedSubscription>();
   /** The retained events by topic. */
-  readonly #retained = new Map<string, BusEvent>();
+  readonly #retained = new Map<string, RawEvent>();
   #retainedBytes = 0;
   /** No retained event expires before this time. */
   #firstRetainedExpiry = Infinity;
@@ -89,7 +89,7 @@ export class MemoryBus extends AbstractBus {
   readonly #host: MemoryHost;
   readonly #workers: Workers;
   /** The work groups. They exist as long as the bus, also without workers. They need `node:sqlite`. */
-  readonly groups: WorkGroups;
+  readonly groups: RawWorkGroups;
   /** The delayed events. They need `node:sqlite`, and are cancelled when the bus closes. */
   readonly later: DelayedEvents;
   readonly #schedules: Schedules;
@@ -124,7 +124,7 @@ export class MemoryBus extends AbstractBus {
   }
 
   /** Delivers an event to the subscribers of its topic. They share one copy of the payload. */
-  override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  override async publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     return await this.#schedules.storeInOrder(checkEvent({ topic, payload, options }, this.#clock), async (event) => {
       if (options !== undefined) checkCapabilities(topic, options, this.capabilities);
       if (isRetained(event.headers)) this.#checkRetainedLimit(event);
@@ -172,7 +172,7 @@ export class MemoryBus extends AbstractBus {
 
   #deliver({ topic, payload, headers, via, time: originalTime }: NewEvent): Published {
     const [id, time] = [String(++this.#publishedCount), formatTime(this.#clock())];
-    const event = new BusEvent({ id, time, topic, payload, headers, via, originalTime });
+    const event = new RawEvent({ id, time, topic, payload, headers, via, originalTime });
     if (isRetained(event.headers)) this.#retain(event);
     const queued = new QueuedEvent(event);
     notifyInBatches(
@@ -199,7 +199,7 @@ export class MemoryBus extends AbstractBus {
     );
   }
 
-  #retain(event: BusEvent): void {
+  #retain(event: RawEvent): void {
     this.#retainedBytes -= this.#countRetainedBytes(event.topic);
     this.#retained.delete(event.topic);
     const expires = findExpiry(event) ?? Infinity;
@@ -220,7 +220,7 @@ export class MemoryBus extends AbstractBus {
    *
    * @throws {BusError} If `from` asks for stored events, which this bus does not keep.
    */
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const { from = "now" } = options;
     if (from !== "now" && from !== "retained") {
       throw new BusError(
@@ -239,13 +239,13 @@ export class MemoryBus extends AbstractBus {
     return subscription;
   }
 
-  #findRetained(filters: readonly string[]): BusEvent[] {
+  #findRetained(filters: readonly string[]): RawEvent[] {
     const matches = compileFilters(filters);
     return this.#retained.values().filter(({ topic }) => matches(topic)).toArray();
   }
 
   /** Adds a worker to a work group. */
-  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     if (options.from === "start") {
       throw new BusError(
         "unsupported",

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Backlog, QueuedEvent } from "../../core/bus/subscription/queued.ts";
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import { findExpiry, readPriority } from "../../core/event/headers.ts";
 import { FilterTree } from "../../core/filter/filter.ts";
 import { compileSelector } from "../../core/work/announcements.ts";
@@ -49,7 +49,7 @@ export class MemoryHost implements GroupHost {
   }
 
   /** Gives an event to the groups of its topic. */
-  deliver(event: QueuedEvent<BusEvent>): void {
+  deliver(event: QueuedEvent<RawEvent>): void {
     if (this.#groups.size === 0) return;
     for (const group of this.#groupsByFilter.match(event.content.topic)) group.add(event);
   }
@@ -132,7 +132,7 @@ export class MemoryHost implements GroupHost {
     this.#groups.get(name)?.follow(listener, signal);
   }
 
-  read(group: string, id: string): BusEvent | undefined {
+  read(group: string, id: string): RawEvent | undefined {
     return this.#groups.get(group)?.read(id);
   }
 
@@ -163,8 +163,8 @@ class GroupEvents implements BudgetedQueue {
   readonly #backlog: Backlog;
   readonly #isSelected: (topic: string) => boolean;
   readonly #deleteJobs: () => void;
-  readonly #byId = new Map<string, { readonly sequence: number; readonly queued: QueuedEvent<BusEvent> }>();
-  readonly #bySequence = new Map<number, BusEvent>();
+  readonly #byId = new Map<string, { readonly sequence: number; readonly queued: QueuedEvent<RawEvent> }>();
+  readonly #bySequence = new Map<number, RawEvent>();
   #lastSequence = 0;
   /** The last event with a positive priority. */
   #lastUrgentSequence = 0;
@@ -180,7 +180,7 @@ class GroupEvents implements BudgetedQueue {
     backlog.join(this);
   }
 
-  add(queued: QueuedEvent<BusEvent>): void {
+  add(queued: QueuedEvent<RawEvent>): void {
     const event = queued.content;
     if (!this.#isSelected(event.topic)) return;
     this.#byId.set(event.id, { sequence: ++this.#lastSequence, queued });
@@ -206,7 +206,7 @@ class GroupEvents implements BudgetedQueue {
     return { events, removed: [], position: `${position}`, isLast: position === this.#lastSequence };
   }
 
-  read(id: string): BusEvent | undefined {
+  read(id: string): RawEvent | undefined {
     return this.#byId.get(id)?.queued.content;
   }
 
@@ -248,7 +248,7 @@ class GroupEvents implements BudgetedQueue {
   }
 }
 
-function toBacklogEvent(event: BusEvent): BacklogEvent {
+function toBacklogEvent(event: RawEvent): BacklogEvent {
   const { id, time, topic, payload, headers } = event;
   return { id, time, topic, bytes: payload.length, priority: readPriority(headers), expires: findExpiry(event) };
 }

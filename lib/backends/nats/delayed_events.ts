@@ -146,7 +146,7 @@ export class NatsDelayedEvents implements DelayedEvents {
 
   /** Runs a change after the earlier ones of the same topic and key. */
   async #change(action: string, { topic, options }: NewEvent, change: () => Promise<Published>): Promise<Published> {
-    const name = `${topic} ${options.deduplicationId ?? crypto.randomUUID()}`;
+    const name = `${topic} ${options.key ?? crypto.randomUUID()}`;
     const previous = this.#lastChanges.get(name);
     const changing = this.#busStream.requestOnce(action, () => previous?.then(change, change) ?? change());
     this.#lastChanges.set(name, changing);

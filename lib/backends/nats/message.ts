@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { BusEvent, createFallbackId } from "../../core/event/event.ts";
+import { createFallbackId, RawEvent } from "../../core/event/event.ts";
 import { type Clock, formatTime } from "../../platform/time/clock.ts";
 import { createOffset, formatEventId, type Offset, parseServerTime } from "./event_id.ts";
 import {
@@ -23,7 +23,7 @@ import { subjectToTopic } from "./subject.ts";
 const RETAINED_PREFIX = "_ollie.retained.";
 
 /** When the server stored each event. The event's own time is that of its publisher's clock. */
-const storeTimes = new WeakMap<BusEvent, string>();
+const storeTimes = new WeakMap<RawEvent, string>();
 
 /** An event of a stream, with its position. */
 export interface StreamMessage {
@@ -36,7 +36,7 @@ export interface StreamMessage {
   /** Number of events that the consumer had yet to deliver after this one. */
   readonly pending: number;
   /** The event. */
-  readonly event: BusEvent;
+  readonly event: RawEvent;
 }
 
 /**
@@ -75,7 +75,7 @@ export function readMessage(stream: Stream, message: Msg): StreamMessage | undef
 export async function fetchStoredEvent(
   stream: Stream,
   query: { readonly seq: number; readonly next_by_subj?: string } | { readonly last_by_subj: string },
-): Promise<BusEvent | undefined> {
+): Promise<RawEvent | undefined> {
   const message = await stream.manager.streams.getMessage(stream.name, query);
   if (message === null) return undefined;
   const { seq, timestamp } = message;
@@ -92,11 +92,11 @@ function toEvent(
     readonly sequence: number;
     readonly storedAt: string;
   },
-): BusEvent {
+): RawEvent {
   const { time: messageTime = formatTime(BigInt(storedAt)), originalTime, via, headers } = readHeaders(lines);
   const original = stream.prefix.startsWith(RETAINED_PREFIX) ? findHeaderValue(lines, ORIGINAL_HEADER) : undefined;
   const [id = formatEventId({ sequence, streamId: stream.id }), time = messageTime] = original?.split(" ") ?? [];
-  const event = new BusEvent({
+  const event = new RawEvent({
     id,
     time,
     topic: subjectToTopic(stream.prefix, message.subject),
@@ -110,7 +110,7 @@ function toEvent(
 }
 
 /** Returns the offset after an event that was read from a stream. */
-export function toEventOffset(event: BusEvent): Offset {
+export function toEventOffset(event: RawEvent): Offset {
   const { id } = event;
   const hyphen = id.indexOf("-");
   return createOffset(id.slice(hyphen + 1), Number(id.slice(0, hyphen)), storeTimes.get(event));
@@ -121,11 +121,11 @@ export function toEventOffset(event: BusEvent): Offset {
  *
  * @param clock a clock that never returns the same time twice
  */
-export function readLiveMessage(prefix: string, message: Msg, clock: Clock): BusEvent {
+export function readLiveMessage(prefix: string, message: Msg, clock: Clock): RawEvent {
   const { messageId, time = formatTime(clock()), originalTime, via, headers } = readHeaders(
     parseMessageHeaders(message),
   );
-  return new BusEvent({
+  return new RawEvent({
     id: messageId ?? createFallbackId(time),
     time,
     topic: subjectToTopic(prefix, message.subject),

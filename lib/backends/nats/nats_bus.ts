@@ -11,10 +11,10 @@ import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import type {
   Published,
   Publisher,
-  PublishOptions,
+  RawPublishOptions,
+  RawSubscribeOptions,
+  RawSubscription,
   Selection,
-  SubscribeOptions,
-  Subscription,
 } from "../../core/bus/bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
@@ -26,7 +26,7 @@ import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
 import { Backlog } from "../../core/bus/subscription/queued.ts";
 import { isRetained } from "../../core/event/headers.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
+import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { awaitResponse } from "../../platform/network/response_timeout.ts";
@@ -164,7 +164,7 @@ export class NatsBus extends AbstractBus {
   }
 
   /** The work groups of the stream; `undefined` without one. */
-  get groups(): WorkGroups | undefined {
+  get groups(): RawWorkGroups | undefined {
     return this.#hasStream ? this.#groups : undefined;
   }
 
@@ -176,7 +176,7 @@ export class NatsBus extends AbstractBus {
   /**
    * Subscribes to live events by filters that change. With a stream, it returns all events with their first segments.
    */
-  override select(options: SubscribeOptions = {}): Selection {
+  override select(options: RawSubscribeOptions = {}): Selection {
     if (!this.#hasStream) return this.#live.select(options);
     let source: SelectionSource | undefined;
     const subscription = this.#subscribeToStream(
@@ -229,7 +229,7 @@ export class NatsBus extends AbstractBus {
    * @throws {BusError} If NATS refuses the event, cannot be reached at first, or is unreachable for too long, or if the
    * queue is full.
    */
-  override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  override publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     try {
       return this.#submit(topic, payload, options);
     } catch (error) {
@@ -244,7 +244,7 @@ export class NatsBus extends AbstractBus {
     return this.#session && ((topic, payload, options) => this.#submit(topic, payload, options, true));
   }
 
-  #submit(topic: string, payload: Uint8Array | string, options: PublishOptions = {}, isChained = false) {
+  #submit(topic: string, payload: Uint8Array | string, options: RawPublishOptions = {}, isChained = false) {
     const [bytes, checked] = checkPublish(topic, payload, options);
     const dueOrRecurrence = resolveRecurrence(topic, options) ?? checked.due;
     // A scheduled event is refused below, where the error can name the server's version or the missing stream.
@@ -306,7 +306,7 @@ export class NatsBus extends AbstractBus {
    *
    * @throws {BusError} If `from` is not a position in a stream.
    */
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const needsStream = this.#hasStream || (options.from ?? "now") !== "now";
     return needsStream
       ? this.#subscribeToStream(filters, options, (sources, query) => sources.open(query))
@@ -318,7 +318,7 @@ export class NatsBus extends AbstractBus {
    *
    * @throws {BusError} If NATS cannot honour an option.
    */
-  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     const connect = () => this.#connectToStream(`work on the group ${group}`);
     const jobs = startNatsWorker(connect, { group, filters, options }, () => this.#workers.delete(jobs));
     this.#workers.add(jobs);
@@ -388,9 +388,9 @@ export class NatsBus extends AbstractBus {
 
   #subscribeToStream(
     filters: readonly string[],
-    options: SubscribeOptions,
+    options: RawSubscribeOptions,
     openSource: (sources: StreamSources, query: LogQuery) => StreamSource | Promise<StreamSource>,
-  ): Subscription {
+  ): RawSubscription {
     const { from } = options;
     if (typeof from === "object" && "after" in from) parsePosition(from.after);
     return this.#subscriptions.add({

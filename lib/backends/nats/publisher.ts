@@ -179,14 +179,14 @@ export class NatsPublisher {
     options: NatsPublishOptions = {},
     reserved: readonly HeaderLine[] = [],
   ): Promise<Published> {
-    const { via, headers: eventHeaders, time: originalTime, deduplicationId, isChained = false } = options;
+    const { via, headers: eventHeaders, time: originalTime, key, isChained = false } = options;
     const { maxPayload, address } = this.#connection;
     const time = formatTime(this.#clock());
     const id = `${time}-${this.#name}`;
     const { id: producerId, sequence = 0, firstSentAt } = options.producer ?? {};
     const producer = producerId && encodeName("producer", shortenId(producerId), sequence);
-    const hasKey = deduplicationId !== undefined;
-    const messageId = hasKey ? encodeName("key", subject, shortenId(deduplicationId)) : producer ?? id;
+    const hasKey = key !== undefined;
+    const messageId = hasKey ? encodeName("key", subject, shortenId(key)) : producer ?? id;
     const headers = encodeHeaders(messageId, {
       // The server would copy the time of a schedule to the event that is due.
       time: (messageId !== id && reserved.length === 0) || originalTime !== undefined ? time : undefined,

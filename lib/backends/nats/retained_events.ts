@@ -8,9 +8,9 @@
  *
  * @module
  */
-import type { Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { Published, RawPublishOptions } from "../../core/bus/bus.ts";
 import type { LogQuery, Page } from "../../core/bus/subscription/log.ts";
-import { BusEvent } from "../../core/event/event.ts";
+import { RawEvent } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/headers.ts";
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { BusError, toErrorCode } from "../../platform/errors/bus_error.ts";
@@ -35,7 +35,7 @@ const MAX_COPY_DELAY_MS = 5000;
 export interface NewEvent {
   readonly topic: string;
   readonly payload: Uint8Array;
-  readonly options: PublishOptions;
+  readonly options: RawPublishOptions;
 }
 
 /** A retained event that the stream of the bus has stored. */
@@ -139,7 +139,7 @@ export class NatsRetainedEvents {
         await publisher.publish(
           subject,
           payload,
-          { ...options, deduplicationId: undefined, producer: undefined, isChained: false },
+          { ...options, key: undefined, producer: undefined, isChained: false },
           reserved,
         );
         return;
@@ -155,19 +155,19 @@ export class NatsRetainedEvents {
    * @param maxSequence the sequence after which a live subscription continues in the stream of the bus
    */
   async *read(query: LogQuery, maxSequence: number): AsyncGenerator<Page<undefined>> {
-    const recent = query.isLive ? await this.#findRecent(query, maxSequence) : new Map<string, BusEvent>();
+    const recent = query.isLive ? await this.#findRecent(query, maxSequence) : new Map<string, RawEvent>();
     const last = formatEventId({ sequence: maxSequence, streamId: this.#busStream.id });
     const isAfter = (id: string, otherId: string) => id.endsWith(`-${this.#busStream.id}`) && isNewerId(id, otherId);
-    const arrivesLive = ({ id }: BusEvent) => query.isLive && isAfter(id, last);
+    const arrivesLive = ({ id }: RawEvent) => query.isLive && isAfter(id, last);
     const { count, batches } = await this.#findCopies(query);
     const prefix = `${this.#busStream.prefix}.`;
     let unread = count;
     for await (const { arrivals } of batches) {
       // The gaps of that stream include the copies that newer ones have replaced. Only a missing topic is a loss.
-      const events = arrivals.filter((copy) => copy instanceof BusEvent);
+      const events = arrivals.filter((copy) => copy instanceof RawEvent);
       unread -= events.length;
       const copies = events.filter(({ topic }) => topic.startsWith(prefix))
-        .map((copy) => new BusEvent({ ...copy, topic: copy.topic.slice(prefix.length) }));
+        .map((copy) => new RawEvent({ ...copy, topic: copy.topic.slice(prefix.length) }));
       const stored = copies.filter((copy) => !arrivesLive(copy));
       // The stream of the bus may have removed the newer event while its recent ones were read.
       for (const { id, topic } of stored) if (isAfter(id, recent.get(topic)?.id ?? id)) recent.delete(topic);
@@ -180,11 +180,11 @@ export class NatsRetainedEvents {
   }
 
   /** Returns the retained events whose copies may be in flight, by topic. A live subscriber would never get them. */
-  async #findRecent({ filters, signal }: LogQuery, maxSequence: number): Promise<Map<string, BusEvent>> {
+  async #findRecent({ filters, signal }: LogQuery, maxSequence: number): Promise<Map<string, RawEvent>> {
     const busStream = this.#busStream;
     const { lastTime } = await busStream.requestWithRetry(() => busStream.fetchState(), () => !signal.aborted);
     const since = formatEpochMs(Math.max(0, parseEpochMs(lastTime) - MAX_COPY_DELAY_MS));
-    const recent = new Map<string, BusEvent>();
+    const recent = new Map<string, RawEvent>();
     for await (
       const events of new StreamReplay(busStream, busStream.toFilterSubjects(filters), { since }, { signal })
         .readEvents(maxSequence)
@@ -208,7 +208,7 @@ export class NatsRetainedEvents {
 }
 
 /** Makes a page of retained events. An empty one has cleared its topic. */
-function toPage(events: readonly BusEvent[]): Page<undefined> {
+function toPage(events: readonly RawEvent[]): Page<undefined> {
   const entries = events.filter(({ payload }) => payload.length > 0).map((content) => ({ offset: undefined, content }));
   return { entries, reached: undefined };
 }

@@ -8,9 +8,9 @@ import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import type {
   ProducerSequence,
   Published,
-  PublishOptions,
-  SubscribeOptions,
-  Subscription,
+  RawPublishOptions,
+  RawSubscribeOptions,
+  RawSubscription,
 } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES, intersectCapabilities } from "../../core/bus/capabilities.ts";
 import { generateIdentity, isIdentity } from "../../core/bus/identity.ts";
@@ -119,7 +119,7 @@ export class NinepBus extends AbstractBus {
    * @throws {BusError} If the server refuses the event, if it was never reached and cannot be, or if too many bytes
    * wait for it.
    */
-  async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<Published> {
+  async publish(topic: string, payload: Uint8Array | string, options: RawPublishOptions = {}): Promise<Published> {
     checkTopic(topic);
     // The server refuses the options that its own bus cannot honour, but it ignores a producer.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
@@ -128,8 +128,8 @@ export class NinepBus extends AbstractBus {
     const { headers, time, due, via, ttlMs } = normalizePublishOptions(topic, options);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
     const ttl = ttlMs === undefined ? undefined : `${Math.ceil(ttlMs)}ms`;
-    const deduplication_id = options.deduplicationId;
-    const line = JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz, ttl });
+    const { key } = options;
+    const line = JSON.stringify({ topic, payload_base64, via, headers, time, key, due, cron, tz, ttl });
     const sequence = this.#nextSequence++;
     const { producer = { id: this.#producerId, sequence, oldest: sequence } } = options;
     if (
@@ -151,7 +151,7 @@ export class NinepBus extends AbstractBus {
    *
    * @throws {BusError} If the server would take one of the filters for something else.
    */
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const unsupportedFilter = filters.find((filter) => /\s/.test(filter) || isOption(filter));
     if (unsupportedFilter !== undefined) {
       throw new BusError(

@@ -5,7 +5,7 @@
  */
 import { isVia } from "../../core/bus/identity.ts";
 import type { Position } from "../../core/bus/position/position.ts";
-import { BusEvent } from "../../core/event/event.ts";
+import { RawEvent } from "../../core/event/event.ts";
 import { computeDeadline, isHeaders } from "../../core/event/headers.ts";
 import { parseBase64 } from "../../platform/encoding/base64.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -45,7 +45,7 @@ export function parseRecord<Key extends string>(
  * @returns the event, and the position after it, if the bus keeps events
  * @throws {BusError} If the line is not an event.
  */
-export function parseEventRecord(line: Uint8Array, address: string): { event: BusEvent; position?: Position } {
+export function parseEventRecord(line: Uint8Array, address: string): { event: RawEvent; position?: Position } {
   const record = parseRecord(line, EVENT_KEYS, address);
   const { id, time, original_time, topic, payload_base64, via, position } = record;
   const headers = isHeaders(record.headers) ? record.headers : undefined;
@@ -53,7 +53,7 @@ export function parseEventRecord(line: Uint8Array, address: string): { event: Bu
   if (payload === undefined) {
     throw new BusError("failed", `${address} sent a payload that is not base64: it is not a bus of Ollie`);
   }
-  const event = new BusEvent({
+  const event = new RawEvent({
     id,
     time,
     originalTime: toOptionalString(original_time),

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
 import { formatStart } from "../../core/bus/subscription/period.ts";
 import { RemoteSubscription } from "../../core/bus/subscription/remote.ts";
@@ -33,7 +33,7 @@ export interface NinepSubscriptionOptions {
   /** The filters, which have been checked. */
   readonly filters: readonly string[];
   /** Options of all subscriptions. */
-  readonly options: SubscribeOptions;
+  readonly options: RawSubscribeOptions;
   /** Number of reads that wait at the server. */
   readonly readsInFlight: number;
   /** The address of the server. */

@@ -7,10 +7,10 @@ import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import type {
   Published,
   Publisher,
-  PublishOptions,
+  RawPublishOptions,
+  RawSubscribeOptions,
+  RawSubscription,
   Selection,
-  SubscribeOptions,
-  Subscription,
 } from "../../core/bus/bus.ts";
 import { type Capabilities, formatMissingStream, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import { deriveIdentity, generateIdentity } from "../../core/bus/identity.ts";
@@ -139,7 +139,7 @@ export class RedisBus extends AbstractBus {
   }
 
   /** Subscribes to channels by filters that change. A bus with a stream refuses it. */
-  override select(options?: SubscribeOptions): Selection {
+  override select(options?: RawSubscribeOptions): Selection {
     return this.#capabilities.select ? this.#channels.select(options) : super.select(options);
   }
 
@@ -152,7 +152,7 @@ export class RedisBus extends AbstractBus {
    * @throws {BusError} If Redis refuses the event, cannot be reached at first, or is unreachable for too long, or if
    * the queue is full.
    */
-  override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  override async publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     return await this.#submit(topic, payload, options);
   }
 
@@ -165,7 +165,7 @@ export class RedisBus extends AbstractBus {
     return (topic, payload, options) => this.#submit(topic, payload, options, true);
   }
 
-  #submit(topic: string, payload: Uint8Array | string, options: PublishOptions = {}, isChained = false) {
+  #submit(topic: string, payload: Uint8Array | string, options: RawPublishOptions = {}, isChained = false) {
     const [bytes, checked] = checkPublish(topic, payload, options);
     checkCapabilities(topic, checked, this.#capabilities);
     const publish = () => this.#publisher.publish(topic, bytes, { ...checked, isChained });
@@ -181,7 +181,7 @@ export class RedisBus extends AbstractBus {
    *
    * @throws {BusError} If `from` is not a position in the stream, or asks for stored events without a stream.
    */
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     if (this.#stream === undefined && (options.from ?? "now") !== "now") {
       throw new BusError("unsupported", `cannot replay events: ${formatMissingStream(this.#capabilities)}`);
     }
@@ -246,8 +246,8 @@ export class RedisBus extends AbstractBus {
   #subscribeToStream(
     { keys, publisher, tails }: StreamParts,
     filters: readonly string[],
-    options: SubscribeOptions,
-  ): Subscription {
+    options: RawSubscribeOptions,
+  ): RawSubscription {
     const { from } = options;
     if (typeof from === "object" && "after" in from) checkEventId(from.after);
     return this.#subscriptions.add({

@@ -7,7 +7,7 @@
  * @module
  */
 import type { ProducerSequence, Published } from "../../core/bus/bus.ts";
-import { BusEvent } from "../../core/event/event.ts";
+import { RawEvent } from "../../core/event/event.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
@@ -34,7 +34,7 @@ type ProducerRun = [id: string, sequence: number, oldest: number, events: number
 export interface AppendedEvents {
   /** The number before the first event; `undefined` if the events begin an epoch. */
   readonly after: number | undefined;
-  readonly events: readonly BusEvent[];
+  readonly events: readonly RawEvent[];
 }
 
 /** Adds the events of one connection. Call its other methods within {@linkcode appendAll}. */
@@ -42,7 +42,7 @@ export class Appender {
   readonly #sql: Sqlite;
   readonly #table: DatabaseTable;
   /** The events of the transaction, and the rows that have yet to be inserted. */
-  #events: BusEvent[] = [];
+  #events: RawEvent[] = [];
   #rows: NewRow[] = [];
   /** The runs of producers among the rows that have yet to be inserted. */
   #runs: { id: string; sequence: number; oldest: number; firstSeq: number; events: number }[] = [];
@@ -91,11 +91,11 @@ export class Appender {
 
   /** Adds an event or a schedule, unless the ledger has it already. */
   publish(event: NewEvent): Published {
-    const { time, deduplicationId, producer } = event;
+    const { time, key, producer } = event;
     const seqBefore = this.#seq;
     const published = this.#ledger.publish(
       event,
-      () => time === undefined ? this.#append(event) : this.#appendCopy(event, time, deduplicationId !== undefined),
+      () => time === undefined ? this.#append(event) : this.#appendCopy(event, time, key !== undefined),
     );
     if (producer !== undefined && this.#seq > seqBefore) this.#logProgress(producer);
     else if (producer !== undefined) this.#hasUnloggedProgress = true;
@@ -164,7 +164,7 @@ export class Appender {
     const { isRetained, priority, expires } = readHeaderColumns(DATABASE_ID_FORMAT, key, headers);
     const size = measureStoredEvent(event, metadata);
     this.#rows.push({ seq, key, topic, bytes, size, isRetained, priority, expires, stamp, metadata, payload });
-    this.#events.push(new BusEvent({ id: key, time, topic, payload, headers, via }));
+    this.#events.push(new RawEvent({ id: key, time, topic, payload, headers, via }));
   }
 }
 

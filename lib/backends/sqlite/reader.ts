@@ -8,7 +8,7 @@ import type { CatalogEntry } from "../../core/bus/catalog.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { type TailListener, Tails } from "../../core/bus/subscription/tail.ts";
 import { UnreadableEventError } from "../../core/event/errors.ts";
-import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { hasPassed, isExpired } from "../../core/event/headers.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
 import { yieldToEventLoop } from "../../platform/async/event_loop.ts";
@@ -139,7 +139,7 @@ export class DatabaseCatalog extends TableCatalog {
     return entry?.name === name && !hasPassed(row?.expires) ? entry : undefined;
   }
 
-  async read({ id }: EventHead): Promise<BusEvent | undefined> {
+  async read({ id }: EventHead): Promise<RawEvent | undefined> {
     const event = await this.queryTable((table) => table.load(table.find(id)));
     return event && isExpired(event) ? undefined : event;
   }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { BusEvent } from "../../core/event/event.ts";
+import { RawEvent } from "../../core/event/event.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS, parseEpochMs } from "../../platform/time/clock.ts";
 import {
@@ -101,13 +101,13 @@ export class DatabaseTable extends EventTable {
   }
 
   /** Returns the event of a row; `undefined` if it has been removed. */
-  load(row: Row | undefined): BusEvent | undefined {
+  load(row: Row | undefined): RawEvent | undefined {
     if (row?.topic === undefined) return undefined;
     const { id, topic } = row;
     const sql = "SELECT metadata, payload FROM log WHERE seq = ?";
     const content = row.payload ? row : this.database.get<RowContent>(sql, row.seq);
     if (!content?.payload) return undefined;
     const { headers, via } = parseMetadata(content.metadata);
-    return new BusEvent({ id, time: DATABASE_ID_FORMAT.parseTime(id), topic, payload: content.payload, headers, via });
+    return new RawEvent({ id, time: DATABASE_ID_FORMAT.parseTime(id), topic, payload: content.payload, headers, via });
   }
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
-import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { Published, RawBus, RawPublishOptions, RawSubscribeOptions, RawSubscription } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import type { BusSummary, EventCatalog } from "../../core/bus/catalog.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
@@ -18,8 +18,8 @@ import {
   unwrapResult,
 } from "../../core/bus/publish/batch.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
-import type { BusEvent } from "../../core/event/event.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
+import type { RawEvent } from "../../core/event/event.ts";
+import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { toError, warn } from "../../platform/runtime/errors.ts";
@@ -73,7 +73,7 @@ export class SqliteBus extends AbstractBus {
   /** The stored events by day and by name. */
   readonly catalog: EventCatalog;
   /** The work groups. All processes that use the file share them. */
-  readonly groups: WorkGroups;
+  readonly groups: RawWorkGroups;
   /** The delayed events. A process publishes them while it subscribes to the bus or serves it. */
   readonly later: DelayedEvents;
   readonly #file: PinnedPath;
@@ -136,12 +136,12 @@ export class SqliteBus extends AbstractBus {
    * @throws {RefusedEventError} If the payload is longer than 10 MiB, or the headers or the time are not valid.
    * @throws {BusError} If the disk is full, or another process holds the lock for 10 seconds.
    */
-  override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  override async publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     return await this.enqueue(topic, payload, options);
   }
 
   /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
-  enqueue(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  enqueue(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     return this.#schedules.storeInOrder(checkEvent({ topic, payload, options }), this.#storeOne);
   }
 
@@ -192,7 +192,7 @@ export class SqliteBus extends AbstractBus {
    *
    * @throws {BusError} If `from` is not a position in a database.
    */
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const { from, resumable: isResumable = false } = options;
     if (typeof from === "object" && "after" in from && !DATABASE_ID_FORMAT.isId(from.after)) {
       parsePosition(from.after, DATABASE_ID_FORMAT);
@@ -272,7 +272,7 @@ export class SqliteBus extends AbstractBus {
   }
 
   /** Adds a worker to a work group. */
-  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     const { worker = `process ${system.pid}`, sync = this.#sync } = options;
     return this.#workers.work(group, filters, { ...options, worker, sync });
   }
@@ -322,11 +322,11 @@ class DatabaseHost extends TableHost implements GroupHost {
   readonly name: string;
   readonly publish: GroupHost["publish"];
   readonly describeError = describeError;
-  protected readonly subscribe: Bus["subscribe"];
+  protected readonly subscribe: RawBus["subscribe"];
   protected database: DatabaseConnection | undefined;
   readonly #connect: () => Promise<DatabaseConnection>;
 
-  constructor(name: string, connect: () => Promise<DatabaseConnection>, bus: Bus) {
+  constructor(name: string, connect: () => Promise<DatabaseConnection>, bus: RawBus) {
     super(DATABASE_ID_FORMAT);
     this.name = name;
     this.#connect = connect;
@@ -353,7 +353,7 @@ class DatabaseHost extends TableHost implements GroupHost {
     }) ?? [];
   }
 
-  read(_group: string, id: string): BusEvent | undefined {
+  read(_group: string, id: string): RawEvent | undefined {
     return this.queryTable((table) => table.load(table.find(id)));
   }
 

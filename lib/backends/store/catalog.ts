@@ -4,7 +4,7 @@
  * @module
  */
 import type { CatalogEntry, EventCatalog } from "../../core/bus/catalog.ts";
-import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import type { EventTable, Row } from "./event_table.ts";
@@ -17,7 +17,7 @@ const PAGE_SIZE = 50;
 /** Lists the events of a table. A subclass names and reads them. */
 export abstract class TableCatalog implements EventCatalog {
   abstract find(name: string): Promise<CatalogEntry | undefined>;
-  abstract read(head: EventHead): Promise<BusEvent | undefined>;
+  abstract read(head: EventHead): Promise<RawEvent | undefined>;
   /** Returns the table with all stored events; `undefined` if the bus does not exist yet. */
   protected abstract open(): Promise<EventTable | undefined>;
   /** Returns the entry of a row; `undefined` if its event is missing. */

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { BatchEvent, Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { BatchEvent, Published, RawPublishOptions } from "../../core/bus/bus.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
   checkPublish,
@@ -83,7 +83,7 @@ export interface Advance {
 }
 
 /** An event whose parts have been checked. */
-export interface NewEvent extends Omit<PublishOptions, "due" | "cron" | "timeZone"> {
+export interface NewEvent extends Omit<RawPublishOptions, "due" | "cron" | "timeZone"> {
   readonly topic: string;
   readonly payload: Uint8Array;
   /** The schedule, if the event is a delayed or a recurring one. */
@@ -105,9 +105,9 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
   const [payload, options] = checkPublish(topic, raw.payload, raw.options);
   const recurrence = raw.options && resolveRecurrence(topic, raw.options);
   const { headers, via, time, sync, deduplicationWindow, due } = options;
-  const deduplicationId = options.deduplicationId && shortenId(options.deduplicationId);
+  const key = options.key && shortenId(options.key);
   const producer = options.producer && { ...options.producer, id: shortenId(options.producer.id) };
-  const event = { topic, payload, headers, via, time, sync, producer, deduplicationId, deduplicationWindow };
+  const event = { topic, payload, headers, via, time, sync, producer, key, deduplicationWindow };
   if (recurrence !== undefined) {
     const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
     return loadCronSchedule(topic, recurrence).then((times) => {
@@ -122,8 +122,8 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
 }
 
 /** Whether only the ledger can decide about an event. */
-export function needsLedger({ producer, deduplicationId, schedule, advance }: NewEvent): boolean {
-  return (producer ?? deduplicationId ?? schedule ?? advance) !== undefined;
+export function needsLedger({ producer, key, schedule, advance }: NewEvent): boolean {
+  return (producer ?? key ?? schedule ?? advance) !== undefined;
 }
 
 /** The ledger of one database. Call it in a transaction. */
@@ -159,7 +159,7 @@ export class Ledger {
   }
 
   #publishNew(event: NewEvent, append: () => Published): Published {
-    const { topic, deduplicationId: key, schedule, replaces, advance } = event;
+    const { topic, key, schedule, replaces, advance } = event;
     if (schedule !== undefined) return this.#addSchedule(event, schedule);
     if (advance !== undefined && !advanceSchedule(this.#sql, advance)) {
       throw new BusError("conflict", `cannot publish ${JSON.stringify(topic)}: its schedule has changed`);

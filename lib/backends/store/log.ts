@@ -12,7 +12,7 @@ import type { Entry, EventReference, Log, LogQuery, LogStart, Page } from "../..
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { Tails } from "../../core/bus/subscription/tail.ts";
 import { GapError } from "../../core/event/errors.ts";
-import { BusEvent } from "../../core/event/event.ts";
+import { RawEvent } from "../../core/event/event.ts";
 import { hasPassed } from "../../core/event/headers.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -42,7 +42,7 @@ export interface TableReader {
 }
 
 /** Loads the event of a row, as {@linkcode Log.load} does. */
-export type LoadEvent = (row: Row) => BusEvent | "gone" | "none" | "later";
+export type LoadEvent = (row: Row) => RawEvent | "gone" | "none" | "later";
 
 /** Options of a {@linkcode TableLog}. */
 export interface TableLogOptions {
@@ -97,7 +97,7 @@ export class TableLog implements Log<Offset> {
       const loaded = this.#options.load(row);
       if (!isExpired || loaded !== "gone") return loaded;
       // Prune has removed the expired event since its row was read, which is not a gap.
-      return new BusEvent({ id, time: reference.time, topic, payload: new Uint8Array(), deadline: 0 });
+      return new RawEvent({ id, time: reference.time, topic, payload: new Uint8Array(), deadline: 0 });
     } catch (error) {
       // Retry later: clients that exhaust the file descriptors must not make other clients lose an event.
       if (isOutOfDescriptors(error)) return "later";
@@ -466,7 +466,7 @@ const MAX_CACHE_BYTES = 4 * 1024 * 1024;
 export class SharedEventCache {
   readonly #load: LoadEvent;
   /** The cached events by sequence number, not by id, since a new file can have the name of a removed one. */
-  readonly #events = new Map<number, BusEvent>();
+  readonly #events = new Map<number, RawEvent>();
   #bytes = 0;
   /** When the whole cache expires, on the clock of `performance.now()`. */
   #expiresAt = 0;

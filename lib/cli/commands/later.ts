@@ -31,7 +31,7 @@ const options = {
 
 const ACTIONS = {
   list: "list the events (default)",
-  cancel: "cancel events by their IDs, or by the KEY of ollie pub --id",
+  cancel: "cancel events by their IDs, or by the KEY of ollie pub --key",
 } as const;
 
 const COLUMNS: Columns = { DUE: "text", TOPIC: "text", ID: "text" };

@@ -4,7 +4,7 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { compileFilters } from "../../core/filter/filter.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
@@ -98,7 +98,7 @@ async function watchTopics(
   }
 }
 
-function toBus(resolved: ResolvedBus): Bus {
+function toBus(resolved: ResolvedBus): RawBus {
   return resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
 }
 

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { openBus } from "../../backends/open.ts";
+import { openRawBus } from "../../backends/open_raw.ts";
 import { BACKENDS, type BusFiles, type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import type { BackendOption } from "../../core/bus/backend.ts";
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { findCaProblem } from "../../platform/network/certificates.ts";
 import { freezeProxySettings } from "../../platform/network/proxy.ts";
@@ -27,7 +27,7 @@ import { parseCount } from "./quantity.ts";
 export type ResolvedBus =
   & BusFiles
   & { readonly permissions: readonly PermissionKind[] }
-  & ({ readonly path: string } | { readonly path?: undefined; readonly bus: Bus });
+  & ({ readonly path: string } | { readonly path?: undefined; readonly bus: RawBus });
 
 /** How a subcommand uses its bus. */
 export interface ResolveBusOptions extends FileUsage {
@@ -89,12 +89,12 @@ export async function resolveAnyBus(
 }
 
 /** Imports the backend of an address, then opens the bus as {@linkcode openBus} does. */
-export async function openAnyBus(address: string, options: BusOptions): Promise<Bus> {
+export async function openAnyBus(address: string, options: BusOptions): Promise<RawBus> {
   const { name } = findBackend(address);
   if (name === "nats") await importModule(new URL("../../backends/nats/mod.ts", import.meta.url));
   if (name === "redis") await importModule(new URL("../../backends/redis/mod.ts", import.meta.url));
   if (name === "iroh") await importModule(new URL("./iroh.ts", import.meta.url));
-  return await openBus(address, options);
+  return await openRawBus(address, options);
 }
 
 /**

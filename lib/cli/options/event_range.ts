@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { UsageError } from "../errors.ts";
 import { parseCount } from "./quantity.ts";
@@ -28,9 +28,9 @@ export interface RangeOptions {
 /** The selected events. */
 export interface EventRange {
   /** The first event. `undefined` stands for the default of the bus: all stored ones, or new ones. */
-  readonly from: SubscribeOptions["from"];
+  readonly from: RawSubscribeOptions["from"];
   /** Where the events end, if they do. */
-  readonly until: SubscribeOptions["until"];
+  readonly until: RawSubscribeOptions["until"];
   /** Maximum number of events. */
   readonly count: number;
   /** Whether all selected events are already stored, so that the subscription does not wait. */
@@ -83,7 +83,7 @@ export function parseRange(options: RangeOptions): EventRange {
 }
 
 /** Reads the option for the first event. */
-function parseStartPosition(options: RangeOptions): SubscribeOptions["from"] {
+function parseStartPosition(options: RangeOptions): RawSubscribeOptions["from"] {
   const { historic, latest, retained, last, since, after } = options;
   const startFlags = [
     historic && "--historic",

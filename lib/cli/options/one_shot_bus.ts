@@ -7,7 +7,7 @@
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import { redactSecrets } from "../../core/bus/address.ts";
-import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { Published, RawBus, RawPublishOptions, RawSubscribeOptions, RawSubscription } from "../../core/bus/bus.ts";
 import type { Capabilities } from "../../core/bus/capabilities.ts";
 import { trySubscribe } from "../../core/bus/subscription/probe.ts";
 import { BusError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
@@ -27,19 +27,19 @@ const LIMIT_REASON =
 
 /** A bus on which each wait for the server has the timeout. */
 export class OneShotBus extends AbstractBus {
-  readonly groups: Bus["groups"];
-  readonly later: Bus["later"];
-  readonly inbox: Bus["inbox"];
-  readonly #bus: Bus;
+  readonly groups: RawBus["groups"];
+  readonly later: RawBus["later"];
+  readonly inbox: RawBus["inbox"];
+  readonly #bus: RawBus;
   readonly #address: string;
-  readonly #reopen: () => Promise<Bus>;
+  readonly #reopen: () => Promise<RawBus>;
   #hasTimedOut = false;
 
   /**
    * @param bus the client of a server; closing this bus closes it
    * @param reopen opens the same bus on a new connection
    */
-  constructor(bus: Bus, address: string, reopen: () => Promise<Bus>) {
+  constructor(bus: RawBus, address: string, reopen: () => Promise<RawBus>) {
     super();
     this.#reopen = reopen;
     this.#bus = bus;
@@ -54,7 +54,7 @@ export class OneShotBus extends AbstractBus {
     return { ...this.#bus.capabilities, work: false, select: false };
   }
 
-  publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     let remainingBytes = payload.length;
     return this.#withTimeout(
       "publish to",
@@ -79,7 +79,7 @@ export class OneShotBus extends AbstractBus {
     await this.#awaitCleanup(this.#bus.close());
   }
 
-  protected subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const events = this.#bus.subscribe(filters, { ...options, cursor: undefined, ack: undefined });
     const { until } = options;
     const isStored = until === "now" || (until !== undefined && until.before <= formatEpochMs(Date.now()));
@@ -104,7 +104,7 @@ export class OneShotBus extends AbstractBus {
       }
     };
     let ready: Promise<void> | undefined;
-    const subscription: Subscription = {
+    const subscription: RawSubscription = {
       get ready() {
         return ready ??= withProgressTimeout(events.ready);
       },

@@ -4,7 +4,7 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import type { BusSummary, TopicCount } from "../../core/bus/catalog.ts";
 import { OversizedEventError } from "../../core/event/errors.ts";
 import type { EventHead } from "../../core/event/event.ts";
@@ -68,7 +68,7 @@ export class EventCounts {
  * @throws {BusError} If the bus keeps no events, or cannot be reached.
  */
 export async function countByReplay(
-  bus: Bus,
+  bus: RawBus,
   filters: readonly string[],
   onMissing: (error: BusError) => void,
 ): Promise<EventCounts> {

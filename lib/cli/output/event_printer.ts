@@ -4,9 +4,9 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import type { Subscription } from "../../core/bus/bus.ts";
+import type { RawSubscription } from "../../core/bus/bus.ts";
 import { OversizedEventError } from "../../core/event/errors.ts";
-import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { toPrintable, toSingleLine } from "../../platform/encoding/printable.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
@@ -167,7 +167,7 @@ interface PrintLoopOptions {
 }
 
 /** Prints events until it has printed `count` of them or the subscription ends. Returns the exit status. */
-async function runPrintLoop(subscription: Subscription, printing: PrintLoopOptions): Promise<number> {
+async function runPrintLoop(subscription: RawSubscription, printing: PrintLoopOptions): Promise<number> {
   const { count, output, writer, onIdle, signal, isDurable, verbose } = printing;
   let printed = 0;
   try {
@@ -210,7 +210,7 @@ async function isSettled(promise: Promise<unknown>): Promise<boolean> {
 }
 
 /** Waits for the next event. An event that is too long for memory is returned without its payload. */
-async function nextEvent(subscription: Subscription): Promise<BusEvent | EventHead | undefined> {
+async function nextEvent(subscription: RawSubscription): Promise<RawEvent | EventHead | undefined> {
   try {
     return (await subscription.next()).value;
   } catch (error) {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import { escapeTerminators } from "../../core/event/text.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { UsageError } from "../errors.ts";
@@ -13,7 +13,7 @@ const utf8 = new TextEncoder();
 const NEWLINE = 10;
 
 /** Members of an event that a template can name. */
-const FIELD_GETTERS: Readonly<Record<string, (event: BusEvent) => Uint8Array>> = {
+const FIELD_GETTERS: Readonly<Record<string, (event: RawEvent) => Uint8Array>> = {
   id: ({ id }) => utf8.encode(id),
   time: ({ time }) => utf8.encode(time),
   topic: ({ topic }) => utf8.encode(sanitizeTopic(topic)),
@@ -37,7 +37,7 @@ export interface EventTemplate {
    *
    * @param sanitize escapes a part of the event for the output
    */
-  format(event: BusEvent, sanitize: (bytes: Uint8Array) => Uint8Array): Uint8Array[];
+  format(event: RawEvent, sanitize: (bytes: Uint8Array) => Uint8Array): Uint8Array[];
 }
 
 /**
@@ -50,7 +50,7 @@ export interface EventTemplate {
  * @throws {UsageError} If the template names another member, or is not complete.
  */
 export function parseTemplate(text: string, option: string, endsInNul = false): EventTemplate {
-  const parts: (Uint8Array | ((event: BusEvent) => Uint8Array))[] = [];
+  const parts: (Uint8Array | ((event: RawEvent) => Uint8Array))[] = [];
   let trailingLiteral = "";
   for (const { groups: { escaped, name, text: plain, wrong: invalid } = {} } of text.matchAll(TOKEN_PATTERN)) {
     if (name !== undefined) {
@@ -75,7 +75,7 @@ export function parseTemplate(text: string, option: string, endsInNul = false): 
   };
 }
 
-function createFieldGetter(name: string, option: string): (event: BusEvent) => Uint8Array {
+function createFieldGetter(name: string, option: string): (event: RawEvent) => Uint8Array {
   if (Object.hasOwn(FIELD_GETTERS, name)) return FIELD_GETTERS[name];
   if (name.startsWith(HEADER_PREFIX) && name.length > HEADER_PREFIX.length) {
     const header = name.slice(HEADER_PREFIX.length).toLowerCase();

@@ -4,14 +4,15 @@
  * @module
  */
 import { readPayloadChunks } from "../../backends/directory/event_files.ts";
-import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { encodeEventJson } from "../../core/event/json.ts";
 import { formatEventText } from "../../core/event/text.ts";
 import { toPrintableBytes } from "../../platform/encoding/printable.ts";
 import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { UsageError } from "../errors.ts";
 import { importModule } from "../modules.ts";
-import { findClosestMatch, formatList } from "../options/args.ts";
+import { findClosestMatch } from "../../platform/encoding/spelling.ts";
+import { formatList } from "../options/args.ts";
 import type { BufferedStdout } from "./stdout.ts";
 
 /** The formats that have a name. */
@@ -25,12 +26,12 @@ export const FORMATS = {
 const NEWLINE = 10;
 
 /** Returns an event as bytes, in pieces. */
-type Formatter = (event: BusEvent) => readonly Uint8Array[];
+type Formatter = (event: RawEvent) => readonly Uint8Array[];
 
 /** Writes events in one format. */
 export interface EventWriter {
   /** Writes an event. If it was too long for memory, it has no payload, and is copied from its file. */
-  write(event: BusEvent | EventHead): Promise<void>;
+  write(event: RawEvent | EventHead): Promise<void>;
   /** Whether the writer can write an event that is too long for memory. */
   readonly supportsOversized: boolean;
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { openBus } from "../../backends/open.ts";
+import { openRawBus } from "../../backends/open_raw.ts";
 import { findBackend, locateBus } from "../../backends/registry.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
 import { resolvePath } from "../../platform/files/paths.ts";
@@ -35,7 +35,7 @@ async function prepareBus(address: string): Promise<string> {
   const { path, database } = locateBus(address);
   if (database !== undefined) {
     // The worker may not create files beside the database.
-    await using bus = await openBus(address);
+    await using bus = await openRawBus(address);
     await bus.identity();
     return `sqlite:${resolvePath(database)}`;
   }

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { trySubscribe } from "../../core/bus/subscription/probe.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -58,7 +58,7 @@ export interface ServerSettings {
 }
 
 /** The report of a server that listens. */
-export interface ReadyReport extends Pick<Bus, "capabilities"> {
+export interface ReadyReport extends Pick<RawBus, "capabilities"> {
   /** The address of each listener, as its clients write it. */
   readonly addresses: readonly string[];
 }
@@ -205,7 +205,7 @@ serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
  *
  * @throws {BusError} If the bus cannot be reached.
  */
-async function connect(bus: Bus): Promise<void> {
+async function connect(bus: RawBus): Promise<void> {
   if (bus.catalog !== undefined) return;
   const { refusal } = await trySubscribe(bus, PROBE_TOPIC);
   // A server also starts on a bus that can be reached but is not ready.
@@ -221,11 +221,11 @@ class Interfaces implements AsyncDisposable {
   hub: Hub | undefined;
   readonly #started: AsyncDisposable[] = [];
   readonly #commandName: string;
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
   readonly #settings: ServerSettings;
   readonly #options: ServerOptions;
 
-  constructor(commandName: string, bus: Bus, settings: ServerSettings, options: ServerOptions) {
+  constructor(commandName: string, bus: RawBus, settings: ServerSettings, options: ServerOptions) {
     this.#commandName = commandName;
     this.#bus = bus;
     this.#settings = settings;

@@ -5,12 +5,12 @@
  */
 import { ensureBusDirectory } from "../../backends/directory/presence.ts";
 import { startRetention } from "../../backends/directory/prune/retention.ts";
-import { openBus } from "../../backends/open.ts";
+import { openRawBus } from "../../backends/open_raw.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import { TableCatalog } from "../../backends/store/catalog.ts";
 import type { Retention } from "../../backends/store/retention/retention.ts";
 import type { PruneRule } from "../../backends/store/retention/rules.ts";
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { type Caller, caller } from "../../platform/files/trust.ts";
 import { cacheProxyVariables, type ProxyVariables } from "../../platform/network/proxy.ts";
@@ -47,7 +47,7 @@ export interface ServedBus {
 
 /** An open bus, and its retention if this process removes its events. */
 interface OpenedBus {
-  readonly bus: Bus;
+  readonly bus: RawBus;
   readonly retention?: Retention;
 }
 
@@ -131,7 +131,7 @@ async function openServedBus(
 ): Promise<OpenedBus> {
   const { path, database } = locateBus(address);
   if (path !== undefined) ensureBusDirectory(path);
-  const addRetention = (bus: Bus, start: () => Retention): OpenedBus => {
+  const addRetention = (bus: RawBus, start: () => Retention): OpenedBus => {
     if (retention.length > 0) return { bus, retention: resources.use(start()) };
     resources.use(startExpirySweep(bus, start));
     return { bus };
@@ -150,7 +150,7 @@ async function openServedBus(
     await bus.serve(onFailure);
     return addRetention(bus, () => bus.startRetention({ rules: retention, log }));
   }
-  if (path === undefined) return { bus: resources.use(await openBus(address, options)) };
+  if (path === undefined) return { bus: resources.use(await openRawBus(address, options)) };
   const { DirectoryBus } = await import("../../backends/directory/directory_bus.ts");
   const bus = resources.use(new DirectoryBus(path, { sync }));
   bus.serve();
@@ -164,7 +164,7 @@ const EXPIRY_CHECK_INTERVAL_MS = 10_000;
 const EXPIRY_CHECK_FACTOR = 200;
 
 /** Starts a retention once an event has expired. Until then, the server removes nothing and opens nothing for it. */
-function startExpirySweep({ catalog }: Bus, startRetention: () => Retention): AsyncDisposable {
+function startExpirySweep({ catalog }: RawBus, startRetention: () => Retention): AsyncDisposable {
   const stop = new AbortController();
   let retention: Retention | undefined;
   const waitAndStart = async (catalog: TableCatalog) => {

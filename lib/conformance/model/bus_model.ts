@@ -6,14 +6,14 @@
  * event has expired when it arrives, or never does.
  */
 import assert from "node:assert/strict";
-import type { Published, PublishOptions, SubscribeOptions } from "../../core/bus/bus.ts";
+import type { Published, RawPublishOptions, RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { Capabilities } from "../../core/bus/capabilities.ts";
 import type { GapError } from "../../core/event/errors.ts";
 import { compileFilters } from "../../core/filter/filter.ts";
 import type { WorkOrder } from "../../core/work/work.ts";
 
 /** The arguments of `publish`. */
-export interface Draft extends PublishOptions {
+export interface Draft extends RawPublishOptions {
   readonly topic: string;
   readonly payload: string;
 }
@@ -25,7 +25,7 @@ export interface ModelEvent extends Published {
 }
 
 /** The arguments of `subscribe`. */
-export interface Query extends Pick<SubscribeOptions, "from" | "until" | "resumable"> {
+export interface Query extends Pick<RawSubscribeOptions, "from" | "until" | "resumable"> {
   readonly filters: readonly string[];
 }
 
@@ -55,7 +55,7 @@ export class BusModel {
     const can = this.capabilities;
     return listCodes({
       invalid: [
-        draft.deduplicationId === "",
+        draft.key === "",
         !Number.isInteger(draft.priority ?? 0),
         draft.via?.some((identity) => !/^[0-9a-f]{32}$/.test(identity)),
         has("due") && has("time"),
@@ -64,7 +64,7 @@ export class BusModel {
       unsupported: [
         !can.headers && has("headers", "via", "time", "priority"),
         !can.priority && Boolean(draft.priority) && !has("time") && !draft.via?.length,
-        !can.deduplication && has("deduplicationId") && !has("cron", "due"),
+        !can.deduplication && has("key") && !has("cron", "due"),
         !can.longDeduplication && draft.deduplicationWindow === "days",
         !can.scheduling && (isSchedule(draft) || has("timeZone")),
         !can.expiry && has("ttlMs"),
@@ -104,7 +104,7 @@ export class BusModel {
     }
     if (draft.producer !== undefined) this.#attempts.set(JSON.stringify(draft.producer), { draft, answer });
 
-    const hasEventKey = draft.deduplicationId !== undefined && !isSchedule(draft);
+    const hasEventKey = draft.key !== undefined && !isSchedule(draft);
     const first = hasEventKey ? this.#byKey.get(formatKey(draft)) : this.#findOriginal(draft, id);
     assert.equal(duplicate, hasEventKey && first !== undefined, "only a repeated key is a duplicate");
     if (first !== undefined) {
@@ -138,11 +138,11 @@ export class BusModel {
   }
 
   #schedule(draft: Draft, answer: Published): void {
-    const { topic, payload, headers = {}, priority, ttlMs, due, cron, timeZone, deduplicationId } = draft;
+    const { topic, payload, headers = {}, priority, ttlMs, due, cron, timeZone, key } = draft;
     const parts = cron === undefined
       ? answer.id
       : JSON.stringify([topic, cron, timeZone, headers, priority, ttlMs, payload]);
-    const name = deduplicationId === undefined ? parts : formatKey(draft);
+    const name = key === undefined ? parts : formatKey(draft);
     assert.equal(answer.id, (this.scheduled.get(name) ?? answer).id, "a schedule keeps its id when it is replaced");
     if (due !== undefined) assert.equal(Date.parse(answer.time), Date.parse(due));
     this.scheduled.set(name, answer);
@@ -437,12 +437,12 @@ function isDelayed({ due }: Draft): boolean {
 /** Whether a draft concerns a schedule. With a key, a time that has passed concerns the waiting schedule, too. */
 function isSchedule(draft: Draft): boolean {
   return draft.cron !== undefined || isDelayed(draft) ||
-    (draft.due !== undefined && draft.deduplicationId !== undefined);
+    (draft.due !== undefined && draft.key !== undefined);
 }
 
 /** Formats a deduplication key, which is scoped to its topic. */
-function formatKey({ topic, deduplicationId }: Draft): string {
-  return JSON.stringify([topic, deduplicationId]);
+function formatKey({ topic, key }: Draft): string {
+  return JSON.stringify([topic, key]);
 }
 
 function isRetained({ draft }: ModelEvent): boolean {

@@ -1,10 +1,10 @@
 /** Performs the steps of one run on a bus and on the model, and compares their answers. */
 import assert from "node:assert/strict";
-import type { Bus, Published, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { Published, RawBus, RawSubscribeOptions, RawSubscription } from "../../core/bus/bus.ts";
 import type { CursorStore } from "../../core/bus/position/cursor_store.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import type { GapError } from "../../core/event/errors.ts";
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Access, Store } from "../backend.ts";
 import { awaitReady, REJECT_ON_LOSS, take, takeJob } from "../support/reading.ts";
@@ -27,7 +27,7 @@ const RETRIES = 1;
 /** The bus of a run. */
 export interface Subject {
   /** An empty store, or a bus that stores no events. A restart leaves such a bus open. */
-  readonly source: Store | Bus;
+  readonly source: Store | RawBus;
   readonly access: Access;
   readonly hasRetained: boolean;
   /** Whether an id is only a time and a topic, so that a copy can get the id of a removed event. */
@@ -36,9 +36,9 @@ export interface Subject {
 
 /** The objects that a restart replaces. */
 interface Session {
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** The client of the server, or the bus itself. */
-  readonly client: Bus;
+  readonly client: RawBus;
   readonly resources: AsyncDisposableStack;
   readonly followers: Follower[];
 }
@@ -46,7 +46,7 @@ interface Session {
 /** A live subscription. */
 interface Follower {
   readonly filters: readonly string[];
-  readonly events: Subscription;
+  readonly events: RawSubscription;
   readonly model: CursorModel;
   /** The deliveries that the model has yet to check. */
   readonly receipts: Receipt[];
@@ -126,7 +126,7 @@ class Driver implements AsyncDisposable {
     if (listed) assert.deepEqual(listed.map(format).sort(), [...this.#model.scheduled.values()].map(format).sort());
   }
 
-  get #later(): Bus["later"] {
+  get #later(): RawBus["later"] {
     return this.#session.client.later ?? this.#session.bus.later;
   }
 
@@ -204,7 +204,7 @@ class Driver implements AsyncDisposable {
     resources.defer(() => model.receive(receipts, false));
     const events = await awaitReady(resources.use(client.subscribe(filters, { ...query, onGap })));
     const expected = model.listOwed(undefined);
-    const received: BusEvent[] = [];
+    const received: RawEvent[] = [];
     for (const event of expected) {
       received.push(...await take(events, 1));
       receipts.push({ event, isAcknowledged: true });
@@ -348,10 +348,10 @@ class Driver implements AsyncDisposable {
   }
 
   /** Compares the events and the gaps of a subscription that ends. */
-  async #compareRun(model: CursorModel, query: Query & SubscribeOptions, acks: boolean[] = [], toEnd = true) {
+  async #compareRun(model: CursorModel, query: Query & RawSubscribeOptions, acks: boolean[] = [], toEnd = true) {
     const expected = model.listOwed(query.until).slice(0, toEnd ? Infinity : acks.length);
     const receipts: Receipt[] = [];
-    const received: BusEvent[] = [];
+    const received: RawEvent[] = [];
     const onGap = (gap: Receipt) => receipts.push(gap);
     await using events = this.#session.client.subscribe(query.filters, { ...query, ack: "manual", onGap });
     await events.ready;
@@ -367,7 +367,7 @@ class Driver implements AsyncDisposable {
     model.receive(receipts, toEnd);
   }
 
-  #compareEvents(received: readonly BusEvent[], expected: readonly ModelEvent[], from?: StartPosition): void {
+  #compareEvents(received: readonly RawEvent[], expected: readonly ModelEvent[], from?: StartPosition): void {
     const actual = received.map((event) => {
       const { id, time, originalTime, topic, via } = event;
       const { "ttl-ms": ttl, ...others } = event.headers ?? {};

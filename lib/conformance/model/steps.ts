@@ -62,7 +62,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     priority: pickRarely(3, -2, -1, 0, 1, 2, 100, 0.5),
     time: pickRarely(2, ...PAST_TIMES),
     via: pickRarely(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
-    deduplicationId: pickRarely(3, "i", "i", "é /", ""),
+    key: pickRarely(3, "i", "i", "é /", ""),
     deduplicationWindow: pickRarely(rarity, "minutes", "days"),
     producer,
     // An hour has passed only for a copy, or an event that was due long ago.
@@ -74,7 +74,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
   }).map((draft) => {
     // A publisher must use an id with one window only.
     const suffix = draft.deduplicationWindow === "days" ? " for days" : "";
-    return { ...draft, deduplicationId: draft.deduplicationId && draft.deduplicationId + suffix };
+    return { ...draft, key: draft.key && draft.key + suffix };
   });
 }
 
@@ -82,7 +82,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
 const keyedSchedule = fc.record<Draft>({
   topic: fc.constantFrom(TOPICS[0], TOPICS[1]),
   payload: fc.constantFrom("1", "2"),
-  deduplicationId: fc.constant("i"),
+  key: fc.constant("i"),
   producer,
   due: fc.constantFrom(PAST_TIMES[0], "2100-01-01T00:00:00Z", "2101-01-01T00:00:00Z", undefined),
 }).map((draft) => draft.due === undefined ? { ...draft, cron: "0 3 29 2 *" } : draft);

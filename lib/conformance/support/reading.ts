@@ -1,8 +1,8 @@
 /** Reading subscriptions in tests. */
 import assert from "node:assert/strict";
-import type { Subscription } from "../../core/bus/bus.ts";
-import type { BusEvent } from "../../core/event/event.ts";
-import type { Job } from "../../core/work/job.ts";
+import type { RawSubscription } from "../../core/bus/bus.ts";
+import type { RawEvent } from "../../core/event/event.ts";
+import type { RawJob } from "../../core/work/job.ts";
 import type { Jobs } from "../../core/work/work.ts";
 import { within } from "./deadline.ts";
 
@@ -13,13 +13,13 @@ export async function awaitReady<Reader extends { readonly ready: Promise<void> 
 }
 
 /** Returns the payloads of events, as text. */
-export function decodePayloads(events: readonly (BusEvent | undefined)[]): (string | undefined)[] {
+export function decodePayloads(events: readonly (RawEvent | undefined)[]): (string | undefined)[] {
   return events.map((event) => event && new TextDecoder().decode(event.payload));
 }
 
 /** Returns the next few events; fewer if the subscription ends. */
-export async function take(subscription: Subscription, count: number): Promise<BusEvent[]> {
-  const events: BusEvent[] = [];
+export async function take(subscription: RawSubscription, count: number): Promise<RawEvent[]> {
+  const events: RawEvent[] = [];
   while (events.length < count) {
     const { value } = await within(subscription.next(), `event ${events.length + 1} of ${count}`);
     if (value === undefined) break;
@@ -29,12 +29,12 @@ export async function take(subscription: Subscription, count: number): Promise<B
 }
 
 /** Returns the payloads of the next few events, as text. */
-export async function takeTexts(subscription: Subscription, count: number): Promise<(string | undefined)[]> {
+export async function takeTexts(subscription: RawSubscription, count: number): Promise<(string | undefined)[]> {
   return decodePayloads(await take(subscription, count));
 }
 
 /** Returns the next job. */
-export async function takeJob(jobs: Jobs): Promise<Job> {
+export async function takeJob(jobs: Jobs): Promise<RawJob> {
   const { value } = await within(jobs.next(), "a job");
   assert(value !== undefined, "the worker was cancelled");
   return value;

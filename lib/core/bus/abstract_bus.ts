@@ -5,20 +5,20 @@
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { normalizeTime } from "../../platform/time/parse.ts";
-import type { BusEvent } from "../event/event.ts";
+import type { RawEvent } from "../event/event.ts";
 import { toFilterList } from "../filter/filter.ts";
 import { createReplier, JobWorkers } from "../work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../work/rules.ts";
 import { checkGroupSettings } from "../work/work.ts";
-import type { GroupFilter, JobHandler, Jobs, JobWorker, JobWorkerOptions, WorkOptions } from "../work/work.ts";
+import type { GroupFilter, JobHandler, Jobs, JobWorker, JobWorkerOptions, RawWorkOptions } from "../work/work.ts";
 import type {
-  Bus,
   Published,
-  PublishOptions,
+  RawBus,
+  RawPublishOptions,
+  RawSubscribeOptions,
+  RawSubscription,
   RequestOptions,
   Selection,
-  SubscribeOptions,
-  Subscription,
 } from "./bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
 import { type BatchEvent, type BatchOptions, publishEach, type PublishResult } from "./publish/batch.ts";
@@ -38,7 +38,7 @@ const MAX_GROUP_FILTERS = 100;
  * @example
  * ```ts
  * import { MemoryBus, type SubscribeOptions } from "@ollie/ollie";
- * import { AbstractBus } from "@ollie/ollie/backend";
+ * import { AbstractBus } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * // A bus whose topics lie below a prefix of another bus.
@@ -64,7 +64,7 @@ const MAX_GROUP_FILTERS = 100;
  * assert.deepEqual((await colors.next()).value?.json(), { red: 255 });
  * ```
  */
-export abstract class AbstractBus implements Bus {
+export abstract class AbstractBus implements RawBus {
   /** The subscriptions whose cursors are open. */
   readonly #durableSubscriptions = new Set<DurableSubscription>();
   readonly #workers = new JobWorkers(createReplier(this));
@@ -74,7 +74,7 @@ export abstract class AbstractBus implements Bus {
     return NO_CAPABILITIES;
   }
 
-  abstract publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
+  abstract publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published>;
 
   abstract identity(): Promise<string>;
 
@@ -85,15 +85,15 @@ export abstract class AbstractBus implements Bus {
    * Subscribes, without a cursor.
    *
    * @param filters at least one valid filter
-   * @param options the options of {@linkcode Bus.subscribe}, with times in the form of `formatTime`. The backend
+   * @param options the options of {@linkcode RawBus.subscribe}, with times in the form of `formatTime`. The backend
    *   ignores `cursor` and `ack`
    * @param cursor where the subscriber stores its position, if it has a cursor
    */
   protected abstract subscribeTo(
     filters: readonly string[],
-    options: SubscribeOptions,
-    cursor?: SubscribeOptions["cursor"],
-  ): Subscription;
+    options: RawSubscribeOptions,
+    cursor?: RawSubscribeOptions["cursor"],
+  ): RawSubscription;
 
   /**
    * Checks that the bus is usable. By default, resolves at once; a bus that depends on a server or on files overrides
@@ -108,7 +108,7 @@ export abstract class AbstractBus implements Bus {
     return publishEach(this, events, options);
   }
 
-  async publishJson(topic: string, value: unknown, options?: PublishOptions): Promise<Published> {
+  async publishJson(topic: string, value: unknown, options?: RawPublishOptions): Promise<Published> {
     const json = JSON.stringify(value);
     if (json === undefined) {
       throw new TypeError(
@@ -118,7 +118,7 @@ export abstract class AbstractBus implements Bus {
     return await this.publish(topic, json, options);
   }
 
-  subscribe(filter: string | readonly string[], options: SubscribeOptions = {}): Subscription {
+  subscribe(filter: string | readonly string[], options: RawSubscribeOptions = {}): RawSubscription {
     const filters = toFilterList(filter);
     const conflict = findPeriodConflict(options);
     if (conflict !== undefined) throw new BusError("invalid", `cannot subscribe: ${conflict}`);
@@ -135,24 +135,24 @@ export abstract class AbstractBus implements Bus {
   }
 
   /** Opens a selection. By default, throws; a bus with the capability `select` overrides it. */
-  select(_options?: SubscribeOptions): Selection {
+  select(_options?: RawSubscribeOptions): Selection {
     throw new BusError(
       "unsupported",
       "cannot select events: the bus cannot change the filters of a subscription; use subscribe",
     );
   }
 
-  request(topic: string, payload: Uint8Array | string, options: RequestOptions = {}): Promise<BusEvent> {
+  request(topic: string, payload: Uint8Array | string, options: RequestOptions = {}): Promise<RawEvent> {
     return request(this, topic, payload, options);
   }
 
   work(group: string, filter: GroupFilter, handler: JobHandler, options?: JobWorkerOptions): JobWorker;
-  work(group: string, filter?: GroupFilter, options?: WorkOptions): Jobs;
-  work(group: string, filter?: GroupFilter, handler: JobHandler | WorkOptions = {}, options?: JobWorkerOptions) {
+  work(group: string, filter?: GroupFilter, options?: RawWorkOptions): Jobs;
+  work(group: string, filter?: GroupFilter, handler: JobHandler | RawWorkOptions = {}, options?: JobWorkerOptions) {
     return this.#workers.work((options) => this.#joinGroup(group, filter, options), handler, options);
   }
 
-  #joinGroup(group: string, filter: GroupFilter, options: WorkOptions): Jobs {
+  #joinGroup(group: string, filter: GroupFilter, options: RawWorkOptions): Jobs {
     checkGroupSettings(group, options);
     if (typeof filter === "object" && filter.length > MAX_GROUP_FILTERS) {
       throw new BusError(
@@ -170,7 +170,7 @@ export abstract class AbstractBus implements Bus {
    * @param group a valid group name
    * @param _filters valid filters; `undefined` keeps the group's existing filters
    */
-  protected workOn(group: string, _filters: readonly string[] | undefined, _options: WorkOptions): Jobs {
+  protected workOn(group: string, _filters: readonly string[] | undefined, _options: RawWorkOptions): Jobs {
     throw new BusError("unsupported", `cannot work on the group ${group}: ${NO_WORK_GROUPS}`);
   }
 
@@ -188,7 +188,7 @@ export abstract class AbstractBus implements Bus {
 }
 
 /** Converts the times in the options to the form of `formatTime`. */
-function normalizeTimes(options: SubscribeOptions): SubscribeOptions {
+function normalizeTimes(options: RawSubscribeOptions): RawSubscribeOptions {
   const { from, until } = options;
   let normalized = options;
   if (typeof from === "object" && "since" in from) {

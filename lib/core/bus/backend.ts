@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus } from "./bus.ts";
+import type { RawBus } from "./bus.ts";
 
 /**
  * A backend. The modules that describe the backends are all loaded together. So each module imports the rest of its
@@ -45,7 +45,7 @@ export interface Backend<Options = object> {
    * @param address an address that matches {@linkcode pattern}
    * @throws {BusError} If the text is not an address of a bus.
    */
-  open(address: string, options: Options): Promise<Bus>;
+  open(address: string, options: Options): Promise<RawBus>;
 }
 
 /** An option of a backend on the command line. */

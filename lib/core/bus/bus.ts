@@ -5,9 +5,9 @@
  * @module
  */
 import type { GapError, UnreadableEventError } from "../event/errors.ts";
-import type { BusEvent, EventHeaders, EventKey } from "../event/event.ts";
+import type { EventHeaders, EventKey, RawEvent } from "../event/event.ts";
 import type { GroupFilter, JobHandler, JobWorker, JobWorkerOptions } from "../work/work.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../work/work.ts";
+import type { Jobs, RawWorkGroups, RawWorkOptions } from "../work/work.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
@@ -29,7 +29,7 @@ export interface Publisher extends AsyncDisposable {
    * @throws {BusError} If the bus did not take the event. Then no subscriber receives any of it, unless the error
    * says that it may be stored.
    */
-  publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
+  publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published>;
 
   /**
    * Publishes one event, for a caller that has several in flight and must stop at its first error. It throws at once,
@@ -38,7 +38,12 @@ export interface Publisher extends AsyncDisposable {
    * @param series any object, the same for the events of one caller. A hub refuses events only later, and then fails
    * just the rest of their series. Without it, an event fails alone there
    */
-  enqueue?(topic: string, payload: Uint8Array | string, options?: PublishOptions, series?: object): Promise<Published>;
+  enqueue?(
+    topic: string,
+    payload: Uint8Array | string,
+    options?: RawPublishOptions,
+    series?: object,
+  ): Promise<Published>;
 
   /** Releases the publisher's resources. Published events stay. */
   close(): Promise<void>;
@@ -47,7 +52,7 @@ export interface Publisher extends AsyncDisposable {
 /**
  * A bus, to which programs publish events and subscribe. To write a bus of your own, extend {@linkcode AbstractBus}.
  */
-export interface Bus extends Publisher {
+export interface RawBus extends Publisher {
   /**
    * The stored events by day and by name, if the backend can list them without their payloads. If it cannot, the 9P
    * server subscribes to find them.
@@ -64,7 +69,7 @@ export interface Bus extends Publisher {
   /**
    * The optional features that this bus has. `publish` refuses an option that needs another one.
    *
-   * Where they depend on a server, await {@linkcode Bus.ping} or {@linkcode Bus.identity} first. Until then, the value
+   * Where they depend on a server, await {@linkcode RawBus.ping} or {@linkcode RawBus.identity} first. Until then, the value
    * has each feature that the server may have.
    */
   readonly capabilities: Capabilities;
@@ -78,7 +83,7 @@ export interface Bus extends Publisher {
   publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]>;
 
   /**
-   * Publishes a value as JSON. {@linkcode BusEvent.json} reads it.
+   * Publishes a value as JSON. {@linkcode RawEvent.json} reads it.
    *
    * @param value anything that `JSON.stringify` takes
    * @returns the id and the time that the bus gave the event
@@ -86,7 +91,7 @@ export interface Bus extends Publisher {
    * @throws {TypeError} If the value has no JSON, as `undefined` and functions have none.
    * @throws {BusError} If the bus did not take the event.
    */
-  publishJson(topic: string, value: unknown, options?: PublishOptions): Promise<Published>;
+  publishJson(topic: string, value: unknown, options?: RawPublishOptions): Promise<Published>;
 
   /**
    * Subscribes to the events that match any of the filters. Each event is delivered once, however many filters match.
@@ -94,7 +99,7 @@ export interface Bus extends Publisher {
    * @param filter one filter or several, such as `session.*.state`
    * @throws {FilterError} If a filter is invalid.
    */
-  subscribe(filter: string | readonly string[], options?: SubscribeOptions): Subscription;
+  subscribe(filter: string | readonly string[], options?: RawSubscribeOptions): RawSubscription;
 
   /**
    * Subscribes to live events by filters that change while the subscription runs. It needs the capability
@@ -104,7 +109,7 @@ export interface Bus extends Publisher {
    * @param options no `from`: a selection always starts with live events
    * @throws {BusError} If the bus lacks the capability.
    */
-  select(options?: Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable" | "onIdle">): Selection;
+  select(options?: Pick<RawSubscribeOptions, "signal" | "onGap" | "onUnreadable" | "onIdle">): Selection;
 
   /**
    * Calls a function for the jobs of a work group. Each event is a job for one worker of each group. A job that fails,
@@ -127,7 +132,7 @@ export interface Bus extends Publisher {
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name is not one of a group, there are too many filters, or the bus has no work groups.
    */
-  work(group: string, filter?: GroupFilter, options?: WorkOptions): Jobs;
+  work(group: string, filter?: GroupFilter, options?: RawWorkOptions): Jobs;
 
   /**
    * Publishes a request and waits for its answer, which `reply` publishes.
@@ -135,13 +140,13 @@ export interface Bus extends Publisher {
    * @returns the first answer
    * @throws {RequestError} If no answer comes in time, or the answer is an error.
    */
-  request(topic: string, payload: Uint8Array | string, options?: RequestOptions): Promise<BusEvent>;
+  request(topic: string, payload: Uint8Array | string, options?: RequestOptions): Promise<RawEvent>;
 
   /** Returns the prefix that a server requires for the topics of this client's answers. A wrapper must pass it on. */
   inbox?(signal?: AbortSignal): Promise<string>;
 
   /** The work groups, as an operator sees them; `undefined` if the bus has none. */
-  readonly groups?: WorkGroups;
+  readonly groups?: RawWorkGroups;
 
   /** The delayed and the recurring events; `undefined` if the bus cannot list them. */
   readonly later?: DelayedEvents;
@@ -176,7 +181,7 @@ export interface Bus extends Publisher {
 }
 
 /** Options of a published event. A bus refuses an option that its {@linkcode Capabilities} lack. */
-export interface PublishOptions {
+export interface RawPublishOptions {
   /**
    * Whether to wait until the event would survive a power cut. With `false`, a cut in the next half minute can remove
    * the event, empty it, or strip its headers. `true` needs the capability `sync`.
@@ -184,9 +189,9 @@ export interface PublishOptions {
    * @default true with that capability; otherwise the server decides
    */
   readonly sync?: boolean;
-  /** Identities of the buses that the event has been on before, at most 64: {@linkcode BusEvent.via}. */
+  /** Identities of the buses that the event has been on before, at most 64: {@linkcode RawEvent.via}. */
   readonly via?: readonly string[];
-  /** Metadata of the payload, such as its `content-type`: {@linkcode BusEvent.headers}. */
+  /** Metadata of the payload, such as its `content-type`: {@linkcode RawEvent.headers}. */
   readonly headers?: EventHeaders;
   /**
    * Priority of the event as a job: an integer from -100 to 100. A work group runs its waiting jobs with the highest
@@ -210,9 +215,9 @@ export interface PublishOptions {
    * With `due` or `cron`, the key names a schedule instead, and the last wins: it replaces the waiting one, also with a
    * `due` that has passed. This needs the capability `scheduling`.
    */
-  readonly deduplicationId?: string;
+  readonly key?: string;
   /**
-   * The minimum time for which the bus remembers the `deduplicationId`. `"minutes"`: two minutes, unless the operator
+   * The minimum time for which the bus remembers the `key`. `"minutes"`: two minutes, unless the operator
    * of a stream has set another time. `"days"`: four days, or until the event is removed; it needs the capability
    * `longDeduplication`. Use the same window each time.
    *
@@ -226,15 +231,15 @@ export interface PublishOptions {
    */
   readonly producer?: ProducerSequence;
   /**
-   * When to publish the event: ISO 8601; without a zone, it is the local time. Until then, {@linkcode Bus.later} has
+   * When to publish the event: ISO 8601; without a zone, it is the local time. Until then, {@linkcode RawBus.later} has
    * it, under the id that `publish` returns. If the time has come already, the event is published at once. A later time
    * needs the capability `scheduling`, and a process that runs then: a server, a subscriber, or `ollie tick`.
    */
   readonly due?: string;
   /**
    * A cron expression, such as `0 3 * * *`. The event is then published at each of its times, as a delayed event is,
-   * until {@linkcode Bus.later} cancels it. `publish` returns its id there, and its next time. Without a
-   * `deduplicationId`, the same event replaces it. It needs the capability `scheduling`.
+   * until {@linkcode RawBus.later} cancels it. `publish` returns its id there, and its next time. Without a
+   * `key`, the same event replaces it. It needs the capability `scheduling`.
    */
   readonly cron?: string;
   /**
@@ -270,12 +275,12 @@ export interface ProducerSequence {
 
 /** The id and the time that a bus gave to a published event. */
 export interface Published {
-  /** The event's {@linkcode BusEvent.id}. */
+  /** The event's {@linkcode RawEvent.id}. */
   readonly id: string;
-  /** The event's {@linkcode BusEvent.time}. */
+  /** The event's {@linkcode RawEvent.time}. */
   readonly time: string;
   /**
-   * Present if the bus stored nothing, since an earlier event had the same topic and `deduplicationId`. The id and the
+   * Present if the bus stored nothing, since an earlier event had the same topic and `key`. The id and the
    * time are then those of the earlier event.
    */
   readonly duplicate?: true;
@@ -291,10 +296,10 @@ export interface BatchEvent {
    */
   readonly payload: Uint8Array | string;
   /** Options of this event alone. */
-  readonly options?: PublishOptions;
+  readonly options?: RawPublishOptions;
 }
 
-/** Options of {@linkcode Bus.publishBatch}. */
+/** Options of {@linkcode RawBus.publishBatch}. */
 export interface BatchOptions {
   /**
    * Whether the events after a failed one fail, too.
@@ -308,7 +313,7 @@ export interface BatchOptions {
 export type PublishResult = Published | Error;
 
 /** Options of a request. */
-export interface RequestOptions extends Pick<PublishOptions, "headers"> {
+export interface RequestOptions extends Pick<RawPublishOptions, "headers"> {
   /**
    * Timeout for the answer, in milliseconds. It includes the time to reach the bus. The request expires then.
    * `@default {30_000}`
@@ -319,11 +324,11 @@ export interface RequestOptions extends Pick<PublishOptions, "headers"> {
 }
 
 /** Options of a subscription. */
-export interface SubscribeOptions {
+export interface RawSubscribeOptions {
   /**
    * The first event to deliver:
    *
-   * - `"now"`: events published after {@linkcode Subscription.ready} resolves, or a moment before.
+   * - `"now"`: events published after {@linkcode RawSubscription.ready} resolves, or a moment before.
    * - `"start"`: all events that the bus keeps, then live ones.
    * - `{ after }`: events that arrived after the one with this id, or after this {@linkcode Position}, then live ones.
    * - `"latest"`: the last event of each matching topic, then live ones.
@@ -345,7 +350,7 @@ export interface SubscribeOptions {
    */
   readonly until?: "now" | { readonly before: string };
   /**
-   * Whether the subscriber needs {@linkcode Subscription.position}. Stored events then come in the order of their
+   * Whether the subscriber needs {@linkcode RawSubscription.position}. Stored events then come in the order of their
    * arrival, and `{ last }` counts in that order unless `until` is a time. Otherwise a bus with `backdating` goes by
    * date. A subscription at a server is always resumable.
    *
@@ -377,7 +382,7 @@ export interface SubscribeOptions {
   readonly onUnreadable?: (error: UnreadableEventError) => void;
   /**
    * Is called when a call of `next()` has to wait, and may be called again while it waits. Read
-   * {@linkcode Subscription.caughtUp} in it to learn when all stored events have been returned. It must not throw.
+   * {@linkcode RawSubscription.caughtUp} in it to learn when all stored events have been returned. It must not throw.
    */
   readonly onIdle?: () => void;
   /**
@@ -390,7 +395,7 @@ export interface SubscribeOptions {
   /**
    * When an event counts as handled, where there is a cursor. `"next"`: when the subscriber asks for the next event;
    * each call of `next()` acknowledges one event, the oldest. `"manual"`: only when the subscriber calls
-   * {@linkcode BusEvent.ack}, in any order, before it cancels the subscription. Events that were not handled are
+   * {@linkcode RawEvent.ack}, in any order, before it cancels the subscription. Events that were not handled are
    * delivered again.
    *
    * @default {"next"}
@@ -403,7 +408,7 @@ export interface SubscribeOptions {
  * subscription and aborting its signal all cancel it. Several calls of `next()` may wait at once. They are answered in
  * the order in which they came.
  */
-export interface Subscription extends AsyncIterableIterator<BusEvent, undefined>, AsyncDisposable {
+export interface RawSubscription extends AsyncIterableIterator<RawEvent, undefined>, AsyncDisposable {
   /**
    * Resolves once the subscription cannot miss an event published from then on. Rejects, as `next()` then does, if the
    * subscription could not begin.
@@ -414,7 +419,7 @@ export interface Subscription extends AsyncIterableIterator<BusEvent, undefined>
    * The position after all events that `next()` has returned, and all gaps that were reported. A subscription with the
    * same filters and `from: { after: position }` continues there. Read it before the next call of `next()`.
    *
-   * A {@linkcode SubscribeOptions.resumable} subscription has one as soon as it is ready. It is `undefined` on a bus
+   * A {@linkcode RawSubscribeOptions.resumable} subscription has one as soon as it is ready. It is `undefined` on a bus
    * that keeps no events. On NATS and Redis, `from: "latest"` has none until its first event.
    * `from: "retained"` has none until the retained events have been returned.
    */
@@ -432,10 +437,10 @@ export interface Subscription extends AsyncIterableIterator<BusEvent, undefined>
    *
    * @throws {BusError} If the subscription broke. It then has no more events.
    */
-  next(): Promise<IteratorResult<BusEvent, undefined>>;
+  next(): Promise<IteratorResult<RawEvent, undefined>>;
 
   /**
-   * Records that an event has been handled, where the subscription has a {@linkcode SubscribeOptions.cursor}. Without a
+   * Records that an event has been handled, where the subscription has a {@linkcode RawSubscribeOptions.cursor}. Without a
    * cursor there is nothing to record.
    *
    * @param event an event that the subscription returned or reported
@@ -444,16 +449,16 @@ export interface Subscription extends AsyncIterableIterator<BusEvent, undefined>
   ack(event: EventKey): Promise<void>;
 
   /** Cancels the subscription. */
-  return(): Promise<IteratorResult<BusEvent, undefined>>;
+  return(): Promise<IteratorResult<RawEvent, undefined>>;
 
   /** Returns the subscription. */
-  [Symbol.asyncIterator](): Subscription;
+  [Symbol.asyncIterator](): RawSubscription;
 }
 
 /** A live subscription that begins without filters. It may also return events that match none. */
-export interface Selection extends Subscription {
+export interface Selection extends RawSubscription {
   /**
-   * Adds a filter, once {@linkcode Subscription.ready} has resolved. A filter that was added several times has to be
+   * Adds a filter, once {@linkcode RawSubscription.ready} has resolved. A filter that was added several times has to be
    * deleted as often.
    *
    * @param filter a valid filter

@@ -2,11 +2,11 @@
  * The stored events of a bus by day and by name, for interfaces that show them as files.
  *
  * A subscription reads the payload of each event. If a bus can list its events without reading payloads, it may have a
- * catalog: `Bus.catalog`.
+ * catalog: `RawBus.catalog`.
  *
  * @module
  */
-import type { BusEvent, EventHead } from "../event/event.ts";
+import type { EventHead, RawEvent } from "../event/event.ts";
 
 /** A stored event without its payload. */
 export interface CatalogEntry extends EventHead {
@@ -71,5 +71,5 @@ export interface EventCatalog {
    * @returns `undefined` if it has been removed
    * @throws {UnreadableEventError} If the event cannot be read.
    */
-  read(head: EventHead): Promise<BusEvent | undefined>;
+  read(head: EventHead): Promise<RawEvent | undefined>;
 }

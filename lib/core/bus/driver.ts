@@ -6,12 +6,12 @@
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { quoteAddress } from "./address.ts";
-import type { Bus } from "./bus.ts";
+import type { RawBus } from "./bus.ts";
 
 /** Opens the buses of one backend. */
 export interface Driver<Options> {
   /** Opens a bus. Importing the backend's subpath replaces this function. */
-  open: (address: string, options: Options) => Bus | Promise<Bus>;
+  open: (address: string, options: Options) => RawBus | Promise<RawBus>;
 }
 
 /** Returns a driver that refuses each address, and names the missing import. */

@@ -10,7 +10,7 @@ import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
 import { addTtlHeader, readTtlMs } from "../event/headers.ts";
 import { REPLY_PREFIX, TopicError } from "../event/topic.ts";
-import type { Bus, RequestOptions } from "./bus.ts";
+import type { RawBus, RequestOptions } from "./bus.ts";
 import { generateIdentity } from "./identity.ts";
 import { REJECT_ON_LOSS } from "./subscription/subscription.ts";
 
@@ -48,7 +48,7 @@ export class RequestError extends BusError {
 }
 
 /** The part of a bus, or of a `Spoke`, that a request needs. */
-interface Requester<Topic, Payload, Answer> extends Pick<Bus, "inbox"> {
+interface Requester<Topic, Payload, Answer> extends Pick<RawBus, "inbox"> {
   publish(topic: Topic, payload: Payload, options: { readonly headers: EventHeaders }): Promise<unknown>;
   subscribe(topic: string, options: { readonly signal?: AbortSignal; onGap(gap: BusError): void }): {
     readonly ready: Promise<void>;
@@ -58,7 +58,7 @@ interface Requester<Topic, Payload, Answer> extends Pick<Bus, "inbox"> {
 }
 
 /**
- * Publishes a request and waits for its first answer. {@linkcode Bus.request} calls it.
+ * Publishes a request and waits for its first answer. {@linkcode RawBus.request} calls it.
  *
  * @throws {RequestError} If no answer comes in time, or the answer is an error.
  */

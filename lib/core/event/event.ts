@@ -50,7 +50,7 @@ const utf8 = new TextDecoder();
  * assert.deepEqual(event.value(), { light: "red" });
  * ```
  */
-export class BusEvent implements EventParts {
+export class RawEvent implements EventParts {
   readonly id: string;
   readonly time: string;
   readonly topic: string;
@@ -92,7 +92,7 @@ export class BusEvent implements EventParts {
   }
 
   /**
-   * Returns the value that was published, as `SpokeEvent.detail` has it. Unlike {@linkcode BusEvent.json}, it follows
+   * Returns the value that was published, as `SpokeEvent.detail` has it. Unlike {@linkcode RawEvent.json}, it follows
    * the `content-type`, and never throws.
    *
    * @returns a JSON value or a string; `null` for bytes that are not UTF-8, and for JSON that is too complex. Whether
@@ -105,7 +105,7 @@ export class BusEvent implements EventParts {
   }
 
   /**
-   * Records that the event has been handled, where its subscription has a {@linkcode SubscribeOptions.cursor}. Without
+   * Records that the event has been handled, where its subscription has a {@linkcode RawSubscribeOptions.cursor}. Without
    * a cursor there is nothing to record.
    *
    * @returns a promise that resolves once the cursor has stored the position

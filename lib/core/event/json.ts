@@ -6,12 +6,12 @@
 import { encodeBase64 } from "../../platform/encoding/base64.ts";
 import { fitsParserLimits, replaceLoneSurrogates } from "../../platform/encoding/json.ts";
 import {
-  type BusEvent,
   type EventContent,
   type EventHeaders,
   isJsonMediaType,
   jsonToPayload,
   markText,
+  type RawEvent,
   readPayload,
   readText,
 } from "./event.ts";
@@ -46,7 +46,7 @@ export type PayloadEncoding = typeof PAYLOAD_ENCODINGS[number];
  *
  * @returns the line, without a newline
  */
-export function encodeEventJson(event: BusEvent, encoding?: PayloadEncoding): Uint8Array {
+export function encodeEventJson(event: RawEvent, encoding?: PayloadEncoding): Uint8Array {
   return encodeEnvelope(event, formatPayloadMembers(event, encoding));
 }
 
@@ -57,12 +57,12 @@ export function encodeEventJson(event: BusEvent, encoding?: PayloadEncoding): Ui
  *
  * @returns the line, without a newline
  */
-export function encodeEventBase64Json(event: BusEvent): Uint8Array {
+export function encodeEventBase64Json(event: RawEvent): Uint8Array {
   const payload = formatBase64Member(event.payload);
   return encodeEnvelope(event, event.via === undefined ? payload : `${payload},"via":${JSON.stringify(event.via)}`);
 }
 
-function encodeEnvelope({ id, time, topic, headers, originalTime }: BusEvent, members: string): Uint8Array {
+function encodeEnvelope({ id, time, topic, headers, originalTime }: RawEvent, members: string): Uint8Array {
   const optionalMembers = `${formatHeadersMember(headers)}${formatOriginalTimeMember(originalTime)}`;
   return encodeTerminalSafeJson(`${JSON.stringify({ id, time, topic }).slice(0, -1)},${members}${optionalMembers}}`);
 }

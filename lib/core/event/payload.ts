@@ -5,7 +5,7 @@
  */
 import { refuseEvent } from "../../platform/errors/bus_error.ts";
 import { OversizedEventError } from "./errors.ts";
-import type { BusEvent } from "./event.ts";
+import type { RawEvent } from "./event.ts";
 import { MAX_PAYLOAD_BYTES } from "./limits.ts";
 
 const utf8 = new TextEncoder();
@@ -52,7 +52,7 @@ export function validatePayload(topic: string, payload: Uint8Array | string): Ui
  * @param busName the bus, for the error
  * @returns the event, or the error to report in its place if its payload is longer than {@linkcode MAX_PAYLOAD_BYTES}
  */
-export function enforcePayloadLimit(busName: string, event: BusEvent): BusEvent | OversizedEventError {
+export function enforcePayloadLimit(busName: string, event: RawEvent): RawEvent | OversizedEventError {
   const { id, time, topic, payload: { length } } = event;
   return length <= MAX_PAYLOAD_BYTES ? event : new OversizedEventError(busName, { id, time, topic }, length);
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { concatBytes } from "../../platform/encoding/bytes.ts";
-import type { BusEvent } from "./event.ts";
+import type { RawEvent } from "./event.ts";
 import { sanitizeTopic } from "./topic.ts";
 
 const NEWLINE = 10;
@@ -27,7 +27,7 @@ const ESCAPES: Readonly<Record<Terminator, readonly (readonly [byte: number, let
  * @param terminator the terminator that the caller appends
  * @returns the text, without a terminator
  */
-export function formatEventText({ topic, payload }: BusEvent, terminator: Terminator = "line"): Uint8Array {
+export function formatEventText({ topic, payload }: RawEvent, terminator: Terminator = "line"): Uint8Array {
   const content = payload.at(-1) === NEWLINE ? payload.subarray(0, -1) : payload;
   return concatBytes([utf8.encode(`${sanitizeTopic(topic)} `), escapeTerminators(content, terminator)]);
 }

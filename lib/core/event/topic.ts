@@ -53,7 +53,7 @@ const utf8 = new TextEncoder();
  * @example
  * ```ts
  * import { TopicError } from "@ollie/ollie";
- * import { checkTopic } from "@ollie/ollie/backend";
+ * import { checkTopic } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * checkTopic("session.abc123.state");

@@ -50,7 +50,7 @@ const WILDCARD = /(?<=^|\.|[^.]:)\*(?=\.|$)/g;
  *
  * @example
  * ```ts
- * import { checkFilter, FilterError } from "@ollie/ollie/filter";
+ * import { checkFilter, FilterError } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * checkFilter("session.*.agent.>");
@@ -162,7 +162,7 @@ function matchPatterns(patterns: readonly string[], segments: readonly string[],
  *
  * @example
  * ```ts
- * import { compileFilter } from "@ollie/ollie/filter";
+ * import { compileFilter } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * const wanted = compileFilter("session.*.state");
@@ -219,7 +219,7 @@ function buildTree(filters: readonly string[]): FilterTree<true> {
  *
  * @example
  * ```ts
- * import { filterCovers } from "@ollie/ollie/filter";
+ * import { filterCovers } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * assert(filterCovers("session.>", "session.*.state"));
@@ -261,7 +261,7 @@ interface TrieNode<Value> {
  *
  * @example
  * ```ts
- * import { FilterTree } from "@ollie/ollie/filter";
+ * import { FilterTree } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * const tree = new FilterTree<string>();

@@ -11,11 +11,11 @@ import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { computeBackoffMs, waitAtMost, waitForAbort } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
-import type { Bus, SubscribeOptions } from "../bus/bus.ts";
+import type { RawBus, RawSubscribeOptions } from "../bus/bus.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
 import { limitDeduplication } from "../bus/publish/options.ts";
 import type { DurableOptions } from "../bus/subscription/durable.ts";
-import type { BusEvent } from "../event/event.ts";
+import type { RawEvent } from "../event/event.ts";
 import { addTtlHeader, isExpired } from "../event/headers.ts";
 import { sanitizeTopic } from "../event/topic.ts";
 import { SourceReader } from "./source_reader.ts";
@@ -24,7 +24,7 @@ import { Transfers } from "./transfers.ts";
 /** A bus, and its name in the messages of {@linkcode link}. */
 export interface LinkEnd {
   /** The bus. */
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** The name of the bus in errors and in the log, such as its address. */
   readonly name: string;
   /**
@@ -45,10 +45,10 @@ export interface LinkOptions {
    */
   readonly filter?: string | readonly string[];
   /**
-   * Keeps the position between runs, as {@linkcode SubscribeOptions.cursor} does. A link with a new cursor begins with
+   * Keeps the position between runs, as {@linkcode RawSubscribeOptions.cursor} does. A link with a new cursor begins with
    * the stored events. A link without a cursor copies the events published from now on.
    */
-  readonly cursor?: SubscribeOptions["cursor"];
+  readonly cursor?: RawSubscribeOptions["cursor"];
   /** Closes the link when aborted, also one that has not begun. */
   readonly signal?: AbortSignal;
   /** Receives messages for the operator, such as that a bus is unreachable. `@default {console.error}` */
@@ -105,7 +105,7 @@ const DRAIN_TIMEOUT_MS = 5000;
  * assert.equal((await colors.next()).value?.text(), "red");
  * ```
  */
-export async function link(from: Bus | LinkEnd, to: Bus | LinkEnd, options: LinkOptions = {}): Promise<Link> {
+export async function link(from: RawBus | LinkEnd, to: RawBus | LinkEnd, options: LinkOptions = {}): Promise<Link> {
   const source = toLinkEnd(from, "the source bus");
   const target = toLinkEnd(to, "the target bus");
   const stop = new AbortController();
@@ -131,7 +131,7 @@ export async function link(from: Bus | LinkEnd, to: Bus | LinkEnd, options: Link
   return { finished, close, [Symbol.asyncDispose]: close };
 }
 
-function toLinkEnd(end: Bus | LinkEnd, name: string): LinkEnd {
+function toLinkEnd(end: RawBus | LinkEnd, name: string): LinkEnd {
   return "subscribe" in end ? { bus: end, name } : end;
 }
 
@@ -194,7 +194,7 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
   const { filter = ">", cursor, signal, onReady, log, onLoss } = options;
   const aborted = waitForAbort(signal);
   const report = ({ message }: BusError) => onLoss(message);
-  const subscribe = (options: SubscribeOptions | DurableOptions) =>
+  const subscribe = (options: RawSubscribeOptions | DurableOptions) =>
     source.bus.subscribe(filter, { ...options, includeExpired: true, onGap: report, onUnreadable: report });
   let state: "new" | "there" | "away" = "new";
   for (let failures = 0; !signal.aborted;) {
@@ -249,7 +249,7 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
 }
 
 /** Publishes an event on the target, unless the event has been there. */
-async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrder: () => void): Promise<void> {
+async function copyEvent(event: RawEvent, source: LinkEnd, target: LinkEnd, checkOrder: () => void): Promise<void> {
   // Ask each time: another bus may have taken over an address.
   const from = await source.bus.identity();
   const to = await target.bus.identity();
@@ -270,7 +270,7 @@ async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, chec
     headers: isExpired(event) ? addTtlHeader(event.headers, 0) : event.headers,
     time: originalTime,
     // A backdated copy is recognized for as long as it is stored, and an id only for minutes.
-    deduplicationId: capabilities.backdating ? undefined : deriveDeduplicationId(event, from),
+    key: capabilities.backdating ? undefined : deriveKey(event, from),
   }, capabilities);
   // If an event fails, those behind it must not overtake its retry.
   await (target.bus.enqueue?.(topic, payload, options, target) ?? target.bus.publish(topic, payload, options));
@@ -284,7 +284,7 @@ async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, chec
  *
  * @param event the event, which may be a copy itself
  */
-function deriveDeduplicationId({ time, originalTime = time, payload, via }: BusEvent, source: string): string {
+function deriveKey({ time, originalTime = time, payload, via }: RawEvent, source: string): string {
   const [origin = source] = via ?? [];
   return `${origin}/${originalTime}/${hashPayload(payload)}`;
 }

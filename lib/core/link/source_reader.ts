@@ -5,14 +5,14 @@
  */
 import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
-import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
+import type { RawBus, RawSubscribeOptions, RawSubscription } from "../bus/bus.ts";
 import type { Transfers } from "./transfers.ts";
 
 /** Adds the events of a subscription to the transfers, until it is stopped. */
 export class SourceReader {
   /** Resolves when the reader has stopped. Rejects if the subscription fails. */
   readonly finished: Promise<void>;
-  readonly #subscription: Subscription;
+  readonly #subscription: RawSubscription;
   readonly #transfers: Transfers;
   readonly #stop = new AbortController();
   /** The call of `next()` that waits. */
@@ -21,13 +21,13 @@ export class SourceReader {
   #lastTime = "";
 
   /** @param subscription a resumable subscription */
-  constructor(subscription: Subscription, transfers: Transfers) {
+  constructor(subscription: RawSubscription, transfers: Transfers) {
     this.#subscription = subscription;
     this.#transfers = transfers;
     this.finished = this.#transferAll(subscription);
   }
 
-  async #transferAll(subscription: Subscription): Promise<void> {
+  async #transferAll(subscription: RawSubscription): Promise<void> {
     const { signal } = this.#stop;
     while (await this.#transfers.waitForCapacity() && !signal.aborted) {
       const { value, done } = await (this.#pendingRead = subscription.next());
@@ -45,7 +45,7 @@ export class SourceReader {
    *
    * @param subscribe subscribes to the source as the link does, with further options
    */
-  async readBacklog(source: Bus, subscribe: (options: SubscribeOptions) => Subscription): Promise<void> {
+  async readBacklog(source: RawBus, subscribe: (options: RawSubscribeOptions) => RawSubscription): Promise<void> {
     const { position } = this.#subscription;
     if (position === undefined) return await Promise.race([this.finished, this.#waitUntilDrained(source)]);
     await this.#subscription.return();
@@ -54,7 +54,7 @@ export class SourceReader {
   }
 
   /** Waits for the events that are on their way from a bus that keeps none. A ping returns after them. */
-  async #waitUntilDrained(source: Bus): Promise<void> {
+  async #waitUntilDrained(source: RawBus): Promise<void> {
     const endTime = formatTime(systemClock());
     while (await this.#transfers.waitForCapacity() && !this.#stop.signal.aborted) {
       const read = this.#pendingRead;

@@ -8,7 +8,7 @@ import { computeBackoffMs } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { estimateQueuedBytes } from "../bus/subscription/subscription.ts";
-import type { BusEvent } from "../event/event.ts";
+import type { RawEvent } from "../event/event.ts";
 import { TopicError } from "../event/topic.ts";
 
 /** Maximum number of events in flight, and maximum bytes, of which each event takes its payload and some more. */
@@ -29,7 +29,7 @@ export interface TransfersOptions {
    * Publishes an event, unless the target has had it. Right before that, it calls `checkOrder`, which throws a
    * {@linkcode BusError} if an earlier event has failed meanwhile.
    */
-  readonly publish: (event: BusEvent, checkOrder: () => void) => Promise<unknown>;
+  readonly publish: (event: RawEvent, checkOrder: () => void) => Promise<unknown>;
   /** Receives messages for the operator. */
   readonly log: (message: string) => void;
   /** Receives the message for an event that the target refuses. */
@@ -40,7 +40,7 @@ export interface TransfersOptions {
 
 /** An event that the link has read. */
 interface Transfer {
-  readonly event: BusEvent;
+  readonly event: RawEvent;
   state: "waiting" | "begun" | "done";
 }
 
@@ -90,7 +90,7 @@ export class Transfers {
   }
 
   /** Adds an event. It is acknowledged once the target has it and all the events added before it. */
-  add(event: BusEvent): void {
+  add(event: RawEvent): void {
     const transfer: Transfer = { event, state: "waiting" };
     this.#transfers.push(transfer);
     this.#inFlightBytes += estimateQueuedBytes(transfer.event);

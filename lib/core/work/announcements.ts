@@ -4,7 +4,7 @@
  * @module
  */
 import { formatPortableJson } from "../../platform/encoding/json.ts";
-import type { BusEvent } from "../event/event.ts";
+import type { RawEvent } from "../event/event.ts";
 import { DIRECT_TOPIC, REPLY_PREFIX } from "../event/topic.ts";
 import { compileFilters } from "../filter/filter.ts";
 import type { GroupStatus, JobStatus } from "./work.ts";
@@ -51,7 +51,7 @@ export function compileSelector({ name, filters }: Pick<GroupStatus, "name" | "f
 export function createAnnouncement(
   group: string,
   job: JobStatus,
-  readEvent: () => BusEvent | undefined,
+  readEvent: () => RawEvent | undefined,
 ): { readonly topic: string; readonly payload: string } | undefined {
   const chain = isAnnouncement(job.topic) ? parseChain(readEvent) : [];
   if (chain.includes(group)) return undefined;
@@ -63,7 +63,7 @@ export function createAnnouncement(
   };
 }
 
-function parseChain(readEvent: () => BusEvent | undefined): readonly unknown[] {
+function parseChain(readEvent: () => RawEvent | undefined): readonly unknown[] {
   try {
     const { chain } = JSON.parse(readEvent()?.text() ?? "{}");
     return Array.isArray(chain) ? chain : [];

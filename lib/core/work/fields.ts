@@ -6,7 +6,7 @@
  */
 import { parseDuration } from "../../platform/time/duration.ts";
 import { type JobAction, shortenReason } from "./job.ts";
-import { MAX_WORKER_NAME_LENGTH, type Rate, type WorkOptions } from "./work.ts";
+import { MAX_WORKER_NAME_LENGTH, type Rate, type RawWorkOptions } from "./work.ts";
 
 /** Maximum time of a lease, in milliseconds. */
 const MAX_LEASE_MS = 24 * 3_600_000;
@@ -108,7 +108,7 @@ const RATE: Syntax<Rate> = {
 type FieldTable<Values> = { readonly [Key in keyof Values]: readonly [name: string, syntax: Syntax<Values[Key]>] };
 
 /** The options of a worker. */
-export const OPTION_FIELDS: FieldTable<Required<Omit<WorkOptions, "signal" | "address">>> = {
+export const OPTION_FIELDS: FieldTable<Required<Omit<RawWorkOptions, "signal" | "address">>> = {
   from: ["from", createEnumSyntax("start", "now")],
   retries: ["retries", createIntegerSyntax(0)],
   backoffMs: ["backoff", BACKOFF],
@@ -143,12 +143,12 @@ export const OPTION_NAMES: readonly string[] = Object.values(OPTION_FIELDS).map(
  *
  * @throws {Error} The interface's error, if a value is invalid.
  */
-export function parseWorkOptions(fields: Fields): WorkOptions {
+export function parseWorkOptions(fields: Fields): RawWorkOptions {
   return parseFields(fields, OPTION_FIELDS);
 }
 
 /** Formats the options of a worker as fields. */
-export function formatWorkOptions(options: WorkOptions): Record<string, string> {
+export function formatWorkOptions(options: RawWorkOptions): Record<string, string> {
   return formatFields(options, OPTION_FIELDS);
 }
 

@@ -6,7 +6,7 @@
 import { copyString } from "../../platform/encoding/bytes.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Timer } from "../../platform/time/clock.ts";
-import { BusEvent, type EventParts } from "../event/event.ts";
+import { type EventParts, RawEvent } from "../event/event.ts";
 
 /** A worker's answer to a job, after which the worker does not have the job any more. */
 export type JobAnswer =
@@ -110,7 +110,7 @@ export class JobCancelledError extends BusError {
 }
 
 /** Whether a worker has lost a job. It keeps a cancelled job until it answers. */
-export function isLost({ signal }: Pick<Job, "signal">): boolean {
+export function isLost({ signal }: Pick<RawJob, "signal">): boolean {
   return signal.aborted && !(signal.reason instanceof JobCancelledError);
 }
 
@@ -119,7 +119,7 @@ const MAX_REASON_LENGTH = 4000;
 
 const EMPTY_PAYLOAD = new Uint8Array();
 
-/** Options of {@linkcode Job.retry} and {@linkcode Job.release}. */
+/** Options of {@linkcode RawJob.retry} and {@linkcode RawJob.release}. */
 export interface RetryOptions {
   /**
    * Time until a worker may have the job again, in milliseconds.
@@ -154,8 +154,8 @@ export interface JobOwner {
  * An event that this worker handles for its group. No other worker of the group has it until this one has answered. A
  * worker that vanishes gives its jobs back.
  *
- * Each job takes one answer: {@linkcode Job.ack}, {@linkcode Job.retry}, {@linkcode Job.fail} or
- * {@linkcode Job.release}. A handler need not give one: returning acknowledges the job, and throwing retries it.
+ * Each job takes one answer: {@linkcode RawJob.ack}, {@linkcode RawJob.retry}, {@linkcode RawJob.fail} or
+ * {@linkcode RawJob.release}. A handler need not give one: returning acknowledges the job, and throwing retries it.
  *
  * @example
  * ```ts
@@ -167,7 +167,7 @@ export interface JobOwner {
  * assert.equal((await bus.request("image.new", "cat.png")).text(), "cat.png in attempt 1");
  * ```
  */
-export class Job extends BusEvent {
+export class RawJob extends RawEvent {
   readonly #owner: JobOwner;
   #answered: { readonly answer: JobAnswer; readonly recorded: Promise<void> } | undefined;
   /** Log output not yet sent to the group. */
@@ -219,7 +219,7 @@ export class Job extends BusEvent {
    * Records that this attempt has failed. The job waits, then a worker tries again. After the last attempt that the
    * worker's options allow, it is dead instead.
    *
-   * @throws {BusError} as {@linkcode Job.ack} does
+   * @throws {BusError} as {@linkcode RawJob.ack} does
    */
   retry({ delayMs, reason }: RetryOptions = {}): Promise<void> {
     return this.#answer({ type: "retry", delayMs, reason: shortenReason(reason) });
@@ -229,7 +229,7 @@ export class Job extends BusEvent {
    * Records that no attempt can succeed. The job is dead: it waits for an operator, who can retry or drop it.
    *
    * @param reason an explanation for the operator, who sees its last 4000 characters
-   * @throws {BusError} as {@linkcode Job.ack} does
+   * @throws {BusError} as {@linkcode RawJob.ack} does
    */
   fail(reason?: string): Promise<void> {
     return this.#answer({ type: "fail", reason: shortenReason(reason) });
@@ -238,7 +238,7 @@ export class Job extends BusEvent {
   /**
    * Gives the job back without counting the attempt, for example because the worker stops.
    *
-   * @throws {BusError} as {@linkcode Job.ack} does
+   * @throws {BusError} as {@linkcode RawJob.ack} does
    */
   release({ delayMs, reason }: RetryOptions = {}): Promise<void> {
     return this.#answer({ type: "release", delayMs, reason: shortenReason(reason) });
@@ -258,7 +258,7 @@ export class Job extends BusEvent {
    * Performs an action that is given as a value, as a server receives it from its client.
    *
    * @returns a promise that resolves once the group has recorded the action; for `log`, at once
-   * @throws {BusError} as {@linkcode Job.ack} does
+   * @throws {BusError} as {@linkcode RawJob.ack} does
    */
   perform(action: JobAction): Promise<void> {
     if (action.type === "log") return Promise.resolve(this.#addOutput(action));
@@ -266,9 +266,9 @@ export class Job extends BusEvent {
   }
 
   /** Returns this job without its payload, to keep while a client handles it. Answer only one of the two. */
-  withoutPayload(): Job {
+  withoutPayload(): RawJob {
     const { id, time, topic } = this;
-    return new Job({ id, time, topic, payload: EMPTY_PAYLOAD }, this.#owner);
+    return new RawJob({ id, time, topic, payload: EMPTY_PAYLOAD }, this.#owner);
   }
 
   #addOutput(output: JobOutput): void {

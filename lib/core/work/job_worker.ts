@@ -6,13 +6,13 @@
 import { waitForAbort } from "../../platform/async/timers.ts";
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { errorMessage, errorStack, warn } from "../../platform/runtime/errors.ts";
-import type { Bus } from "../bus/bus.ts";
+import type { RawBus } from "../bus/bus.ts";
 import { reply, REPLY_TO } from "../bus/request.ts";
-import { isLost, type Job, type JobAnswer, shortenReason } from "./job.ts";
+import { isLost, type JobAnswer, type RawJob, shortenReason } from "./job.ts";
 import { computeJobBackoffMs, type JobHandler, type Jobs, type JobWorker, type JobWorkerOptions } from "./work.ts";
 
 /** Publishes the answer to a request: a value, or the reason why there is none. */
-type SendReply = (job: Job, value: unknown, error?: string) => unknown;
+type SendReply = (job: RawJob, value: unknown, error?: string) => unknown;
 
 /** The end of an attempt: the answer to the job, and the value for its requester. */
 export type JobResult = { readonly answer: JobAnswer; readonly value?: unknown };
@@ -20,7 +20,7 @@ export type JobResult = { readonly answer: JobAnswer; readonly value?: unknown }
 const RELEASE = { type: "release" } as const;
 
 /** Returns the function that answers requests on a bus: with text and bytes as they are, and other values as JSON. */
-export function createReplier(bus: Bus): SendReply {
+export function createReplier(bus: RawBus): SendReply {
   return (job, value = "", error) =>
     reply(bus, job, typeof value === "string" || value instanceof Uint8Array ? value : JSON.stringify(value), error);
 }
@@ -41,7 +41,7 @@ export class JobWorkers {
   }
 
   /** Starts a worker that owns the jobs. It fails if `handle` throws, or the group cannot record an answer. */
-  start(jobs: Jobs, handle: (job: Job) => Promise<JobResult>, options: JobWorkerOptions): JobWorker {
+  start(jobs: Jobs, handle: (job: RawJob) => Promise<JobResult>, options: JobWorkerOptions): JobWorker {
     /** The handlers that run, and the answers that the group has yet to record. */
     const running = new Set<Promise<void>>();
     const errors: unknown[] = [];
@@ -54,11 +54,11 @@ export class JobWorkers {
     const takeJob = () => {
       if (!stopping.signal.aborted) jobs.next().then(({ value }) => value ? run(value) : stop(), fail);
     };
-    const run = (job: Job) => {
+    const run = (job: RawJob) => {
       const answered = answerJob(job).catch(fail).finally(() => running.delete(answered));
       running.add(answered);
     };
-    const answerJob = async (job: Job) => {
+    const answerJob = async (job: RawJob) => {
       // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
       const result = stopping.signal.aborted || job.signal.aborted ? { answer: RELEASE } : await handle(job);
       // Any publisher can add the header, so it alone must not make a worker disclose its results.
@@ -116,7 +116,7 @@ export class JobWorkers {
    *
    * @returns the answer to the job, which has failed if the bus did not take its value
    */
-  async #answerRequest(job: Job, { answer, value }: JobResult, options: JobWorkerOptions): Promise<JobAnswer> {
+  async #answerRequest(job: RawJob, { answer, value }: JobResult, options: JobWorkerOptions): Promise<JobAnswer> {
     const isLast = computeJobBackoffMs(job.attempt, options) === undefined;
     const isDead = answer.type === "fail" || (answer.type === "retry" && isLast);
     if (isLost(job) || !(isDead || answer.type === "done")) return answer;
@@ -134,7 +134,7 @@ export class JobWorkers {
 }
 
 /** Calls the handler of a program. An answer that it gives to the job itself stands. */
-async function runHandler(job: Job, handler: JobHandler): Promise<JobResult> {
+async function runHandler(job: RawJob, handler: JobHandler): Promise<JobResult> {
   try {
     const value = await handler(job);
     return { answer: job.answer ?? { type: "done" }, value };

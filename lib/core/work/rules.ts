@@ -6,7 +6,7 @@
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../platform/time/clock.ts";
 import type { JobOutcome } from "./job.ts";
-import { computeJobBackoffMs, type WorkerStatus, type WorkOptions } from "./work.ts";
+import { computeJobBackoffMs, type RawWorkOptions, type WorkerStatus } from "./work.ts";
 
 /** The reason that is recorded for an attempt whose worker has vanished. */
 export const WORKER_LOST_REASON = "the worker vanished";
@@ -24,7 +24,7 @@ export function toExpiredLeaseOutcome(leaseMs: number): JobOutcome & { readonly 
 export function computeNextAttemptDelay(
   outcome: Exclude<JobOutcome, { readonly type: "done" }>,
   failures: number,
-  options: WorkOptions,
+  options: RawWorkOptions,
 ): number | undefined {
   if (outcome.type === "release") return outcome.delayMs ?? 0;
   const backoff = computeJobBackoffMs(failures, options);

@@ -5,7 +5,7 @@
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { EventHeaders } from "../event/event.ts";
-import type { Job, JobLease, LeaseAction, SettleResult } from "./job.ts";
+import type { JobLease, LeaseAction, RawJob, SettleResult } from "./job.ts";
 
 /** Maximum characters of a worker's name that a group keeps. */
 export const MAX_WORKER_NAME_LENGTH = 1000;
@@ -47,7 +47,7 @@ export interface GroupSettings {
 }
 
 /** Options of a worker. */
-export interface WorkOptions extends GroupSettings {
+export interface RawWorkOptions extends GroupSettings {
   /**
    * Where a new group starts: with all stored events, or with those published from now on. An existing group resumes at
    * its position.
@@ -109,7 +109,7 @@ export interface WorkOptions extends GroupSettings {
 export type GroupFilter = string | readonly string[] | undefined;
 
 /** Options of a worker that calls a function. */
-export interface JobWorkerOptions extends WorkOptions {
+export interface JobWorkerOptions extends RawWorkOptions {
   /** Maximum number of jobs that the worker handles at once; at least 1. `@default {1}` */
   readonly concurrency?: number;
   /**
@@ -125,7 +125,7 @@ export interface JobWorkerOptions extends WorkOptions {
  *
  * A handler may also answer the job itself, as with `job.fail()`. That answer stands.
  */
-export type JobHandler<Taken = Job> = (job: Taken) => unknown;
+export type JobHandler<Taken = RawJob> = (job: Taken) => unknown;
 
 /** A worker that calls a {@linkcode JobHandler} for each job. */
 export interface JobWorker extends AsyncDisposable {
@@ -150,7 +150,7 @@ export interface WorkRequest {
   /** The events of the group; `undefined` keeps its existing filters. */
   readonly filters: readonly string[] | undefined;
   /** Options of the worker. */
-  readonly options: WorkOptions;
+  readonly options: RawWorkOptions;
 }
 
 /** Whether a group keeps the events of one topic, or of one id, in order. */
@@ -162,7 +162,7 @@ export type WorkOrder = "none" | "topic" | "id";
  * jobs and aborting the signal all cancel the worker. Each job that it has received and not answered has then
  * failed an attempt. To give a job back without that, call `job.release()` first.
  */
-export interface Jobs<Taken = Job> extends AsyncIterableIterator<Taken, undefined>, AsyncDisposable {
+export interface Jobs<Taken = RawJob> extends AsyncIterableIterator<Taken, undefined>, AsyncDisposable {
   /**
    * Resolves once the group exists, so that it receives each event published from then on. No job comes before. Rejects
    * if the worker could not begin.
@@ -266,7 +266,7 @@ export type ListedJob = JobStatus & { readonly preview?: string };
 /** One attempt of a job. */
 export interface Attempt {
   /**
-   * Number of the attempt among all attempts of the job, from 1. Unlike `Job.attempt`, this also counts released ones.
+   * Number of the attempt among all attempts of the job, from 1. Unlike `RawJob.attempt`, this also counts released ones.
    */
   readonly number: number;
   /** Name of the worker that made the attempt. */
@@ -294,8 +294,8 @@ export interface JobDetails extends JobStatus {
 }
 
 /** The work groups of a bus, as an operator sees them. A method that a backend lacks rejects with a `BusError`. */
-export interface WorkGroups {
-  /** Returns the names of the groups, in order. Missing where that takes as long as {@linkcode WorkGroups.list}. */
+export interface RawWorkGroups {
+  /** Returns the names of the groups, in order. Missing where that takes as long as {@linkcode RawWorkGroups.list}. */
   names?(): Promise<readonly string[]>;
   /** Lists the groups by name. */
   list(): Promise<readonly GroupStatus[]>;
@@ -331,7 +331,7 @@ export interface WorkGroups {
   /**
    * Reads the payloads of many jobs in their order, without looking each job up again.
    *
-   * @param jobs jobs that {@linkcode WorkGroups.jobs} has returned for this group
+   * @param jobs jobs that {@linkcode RawWorkGroups.jobs} has returned for this group
    * @returns each job with its payload, which is `undefined` if the event is removed or unreadable
    * @throws {BusError} If there is no such group.
    */
@@ -354,7 +354,7 @@ export interface WorkGroups {
    */
   cancel(group: string, ids: readonly string[]): Promise<number>;
   /**
-   * Pauses a group: no attempt begins until {@linkcode WorkGroups.resume}. Running jobs continue.
+   * Pauses a group: no attempt begins until {@linkcode RawWorkGroups.resume}. Running jobs continue.
    *
    * @throws {BusError} If there is no such group.
    */
@@ -391,7 +391,7 @@ export interface WorkGroups {
 }
 
 /** Returns the names of a bus's groups, in order, in the fastest way that it has. */
-export async function listGroupNames(groups: WorkGroups): Promise<readonly string[]> {
+export async function listGroupNames(groups: RawWorkGroups): Promise<readonly string[]> {
   return await groups.names?.() ?? (await groups.list()).map(({ name }) => name);
 }
 
@@ -450,7 +450,7 @@ const MAX_DOUBLINGS = 50;
  */
 export function computeJobBackoffMs(
   failures: number,
-  { retries = DEFAULT_RETRIES, backoffMs: [first, longest] = DEFAULT_BACKOFF_MS }: WorkOptions,
+  { retries = DEFAULT_RETRIES, backoffMs: [first, longest] = DEFAULT_BACKOFF_MS }: RawWorkOptions,
 ): number | undefined {
   // After a thousand failures, the power would be infinite, and its product with 0 not a number.
   return failures > retries ? undefined : Math.min(longest, first * 2 ** Math.min(failures - 1, MAX_DOUBLINGS));

@@ -4,8 +4,8 @@
  * @module
  */
 import { isExpired } from "../event/headers.ts";
-import { isLost, type Job } from "./job.ts";
-import type { Jobs, WorkOptions } from "./work.ts";
+import { isLost, type RawJob } from "./job.ts";
+import type { Jobs, RawWorkOptions } from "./work.ts";
 
 /** Maximum time to release the jobs of a worker that leaves, in milliseconds. Then it counts as dead. */
 export const LEAVE_TIMEOUT_MS = 5000;
@@ -17,7 +17,7 @@ const DONE = { done: true, value: undefined } as const;
 
 /** A call of `next()` that waits for a job. */
 interface PendingRead {
-  resolve(result: IteratorResult<Job, undefined>): void;
+  resolve(result: IteratorResult<RawJob, undefined>): void;
   reject(error: unknown): void;
 }
 
@@ -41,8 +41,8 @@ export class WorkerJobs implements Jobs {
   countSpareCapacity: (() => number) | undefined;
   readonly #source: JobSource;
   /** The jobs that the caller has received, unless it is a proxy. Each new one removes those that have ended. */
-  #handedOut: Job[] | undefined;
-  readonly #prefetched: Job[] = [];
+  #handedOut: RawJob[] | undefined;
+  readonly #prefetched: RawJob[] = [];
   readonly #pendingReads: PendingRead[] = [];
   readonly #cancelled = new AbortController();
   /** Aborted when the worker is cancelled or has failed. */
@@ -53,7 +53,7 @@ export class WorkerJobs implements Jobs {
   #failure: { readonly error: unknown } | undefined;
   #leaving: Promise<void> | undefined;
 
-  constructor(source: JobSource, { signal, proxy }: WorkOptions) {
+  constructor(source: JobSource, { signal, proxy }: RawWorkOptions) {
     if (!proxy) this.#handedOut = [];
     this.#source = source;
     this.ready = Promise.resolve().then(() => source.join());
@@ -76,12 +76,12 @@ export class WorkerJobs implements Jobs {
   }
 
   /** Keeps a job for a later `next()`. Call it in the same task as the `deliver` that has met the demand. */
-  addPrefetched(job: Job): void {
+  addPrefetched(job: RawJob): void {
     if (!this.signal.aborted) this.#prefetched.push(job);
   }
 
   /** Hands a job to the oldest pending `next()`. Without one, or if the job has expired, it releases the job. */
-  deliver(job: Job): void {
+  deliver(job: RawJob): void {
     // The group releases the jobs of a worker that leaves.
     if (this.signal.aborted) return;
     const pendingRead = isExpired(job) ? undefined : this.#pendingReads.shift();
@@ -89,7 +89,7 @@ export class WorkerJobs implements Jobs {
     else job.release().catch((error) => this.fail(error));
   }
 
-  #handOut(job: Job): IteratorResult<Job, undefined> {
+  #handOut(job: RawJob): IteratorResult<RawJob, undefined> {
     this.#handedOut &&= [...this.#handedOut.filter((other) => other.answer === undefined && !isLost(other)), job];
     return { done: false, value: job };
   }
@@ -104,7 +104,7 @@ export class WorkerJobs implements Jobs {
     this.#cancel();
   }
 
-  next(): Promise<IteratorResult<Job, undefined>> {
+  next(): Promise<IteratorResult<RawJob, undefined>> {
     if (this.#failure !== undefined) {
       const { error } = this.#failure;
       this.#failure = undefined;
@@ -122,7 +122,7 @@ export class WorkerJobs implements Jobs {
     });
   }
 
-  async return(): Promise<IteratorResult<Job, undefined>> {
+  async return(): Promise<IteratorResult<RawJob, undefined>> {
     this.#leaving ??= this.#leave();
     await this.#leaving;
     return DONE;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { EventRing, type PageEvent } from "./ring.ts";
 import type { ReadStored } from "./stored.ts";
@@ -46,7 +46,7 @@ export class History {
   /** The page begins at this time. */
   #pageStart: string;
   /** Where the next page begins. */
-  #nextPageStart: SubscribeOptions["from"];
+  #nextPageStart: RawSubscribeOptions["from"];
 
   /**
    * @param period the first page begins at `since`, or else ends at `until`. With both, all pages lie between them

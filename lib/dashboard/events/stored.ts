@@ -6,7 +6,7 @@
 import type { HubAddress } from "../../backends/hub/address.ts";
 import { HubClient } from "../../backends/hub/hub_client.ts";
 import { createUrlTransport } from "../../backends/hub/transport.ts";
-import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { PageEvent } from "./ring.ts";
 
 /** A request for stored events. */
@@ -14,7 +14,7 @@ export interface StoredRequest {
   /** Filters, of which an event must match one. */
   readonly filters: readonly string[];
   /** Position of the first event. */
-  readonly from: SubscribeOptions["from"];
+  readonly from: RawSubscribeOptions["from"];
   /**
    * Only events before this time are read.
    *

@@ -36,7 +36,7 @@ let origin = performance.timeOrigin;
  *
  * @example
  * ```ts
- * import { formatTime, systemClock } from "@ollie/ollie/backend";
+ * import { formatTime, systemClock } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * assert(formatTime(systemClock()) > "2026-05-08T12:34:56.123456789Z");
@@ -59,7 +59,7 @@ export function systemClock(): bigint {
  *
  * @example
  * ```ts
- * import { createIncreasingClock } from "@ollie/ollie/backend";
+ * import { createIncreasingClock } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * const clock = createIncreasingClock(() => 5n);
@@ -84,7 +84,7 @@ export function createIncreasingClock(clock: Clock): Clock {
  *
  * @example
  * ```ts
- * import { formatTime } from "@ollie/ollie/backend";
+ * import { formatTime } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * assert.equal(formatTime(1_778_243_696_123_456_789n), "2026-05-08T12:34:56.123456789Z");

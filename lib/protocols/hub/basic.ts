@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { type BusEvent, readPayload } from "../../core/event/event.ts";
+import { type RawEvent, readPayload } from "../../core/event/event.ts";
 import { toSingleLineJson } from "../../core/event/json.ts";
 import { sanitizeTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { formatJsonEnvelope } from "./envelope.ts";
@@ -40,7 +40,7 @@ export function formatTypeAndId(topic: string): string {
  * @returns `undefined` if no JSON value stands for the payload
  */
 export function formatBasicEnvelope(
-  { topic, payload, headers }: Pick<BusEvent, "topic" | "payload" | "headers">,
+  { topic, payload, headers }: Pick<RawEvent, "topic" | "payload" | "headers">,
 ): string | undefined {
   const decoded = readPayload(payload, headers);
   if (decoded === undefined) return undefined;

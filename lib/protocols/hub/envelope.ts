@@ -14,7 +14,7 @@
  */
 import type { ProducerSequence } from "../../core/bus/bus.ts";
 import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
-import { decodeProducer, isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../core/bus/publish/options.ts";
+import { decodeProducer, isIdempotencyKey, MAX_KEY_CHARACTERS } from "../../core/bus/publish/options.ts";
 import { type EventContent, type EventHeaders, jsonToPayload, markText } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../core/event/json.ts";
@@ -54,7 +54,7 @@ export interface Envelope {
   /** When the event was published first, if this is a copy. */
   readonly time?: string;
   /** The idempotency key of the event or the schedule, within its topic. */
-  readonly deduplication_id?: string;
+  readonly key?: string;
   /** The producer and sequence by which the bus recognizes a retry. */
   readonly producer?: ProducerSequence;
   /** When the bus is to publish the event. */
@@ -115,7 +115,7 @@ export function parseEnvelope(text: string): Envelope {
     throw new EnvelopeError('this is not an envelope; an envelope is {"type": ..., "id": ..., "payload": ...}');
   }
   const members = decoded as Readonly<Record<string, unknown>>;
-  const { type, id = "", payload_base64, via, headers, at, time, deduplication_id, due, follows, ref } = members;
+  const { type, id = "", payload_base64, via, headers, at, time, key, due, follows, ref } = members;
   if (typeof type !== "string" || type === "") throw new EnvelopeError('an envelope needs a "type", which is a string');
   if (typeof id !== "string") throw new EnvelopeError('"id" takes a string');
   if (payload_base64 === undefined && !("payload" in decoded)) {
@@ -147,9 +147,9 @@ export function parseEnvelope(text: string): Envelope {
   if (headers !== undefined) envelope.headers = headers;
   // An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event.
   if (typeof time === "string" && at === undefined) envelope.time = time;
-  if (isDeduplicationId(deduplication_id)) envelope.deduplication_id = deduplication_id;
-  else if (deduplication_id !== undefined) {
-    throw new EnvelopeError(`"deduplication_id" takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
+  if (isIdempotencyKey(key)) envelope.key = key;
+  else if (key !== undefined) {
+    throw new EnvelopeError(`"key" takes a text of 1 to ${MAX_KEY_CHARACTERS} characters`);
   }
   if (members.producer !== undefined) envelope.producer = decodeProducer(members.producer, EnvelopeError);
   if (dueTime !== undefined) envelope.due = dueTime;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import { parsePeriod } from "../../core/bus/subscription/period.ts";
 import { eventNameToTopic } from "../../core/event/topic.ts";
@@ -27,9 +27,9 @@ export interface SubscribeRequest {
   /** The filters. */
   readonly filters: readonly string[];
   /** The first event. `undefined` if the client did not name one; it then needs no answer and no positions. */
-  readonly from: SubscribeOptions["from"];
+  readonly from: RawSubscribeOptions["from"];
   /** Where the subscription ends, if it does. */
-  readonly until?: SubscribeOptions["until"];
+  readonly until?: RawSubscribeOptions["until"];
   /** The end of the stored events when the subscription began, if the client resumes it. */
   readonly end?: Position;
   /** The texts that an event must contain, if there are some. Only a subscription with an end has them. */

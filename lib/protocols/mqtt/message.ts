@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { REPLY_TO } from "../../core/bus/request.ts";
-import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
+import type { EventHeaders, RawEvent } from "../../core/event/event.ts";
 import { findExpiry, isHeaders, PUBLISHED_BY, RETAIN_HEADER, TTL_HEADER } from "../../core/event/headers.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { Mqtt } from "./codec.ts";
@@ -118,20 +118,20 @@ function toOptionalHeader(name: string, value: string | undefined): EventHeaders
 }
 
 /** Whether a client has published an event while it had a subscription with the option No Local. */
-export function isPublishedBy({ headers }: BusEvent, clientId: string): boolean {
+export function isPublishedBy({ headers }: RawEvent, clientId: string): boolean {
   const publisher = headers?.[Header.client];
   return publisher !== undefined && publisher === encodeURIComponent(clientId);
 }
 
 /** Returns the quality of service of an event for a subscription: that of its publisher, up to a maximum. */
-export function getDeliveryQos({ headers }: BusEvent, max: Mqtt.QoS): Mqtt.QoS {
+export function getDeliveryQos({ headers }: RawEvent, max: Mqtt.QoS): Mqtt.QoS {
   const published = headers?.[Header.qos];
   if (max === 0 || published === "0") return 0;
   return published === "2" ? max : 1;
 }
 
 /** Returns the seconds until an event expires: 0 if it has expired, and `undefined` if it never does. */
-function getSecondsUntilExpiry(event: BusEvent): number | undefined {
+function getSecondsUntilExpiry(event: RawEvent): number | undefined {
   const expires = findExpiry(event);
   if (expires === undefined) return undefined;
   return Math.min(Math.max(Math.ceil((expires - Date.now()) / 1000), 0), MAX_EXPIRY_SECONDS);
@@ -142,14 +142,14 @@ function getSecondsUntilExpiry(event: BusEvent): number | undefined {
  *
  * @returns `undefined` if the topic of the event has no name in MQTT
  */
-export function toMqttMessage(event: BusEvent): Message | undefined {
+export function toMqttMessage(event: RawEvent): Message | undefined {
   const topic = toMqttTopicName(event.topic);
   if (topic === undefined) return undefined;
   const { buffer, byteOffset, length } = event.payload;
   return { topic, payload: Buffer.from(buffer, byteOffset, length), properties: toMqttProperties(event) };
 }
 
-function toMqttProperties(event: BusEvent): Message["properties"] {
+function toMqttProperties(event: RawEvent): Message["properties"] {
   const { headers } = event;
   if (headers === undefined) return undefined;
   const { [Header.responseTopic]: replyTo, [Header.correlationData]: correlation } = headers;

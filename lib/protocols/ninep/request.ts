@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
 import { parsePeriod } from "../../core/bus/subscription/period.ts";
 import { toFilterList } from "../../core/filter/filter.ts";
@@ -16,7 +16,7 @@ export interface EventRequest {
   /** Where the subscription begins. */
   readonly from: StartPosition;
   /** Where the subscription ends, if it does. */
-  readonly until: SubscribeOptions["until"];
+  readonly until: RawSubscribeOptions["until"];
   /** The end of the stored events when the subscription began, if the client resumes it. */
   readonly end?: Position;
   /** Whether to write every payload in base64. */

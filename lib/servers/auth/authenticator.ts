@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../platform/network/accept.ts";
@@ -18,7 +18,7 @@ import { type AccessListener, type AccessWatch, type Login, Visitor } from "./vi
 
 /** Options of an {@linkcode Authenticator}. */
 export interface AuthenticatorOptions {
-  readonly bus: Bus;
+  readonly bus: RawBus;
   readonly limiter: ClientLimiter;
   /** Verifies the tokens; without it, every client may do everything. */
   readonly tokens: TokenVerifier | undefined;

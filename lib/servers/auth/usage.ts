@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BatchEvent, Bus, PublishResult } from "../../core/bus/bus.ts";
+import type { BatchEvent, PublishResult, RawBus } from "../../core/bus/bus.ts";
 import { deriveScheduleId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { toPayloadBytes } from "../../core/event/payload.ts";
 import { Account } from "../../platform/async/fair_share.ts";
@@ -185,14 +185,14 @@ export class Usage {
    * @throws {LimitError} If they do not.
    * @throws {RefusedEventError} If the event alone is too large, or the bus cannot list the user's schedules.
    */
-  limitSchedule(bus: Bus, event: BatchEvent, publish: () => Promise<PublishResult[]>): Promise<PublishResult[]> {
+  limitSchedule(bus: RawBus, event: BatchEvent, publish: () => Promise<PublishResult[]>): Promise<PublishResult[]> {
     return this.#scheduleMutex.run(async () => {
       await this.#checkSchedules(bus, event);
       return await publish();
     });
   }
 
-  async #checkSchedules({ later, capabilities }: Bus, { topic, payload, options = {} }: BatchEvent): Promise<void> {
+  async #checkSchedules({ later, capabilities }: RawBus, { topic, payload, options = {} }: BatchEvent): Promise<void> {
     const failure = `cannot schedule ${JSON.stringify(topic)}`;
     if (later === undefined || !capabilities.publishedBy) {
       const remedy = "serve a directory, a database, or NATS with a stream";

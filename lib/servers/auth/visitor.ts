@@ -16,7 +16,7 @@
  *
  * @module
  */
-import type { BatchEvent, BatchOptions, Bus, PublishOptions, PublishResult } from "../../core/bus/bus.ts";
+import type { BatchEvent, BatchOptions, PublishResult, RawBus, RawPublishOptions } from "../../core/bus/bus.ts";
 import type { DelayedEvent } from "../../core/bus/delayed.ts";
 import { createSkippedError } from "../../core/bus/publish/batch.ts";
 import { isScheduled } from "../../core/bus/publish/options.ts";
@@ -75,7 +75,7 @@ export interface Login {
 
 /** Options of a {@linkcode Visitor}. */
 export interface VisitorOptions {
-  readonly bus: Bus;
+  readonly bus: RawBus;
   readonly limiter: ClientLimiter;
   /** The client's permissions; `undefined` on a server without tokens, where the client may do everything. */
   readonly access: Access | undefined;
@@ -88,7 +88,7 @@ export interface VisitorOptions {
 /** Options of {@linkcode Visitor.publish}. */
 export interface AdmissionOptions extends BatchOptions {
   /** Publishes the admitted events. By default, the bus does. */
-  readonly send?: Bus["publishBatch"];
+  readonly send?: RawBus["publishBatch"];
   /** Whether {@linkcode Visitor.reserveRate} or {@linkcode Visitor.chargeRate} has counted the events. */
   readonly isCharged?: boolean;
 }
@@ -98,7 +98,7 @@ const NO_ACCESS = /* @__PURE__ */ new Access({});
 
 /** A client of a server: a connection, or one request over HTTP. */
 export class Visitor {
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
   readonly #limiter: ClientLimiter;
   readonly #login: Login | undefined;
   readonly #link: boolean | undefined;
@@ -215,7 +215,7 @@ export class Visitor {
    * Admits events, and publishes those that pass. Unless {@linkcode mayDelay} is true for them, they have been sent
    * when the call returns its promise.
    *
-   * @returns a result for each event, as {@linkcode Bus.publishBatch} does
+   * @returns a result for each event, as {@linkcode RawBus.publishBatch} does
    */
   async publish(events: readonly BatchEvent[], options: AdmissionOptions = {}): Promise<PublishResult[]> {
     let hasFailed = false;
@@ -303,7 +303,7 @@ export class Visitor {
     const { topic, payload, options = {} } = event;
     const fullRule = this.isRestricted ? this.#bus.findFullRule?.(topic) : undefined;
     if (fullRule !== undefined) throw new LimitError(`cannot publish ${JSON.stringify(topic)}: ${fullRule}`);
-    const { deduplicationId, producer } = options;
+    const { key, producer } = options;
     const scope = (key: string) => this.#access === undefined ? key : scopeKey(this, key);
     return {
       topic,
@@ -312,7 +312,7 @@ export class Visitor {
         ...options,
         headers: setAuthor(options.headers, this.#bus.capabilities.publishedBy ? this.#name : undefined),
         time: this.#mayLink ? options.time : undefined,
-        deduplicationId: deduplicationId && scope(deduplicationId),
+        key: key && scope(key),
         producer: producer && { ...producer, id: scope(producer.id) },
       },
     };
@@ -463,10 +463,10 @@ const FORBIDDEN = { code: "forbidden" } as const;
 
 /** Returns the bytes with which an event counts towards a rate. A store keeps its keys, too. */
 export function measureEvent({ payload, options = {} }: Omit<BatchEvent, "topic">): number {
-  const { headers = {}, deduplicationId = "", producer } = options;
+  const { headers = {}, key = "", producer } = options;
   let bytes = typeof payload === "string" ? measureUtf8(payload) : payload.length;
   for (const name in headers) bytes += name.length + headers[name].length;
-  return bytes + deduplicationId.length + (producer?.id.length ?? 0);
+  return bytes + key.length + (producer?.id.length ?? 0);
 }
 
 function isSchedule({ options = {} }: BatchEvent): boolean {
@@ -474,7 +474,7 @@ function isSchedule({ options = {} }: BatchEvent): boolean {
 }
 
 /** Returns why permissions do not allow a topic or a schedule, in words that can follow the client's name. */
-function findEventRefusal(access: Access, topic: string, options: PublishOptions, isSigned: boolean) {
+function findEventRefusal(access: Access, topic: string, options: RawPublishOptions, isSigned: boolean) {
   if (!access.mayPublish(topic, isSigned)) return `may not publish ${JSON.stringify(topic)}`;
   if (!isScheduled(options) || access.mayDoEverything) return undefined;
   if (!access.maySchedule(topic)) return `may not schedule ${JSON.stringify(topic)}: its token needs schedule=FILTER`;

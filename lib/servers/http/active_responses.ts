@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import { createDropLog, type DropLog } from "../../platform/network/drop_log.ts";
 import { formatEpochMs, type Timer } from "../../platform/time/clock.ts";
 import type { Visitor } from "../auth/visitor.ts";
@@ -234,7 +234,7 @@ export class ActiveResponses {
    * @param find returns the event. Its signal is aborted after the maximum time, when the client disconnects or loses
    * its permission, and when the hub closes
    */
-  async waitForEvent<Found extends BusEvent>(
+  async waitForEvent<Found extends RawEvent>(
     reader: ResponseClient & { readonly request: Request },
     timeoutMs: number,
     find: (signal: AbortSignal) => Promise<Found | undefined>,

@@ -5,11 +5,11 @@
  *
  * @module
  */
-import type { Bus, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { RawBus, RawSubscribeOptions, RawSubscription } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
 import { REJECT_ON_LOSS } from "../../core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
-import type { BusEvent, EventKey } from "../../core/event/event.ts";
+import type { EventKey, RawEvent } from "../../core/event/event.ts";
 import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { getClient, isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../platform/async/fair_share.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
@@ -227,7 +227,7 @@ export interface StreamSelection {
   /** Where the stream begins. */
   readonly from: StartPosition;
   /** Where the stream ends, if it does. */
-  readonly until: SubscribeOptions["until"];
+  readonly until: RawSubscribeOptions["until"];
   /** Number of events after which the stream ends. */
   readonly limit: number;
   /** For a long poll: how long to wait for a first event, in milliseconds. */
@@ -246,7 +246,7 @@ export interface StreamFormat {
   /** Formats the first position. The client may have to resume before it has received an event. */
   begin(position: Position | undefined): Uint8Array;
   /** Formats an event. */
-  event(event: BusEvent, position: Position | undefined): Uint8Array;
+  event(event: RawEvent, position: Position | undefined): Uint8Array;
   /** Formats a gap. A private gap has no event ids. */
   gap(gap: GapError, position: Position | undefined, isPrivate: boolean): Uint8Array;
   /** Formats an error: of one event, if it is given, else of the stream. */
@@ -256,13 +256,13 @@ export interface StreamFormat {
 /** Options of {@linkcode RecordSource}. */
 export interface RecordSourceOptions extends StreamSelection {
   /** The bus to subscribe to. */
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** Formats the events. */
   readonly format: StreamFormat;
   /** Whether the client may receive an event, as `Visitor.mayReceive` decides it. */
   readonly mayReceive: (topic: string, payload: Uint8Array | "lost") => boolean;
   /** Whether the client wants an event that it may receive. `@default all` */
-  readonly accepts?: (event: BusEvent) => boolean;
+  readonly accepts?: (event: RawEvent) => boolean;
   /** Whether to hide the ids of events that the client may not read. */
   readonly isPrivate: boolean;
 }
@@ -275,7 +275,7 @@ class RecordSource {
   /** Whether the bus has returned an event or an error that the stream has yet to take. */
   hasPendingRecord = false;
   readonly #options: RecordSourceOptions;
-  readonly #subscription: Subscription;
+  readonly #subscription: RawSubscription;
   /** The last position that the client was sent. */
   #position: Position | undefined;
   /** Time of the last event that has been returned. Until there is one, the time when the stream began. */

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import type { BatchEvent, BatchOptions, PublishResult } from "../../core/bus/publish/batch.ts";
 import { BusError, type ErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
@@ -29,7 +29,7 @@ interface PendingBatch {
 
 /** The state of one hub's bus. */
 export class BusMonitor {
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
   readonly #log: HubOptions["log"];
   readonly #publishTimeoutMs: number;
   /** The error of each check that fails now. */
@@ -45,7 +45,7 @@ export class BusMonitor {
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(bus: Bus, { log, publishTimeoutMs = PUBLISH_TIMEOUT_MS }: HubOptions) {
+  constructor(bus: RawBus, { log, publishTimeoutMs = PUBLISH_TIMEOUT_MS }: HubOptions) {
     this.#bus = bus;
     this.#log = log;
     this.#publishTimeoutMs = publishTimeoutMs;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import type { DropLog } from "../../platform/network/drop_log.ts";
 import type { Log } from "../../platform/runtime/callbacks.ts";
 import type { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
@@ -20,7 +20,7 @@ import type { HubCounters } from "./stats.ts";
 /** The shared state of one hub. */
 export interface HubContext {
   /** The bus that the hub serves. */
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** Pings the bus, and publishes to it with a timeout. */
   readonly monitor: BusMonitor;
   /** The options of the hub. Their callbacks never throw. */

@@ -5,7 +5,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { ByteStream } from "../../platform/network/byte_stream.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
@@ -83,7 +83,7 @@ export interface HubHandler extends HubControls {
  * assert.equal((await remote.publish("color", "red")).id, "1");
  * ```
  */
-export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}): Promise<HubHandler> {
+export async function createHubHandler(bus: RawBus, options: HubHandlerOptions = {}): Promise<HubHandler> {
   const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
   if (tokens === undefined && !anonymous) {
     throw new BusError(
@@ -128,7 +128,7 @@ export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}
  *
  * @throws {BusError} If the bus cannot be subscribed to, or one of `trustedProxies` is not an address.
  */
-export async function startServer(bus: Bus, policy: OriginPolicy, options: HubHandlerOptions): Promise<HubServer> {
+export async function startServer(bus: RawBus, policy: OriginPolicy, options: HubHandlerOptions): Promise<HubServer> {
   // A program that uses only `Hub` or `HubBus` needs no package, also in Node and Bun.
   const { HubServer } = await import("./routes/server.ts");
   const server = new HubServer(bus, policy, options);

@@ -22,7 +22,7 @@
  *
  * @module
  */
-import type { Bus, Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { Published, RawBus, RawPublishOptions } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import { type BatchEvent, type BatchOptions, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
@@ -111,7 +111,7 @@ export class Hub {
    *
    * @param bus the bus to serve; the caller closes it
    */
-  constructor(bus: Bus, hubOptions: HubOptions = {}) {
+  constructor(bus: RawBus, hubOptions: HubOptions = {}) {
     const options = guardCallbacks(hubOptions);
     const { maxQueueBytes = 1024 * 1024, maxMessageBytes = 1024 * 1024, maxSubscriptions = 10_000 } = options;
     const backlogBudget = new BacklogBudget(Math.max(MAX_BACKLOG_BYTES, MIN_BACKLOG_QUEUES * maxQueueBytes));
@@ -286,12 +286,12 @@ export class Hub {
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {BusError} If the payload is longer than 10 MiB, or the bus did not take the event in time.
    */
-  async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  async publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     const [result] = await this.publishBatch([{ topic, payload: validatePayload(topic, payload), options }]);
     return unwrapResult(result);
   }
 
-  /** Publishes events as {@linkcode Bus.publishBatch} does, and waits as {@linkcode Hub.publish} does. */
+  /** Publishes events as {@linkcode RawBus.publishBatch} does, and waits as {@linkcode Hub.publish} does. */
   publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]> {
     const bytes = events.reduce((sum, { payload }) => sum + measureMessage(payload) + EVENT_OVERHEAD_BYTES, 0);
     return this.#fanOut.publishBatch(events, bytes, options);

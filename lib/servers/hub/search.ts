@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import type { JobStatus, ListedJob } from "../../core/work/work.ts";
 import { isTurnOver, LARGE_MESSAGE_BYTES, waitForLongTurn, waitForTurn } from "../../platform/async/fair_share.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
@@ -41,7 +41,7 @@ export class ReplaySearch {
    *
    * @param event the next event of the replay, which the client may receive
    */
-  async matches(event: BusEvent): Promise<boolean> {
+  async matches(event: RawEvent): Promise<boolean> {
     if (performance.now() >= this.#nextProgressAt) {
       this.#onProgress(event.time);
       this.#nextProgressAt = performance.now() + PROGRESS_INTERVAL_MS;

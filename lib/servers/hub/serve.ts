@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
@@ -127,7 +127,7 @@ const HANDOVER_MS = 3000;
  * assert.equal(refused.status, 401);
  * ```
  */
-export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise<ServedHub> {
+export async function serveHub(bus: RawBus, options: ServeHubOptions = {}): Promise<ServedHub> {
   const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [] } = options;
   const { log } = guardCallbacks(options);
   const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { trySubscribe } from "../../core/bus/subscription/probe.ts";
 
 /** Capabilities of a bus besides delivering live events. */
@@ -24,7 +24,7 @@ const PROBE_TOPIC = "mqtt";
  *
  * @throws {BusError} If the bus cannot be subscribed to.
  */
-export async function probeCapabilities(bus: Bus): Promise<Capabilities> {
+export async function probeCapabilities(bus: RawBus): Promise<Capabilities> {
   const { refusal } = await trySubscribe(bus, PROBE_TOPIC);
   if (refusal !== undefined) throw refusal;
   const hasRetained = (await trySubscribe(bus, PROBE_TOPIC, { from: "retained", until: "now" })).refusal === undefined;

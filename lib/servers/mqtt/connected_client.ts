@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BatchEvent, Bus } from "../../core/bus/bus.ts";
+import type { BatchEvent, RawBus } from "../../core/bus/bus.ts";
 import type { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";
@@ -15,7 +15,7 @@ import type { MqttSession } from "./sessions.ts";
 /** The parts of the server that all clients share. */
 export interface ClientHost {
   /** The bus that has the events. */
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** The capabilities of the bus. */
   readonly capabilities: Capabilities;
   /** Maximum number of topic filters of a client. */

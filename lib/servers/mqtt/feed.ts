@@ -5,9 +5,9 @@
  *
  * @module
  */
-import type { Bus, Subscription } from "../../core/bus/bus.ts";
+import type { RawBus, RawSubscription } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
 import { type BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import type { BusFilters } from "../../protocols/mqtt/topic.ts";
@@ -18,7 +18,7 @@ export type OfferResult = "taken" | "declined" | "busy";
 /** A connected client of a feed. */
 export interface FeedReceiver {
   /** Sends an event now, or not at all. `before` is the position before it, if the feed keeps its position. */
-  tryDeliver(event: BusEvent, before: Position | undefined): OfferResult;
+  tryDeliver(event: RawEvent, before: Position | undefined): OfferResult;
   /** Receives the error that has ended the subscription to the bus. */
   fail(error: unknown): void;
 }
@@ -26,7 +26,7 @@ export interface FeedReceiver {
 /** Options of a {@linkcode Feed}. */
 export interface FeedOptions {
   /** The bus that has the events. */
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** The filter of the clients. */
   readonly filters: BusFilters;
   /** The state that the feed keeps while no client is connected. */
@@ -41,11 +41,11 @@ export class Feed {
   readonly options: FeedOptions;
   /** The receivers, starting with the one that has waited longest for an event. */
   readonly #receivers = new Set<FeedReceiver>();
-  #subscription: Subscription | undefined;
+  #subscription: RawSubscription | undefined;
   /** The position after the events that a receiver has taken, or all have declined. */
   #position: Position | undefined;
   /** The next event, and a function that lets the feed read on. */
-  #pending: { readonly event: BusEvent; readonly release: () => void } | undefined;
+  #pending: { readonly event: RawEvent; readonly release: () => void } | undefined;
 
   constructor(options: FeedOptions) {
     this.options = options;
@@ -62,7 +62,7 @@ export class Feed {
     await (this.#subscription ?? (isShared ? runForAll(() => this.#subscribe()) : this.#subscribe())).ready;
   }
 
-  #subscribe(): Subscription {
+  #subscribe(): RawSubscription {
     const { bus, filters: { filters }, offlineState, onMissed } = this.options;
     const resumable = offlineState === "position";
     const from = this.#position === undefined ? "now" : { after: this.#position };
@@ -113,7 +113,7 @@ export class Feed {
     this.#releasePending();
   }
 
-  async #read(subscription: Subscription): Promise<void> {
+  async #read(subscription: RawSubscription): Promise<void> {
     await subscription.ready;
     if (this.#subscription === subscription) this.#advancePosition();
     for await (const event of subscription) {

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
@@ -69,7 +69,7 @@ export class Outbox {
   }
 
   /** Sends an event. Drops it if it has expired, has no name in MQTT, or is larger than the client accepts. */
-  send(event: BusEvent, delivery: Delivery): void {
+  send(event: RawEvent, delivery: Delivery): void {
     const { session, host: { capabilities, unread } } = this.#client;
     if (delivery.qos === 0) return void this.#sendPublish(event, delivery);
     do session.lastPacketId = session.lastPacketId % MAX_PACKET_ID + 1; while (
@@ -125,12 +125,12 @@ export class Outbox {
   }
 
   /** Returns the event of a message in flight, or `undefined` if it is gone, or the client may no longer have it. */
-  async #loadPermittedEvent(delivery: Delivery): Promise<BusEvent | undefined> {
+  async #loadPermittedEvent(delivery: Delivery): Promise<RawEvent | undefined> {
     const event = await this.#loadEvent(delivery);
     return event !== undefined && this.#client.visitor.mayRead(event.topic, event.payload) ? event : undefined;
   }
 
-  async #loadEvent({ eventId, filters, from, onMissed, cached }: Delivery): Promise<BusEvent | undefined> {
+  async #loadEvent({ eventId, filters, from, onMissed, cached }: Delivery): Promise<RawEvent | undefined> {
     if (cached !== undefined) {
       if (cached.event === undefined) onMissed(new BusError("gap", `the event ${eventId} was dropped to free memory`));
       return cached.event;
@@ -148,7 +148,7 @@ export class Outbox {
   }
 
   /** Writes a PUBLISH. Returns whether the client can receive it. */
-  #sendPublish(event: BusEvent, delivery: Delivery, messageId?: number, dup = false): boolean {
+  #sendPublish(event: RawEvent, delivery: Delivery, messageId?: number, dup = false): boolean {
     const { packets, fail } = this.#client;
     const message = toMqttMessage(event);
     if (message === undefined || isExpired(event)) return false;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { EVICTION_REASON, runAcceptLoop, throttleLog } from "../../platform/network/accept.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
@@ -88,7 +88,7 @@ const TIMEOUT_CHECK_INTERVAL_MS = 1000;
  * assert.match(served.url, /^mqtt:\/\/127\.0\.0\.1:\d+$/);
  * ```
  */
-export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
+export async function serveMqtt(bus: RawBus, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
   const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false } = options;
   const { log, onReport } = guardCallbacks(options);
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;

@@ -7,7 +7,7 @@
 import type { Published } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import type { MemoryBudget, MemoryOwner } from "../../platform/runtime/memory_budget.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import type { Feed, FeedOptions } from "./feed.ts";
@@ -60,11 +60,11 @@ export interface Delivery {
 /** An event that the server keeps until a client has acknowledged it, or the memory is needed. */
 export class CachedEvent implements MemoryOwner {
   /** The event, until it is dropped. */
-  event: BusEvent | undefined;
+  event: RawEvent | undefined;
   readonly #memory: MemoryBudget;
 
   /** @param memory the budget that the event's bytes are charged to */
-  constructor(event: BusEvent, memory: MemoryBudget) {
+  constructor(event: RawEvent, memory: MemoryBudget) {
     this.#memory = memory;
     if (memory.reserve(this, estimateQueuedBytes(event))) this.event = event;
   }

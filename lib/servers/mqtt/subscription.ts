@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { Subscription } from "../../core/bus/bus.ts";
+import type { RawSubscription } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/headers.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
@@ -29,7 +29,7 @@ export class MqttSubscription implements FeedReceiver, Sender {
   #subscribedAt: number | undefined;
   #hasEnded = false;
   /** The running search for retained events. */
-  #retainedQuery: Subscription | undefined;
+  #retainedQuery: RawSubscription | undefined;
   /** Retries the retained event that backpressure has blocked. */
   #retryRetained: (() => void) | undefined;
   /** The ids of recent events that the search has sent, by their topics. The feed may offer them again. */
@@ -71,7 +71,7 @@ export class MqttSubscription implements FeedReceiver, Sender {
     this.state.feed.offer();
   }
 
-  #sendWithBackpressure(event: BusEvent): Promise<void> {
+  #sendWithBackpressure(event: RawEvent): Promise<void> {
     return new Promise((resolve) => {
       this.#retryRetained = () => {
         const result = this.#hasEnded ? "declined" : this.#send(event, [event.topic], "retained");
@@ -85,7 +85,7 @@ export class MqttSubscription implements FeedReceiver, Sender {
     });
   }
 
-  tryDeliver(event: BusEvent, before: Position | undefined): OfferResult {
+  tryDeliver(event: RawEvent, before: Position | undefined): OfferResult {
     if (this.#subscribedAt === undefined || this.state.needsRetained || this.#retainedQuery !== undefined) {
       return "busy";
     }
@@ -115,7 +115,7 @@ export class MqttSubscription implements FeedReceiver, Sender {
     await Promise.all([this.state.feed.leave(this), this.#retainedQuery?.return()]);
   }
 
-  #send(event: BusEvent, filters: readonly string[], from: StartPosition): OfferResult {
+  #send(event: RawEvent, filters: readonly string[], from: StartPosition): OfferResult {
     if (!this.#shouldDeliver(event)) return "declined";
     if (!this.#outbox.requestCapacity(this)) return "busy";
     const { qos, retainAsPublished, subscriptionIdentifier } = this.state.options;
@@ -131,7 +131,7 @@ export class MqttSubscription implements FeedReceiver, Sender {
     return "taken";
   }
 
-  #shouldDeliver(event: BusEvent): boolean {
+  #shouldDeliver(event: RawEvent): boolean {
     const { id, visitor } = this.#client;
     const { feed, options } = this.state;
     if (!feed.options.filters.matches(event.topic) || !visitor.mayReceive(event.topic, event.payload)) {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { runAcceptLoop } from "../../platform/network/accept.ts";
 import { isLoopback } from "../../platform/network/address.ts";
@@ -89,7 +89,7 @@ export interface ServedNinep extends AsyncDisposable {
  * assert.equal((await colors.next()).value?.text(), "red");
  * ```
  */
-export async function serveNinep(bus: Bus, options: ServeNinepOptions): Promise<ServedNinep> {
+export async function serveNinep(bus: RawBus, options: ServeNinepOptions): Promise<ServedNinep> {
   if (!isDeno) throw new BusError("unsupported", "cannot serve 9P: that needs Deno; run ollie serve9p");
   const { listen, mode = 0o600 } = options;
   const listening: NinepListener[] = [];
@@ -115,7 +115,7 @@ export async function serveNinep(bus: Bus, options: ServeNinepOptions): Promise<
  * @param listening the listeners, which the server disposes of
  */
 export function serveOnListeners(
-  bus: Bus,
+  bus: RawBus,
   listening: readonly NinepListener[],
   options: Omit<ServeNinepOptions, "listen" | "mode" | "anonymous"> & Pick<NinepServerOptions, "trace">,
 ): ServedNinep {

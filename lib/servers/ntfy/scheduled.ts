@@ -5,7 +5,7 @@
  * @see https://docs.ntfy.sh/publish/#scheduled-delivery
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { toErrorCode } from "../../platform/errors/bus_error.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
@@ -18,7 +18,7 @@ import { SEQUENCE_HEADER } from "./message.ts";
  * @param action the action that needs the list, for the error
  * @throws {HttpError} If the bus cannot list them.
  */
-export async function checkCanReadScheduled(bus: Bus, action: string): Promise<void> {
+export async function checkCanReadScheduled(bus: RawBus, action: string): Promise<void> {
   if (await canReadScheduled(bus)) return;
   throw new HttpError(
     400,
@@ -26,7 +26,7 @@ export async function checkCanReadScheduled(bus: Bus, action: string): Promise<v
   );
 }
 
-async function canReadScheduled({ later }: Bus): Promise<boolean> {
+async function canReadScheduled({ later }: RawBus): Promise<boolean> {
   try {
     // The client of a hub always has `later`. Only a request shows whether the hub's bus has it, too.
     await later?.read("none");
@@ -42,7 +42,7 @@ async function canReadScheduled({ later }: Bus): Promise<boolean> {
  * no recurring ones.
  */
 export async function* readScheduledEvents(
-  { later }: Bus,
+  { later }: RawBus,
   visitor: Visitor,
   matchesTopic: (topic: string) => boolean,
 ): AsyncGenerator<EventParts> {
@@ -60,7 +60,7 @@ export async function* readScheduledEvents(
  * @returns the ids of the replaced messages that the client may cancel
  */
 export async function findReplacedIds(
-  bus: Bus,
+  bus: RawBus,
   topic: string,
   sequenceId: string,
   visitor: Visitor,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
@@ -47,7 +47,7 @@ export type ServedNtfy = Served;
  * assert.deepEqual([value?.text(), value?.headers], ["done", { title: "Backup" }]);
  * ```
  */
-export function serveNtfy(bus: Bus, options: ServeNtfyOptions = {}): ServedNtfy {
+export function serveNtfy(bus: RawBus, options: ServeNtfyOptions = {}): ServedNtfy {
   const { hostname = "127.0.0.1", port = 2586, tls, tokens, anonymous = false } = options;
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, log, onReport = () => {} } = guardCallbacks(options);
   const originPolicy = createOriginPolicy("ntfy", { ...options, hostname, port });

@@ -4,7 +4,7 @@
  * @see https://docs.ntfy.sh/subscribe/api/
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import { trySubscribe } from "../../core/bus/subscription/probe.ts";
 import type { EventParts } from "../../core/event/event.ts";
@@ -50,7 +50,7 @@ const NTFY_ID_PATTERN = /^[\w-]{12}$/;
  */
 export async function readSubscription(
   request: Request,
-  bus: Bus,
+  bus: RawBus,
   filters: readonly string[],
 ): Promise<NtfySubscription> {
   const parameters = new Parameters(request);
@@ -81,7 +81,7 @@ function createMessageFilter(parameters: Parameters): NtfySubscription["accepts"
   };
 }
 
-async function resolveStartPosition(since: string, bus: Bus, filters: readonly string[]): Promise<StartPosition> {
+async function resolveStartPosition(since: string, bus: RawBus, filters: readonly string[]): Promise<StartPosition> {
   if (since === "none") return "now";
   // Apps ask for stored messages in any case, and ntfy without a cache sends none.
   const storesEvents = await probeStartPosition({ since: formatEpochMs(Date.now()) }, bus, filters) === undefined;
@@ -106,7 +106,7 @@ async function resolveStartPosition(since: string, bus: Bus, filters: readonly s
  */
 async function probeStartPosition(
   from: StartPosition,
-  bus: Bus,
+  bus: RawBus,
   filters: readonly string[],
 ): Promise<BusError | undefined> {
   const attempt = async (from: StartPosition) => (await trySubscribe(bus, filters, { from, resumable: true })).refusal;

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import type { Bus, Subscription } from "../../core/bus/bus.ts";
+import type { RawBus, RawSubscription } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes, REJECT_ON_LOSS } from "../../core/bus/subscription/subscription.ts";
 import { UnreadableEventError } from "../../core/event/errors.ts";
-import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 
@@ -38,7 +38,7 @@ export interface HistoryQuery {
 /** Consecutive events. */
 export interface HistoryPage {
   /** The events, the oldest first. */
-  readonly events: readonly BusEvent[];
+  readonly events: readonly RawEvent[];
   /** Whether the bus has an older event for this client. */
   readonly hasMore: boolean;
   /** Number of events that belong on this page, but cannot be read. */
@@ -46,7 +46,7 @@ export interface HistoryPage {
 }
 
 /** An event, or as much as the bus knows of one that it cannot read. */
-type Entry = BusEvent | (Partial<EventHead> & { readonly payload: "lost" });
+type Entry = RawEvent | (Partial<EventHead> & { readonly payload: "lost" });
 
 /**
  * Reads one page of the events that the bus has now.
@@ -54,7 +54,7 @@ type Entry = BusEvent | (Partial<EventHead> & { readonly payload: "lost" });
  * @throws {BusError} If the bus keeps no events, or `before` is not an id of this bus.
  * @throws The reason of the signal, if that is aborted.
  */
-export async function readHistoryPage(bus: Bus, query: HistoryQuery): Promise<HistoryPage> {
+export async function readHistoryPage(bus: RawBus, query: HistoryQuery): Promise<HistoryPage> {
   // One event beyond the limit shows that there are more. If some do not count, the window doubles.
   for (let windowSize = query.limit + 1;; windowSize *= 2) {
     const { firstId, ...page } = await readWindow(bus, query, windowSize);
@@ -66,14 +66,14 @@ export async function readHistoryPage(bus: Bus, query: HistoryQuery): Promise<Hi
 }
 
 /** Reads the last events before the cursor, and keeps the newest ones that fit on a page. */
-async function readWindow(bus: Bus, query: HistoryQuery, last: number) {
+async function readWindow(bus: RawBus, query: HistoryQuery, last: number) {
   const { filters, before, limit, mayReceive, signal } = query;
   const stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from: { last, before } });
   try {
     await stored.ready;
     // The event of the cursor may have been removed, or have another topic. Then its successor ends the page.
     const successor = before === undefined ? undefined : await findFirst(bus, query, { after: before });
-    const kept: { readonly event: BusEvent; readonly unreadableBefore: number }[] = [];
+    const kept: { readonly event: RawEvent; readonly unreadableBefore: number }[] = [];
     let firstId: string | undefined;
     let bytes = 0;
     let unreadable = 0;
@@ -111,7 +111,11 @@ function isBeyondPage({ id, time }: Entry, before: string | undefined, successor
 }
 
 /** Returns the first entry that has an id. */
-async function findFirst(bus: Bus, { filters, signal }: HistoryQuery, from: StartPosition): Promise<Entry | undefined> {
+async function findFirst(
+  bus: RawBus,
+  { filters, signal }: HistoryQuery,
+  from: StartPosition,
+): Promise<Entry | undefined> {
   const stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from });
   try {
     for (let entry; (entry = await readEntry(stored)) !== undefined;) {
@@ -122,7 +126,7 @@ async function findFirst(bus: Bus, { filters, signal }: HistoryQuery, from: Star
   }
 }
 
-async function readEntry(stored: Subscription): Promise<Entry | undefined> {
+async function readEntry(stored: RawSubscription): Promise<Entry | undefined> {
   try {
     return (await stored.next()).value;
   } catch (error) {

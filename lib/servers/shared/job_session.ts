@@ -12,8 +12,8 @@
  *
  * @module
  */
-import type { Bus } from "../../core/bus/bus.ts";
-import { isAnswer, isLost, type Job, type JobAction, type SettleResult } from "../../core/work/job.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
+import { isAnswer, isLost, type JobAction, type RawJob, type SettleResult } from "../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../core/work/rules.ts";
 import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { WorkerJobs } from "../../core/work/worker_jobs.ts";
@@ -40,7 +40,7 @@ export interface JobClient {
 /** A job, and its name in the session. */
 export interface TakenJob {
   readonly name: string;
-  readonly job: Job;
+  readonly job: RawJob;
 }
 
 /** The jobs of one client in one group. */
@@ -49,7 +49,7 @@ export class JobSession {
   readonly #client: JobClient;
   readonly #jobs: Jobs;
   /** The unanswered jobs by name, without their payloads. A client can keep thousands for as long as it likes. */
-  readonly #activeJobs = new Map<string, Job>();
+  readonly #activeJobs = new Map<string, RawJob>();
   /** The names of the jobs whose answers the bus has yet to record. */
   readonly #answeredNames = new Set<string>();
   /** Prefix of the names. A client that reconnects must not answer a new job by the name of an old one. */
@@ -62,7 +62,7 @@ export class JobSession {
    * @throws {BusError} If the client may not join.
    * @throws {BusError} If the bus refuses the worker.
    */
-  constructor(bus: Bus, request: WorkRequest, client: JobClient) {
+  constructor(bus: RawBus, request: WorkRequest, client: JobClient) {
     this.request = request;
     this.#client = client;
     client.visitor?.checkJoin(request);
@@ -115,7 +115,7 @@ export class JobSession {
   /**
    * Waits for the next job. A call of `next()` cannot be cancelled, so a job that arrives after the abort is released.
    */
-  #nextJob(signal: AbortSignal | undefined): Promise<Job | undefined> {
+  #nextJob(signal: AbortSignal | undefined): Promise<RawJob | undefined> {
     return new Promise((resolve, reject) => {
       const abort = () => resolve(undefined);
       signal?.addEventListener("abort", abort);
@@ -126,7 +126,7 @@ export class JobSession {
     });
   }
 
-  #registerJob(job: Job): string {
+  #registerJob(job: RawJob): string {
     const name = `${this.#namePrefix}-${++this.#takenCount}`;
     this.#activeJobs.set(name, job);
     job.signal.addEventListener("abort", () => isLost(job) && this.#forgetJob(name));

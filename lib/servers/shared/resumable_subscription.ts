@@ -10,15 +10,15 @@
  *
  * @module
  */
-import type { Bus, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { RawBus, RawSubscribeOptions, RawSubscription } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
-import type { BusEvent } from "../../core/event/event.ts";
+import type { RawEvent } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/headers.ts";
 import { warn } from "../../platform/runtime/errors.ts";
 
 /** The request of a client. */
-export interface ResumableRequest extends Pick<SubscribeOptions, "from" | "until"> {
+export interface ResumableRequest extends Pick<RawSubscribeOptions, "from" | "until"> {
   readonly filters: readonly string[];
   /** The end that a server has reported, if the client resumes. */
   readonly end?: Position;
@@ -26,12 +26,12 @@ export interface ResumableRequest extends Pick<SubscribeOptions, "from" | "until
 
 /** A subscription with positions. */
 export interface ResumableSubscription
-  extends Pick<Subscription, "ready" | "position" | "caughtUp" | "next" | "return"> {
+  extends Pick<RawSubscription, "ready" | "position" | "caughtUp" | "next" | "return"> {
   /** The end of the stored events, if the client needs it to resume; set once the subscription is ready. */
   readonly end?: Position;
 }
 
-type Callbacks = Pick<SubscribeOptions, "onGap" | "onUnreadable" | "onIdle" | "includeExpired">;
+type Callbacks = Pick<RawSubscribeOptions, "onGap" | "onUnreadable" | "onIdle" | "includeExpired">;
 
 /** Bytes of retained events that are read between two searches for their changes. */
 const BATCH_BYTES = 1024 * 1024;
@@ -41,7 +41,11 @@ const BATCH_BYTES = 1024 * 1024;
  *
  * @throws {BusError} If the bus does not store the requested events.
  */
-export function subscribeResumably(bus: Bus, request: ResumableRequest, callbacks: Callbacks): ResumableSubscription {
+export function subscribeResumably(
+  bus: RawBus,
+  request: ResumableRequest,
+  callbacks: Callbacks,
+): ResumableSubscription {
   const { filters, from = "now", until, end } = request;
   if (from === "retained" && until === undefined && end !== undefined) {
     return new ResumedRetainedSubscription(bus, { filters, end }, callbacks);
@@ -53,7 +57,7 @@ export function subscribeResumably(bus: Bus, request: ResumableRequest, callback
 }
 
 /** Subscribes to the stored events after a position. Its own position is then the end of the stored events. */
-function replayAfter(bus: Bus, filters: readonly string[], after?: Position, onGap: Callbacks["onGap"] = () => {}) {
+function replayAfter(bus: RawBus, filters: readonly string[], after?: Position, onGap: Callbacks["onGap"] = () => {}) {
   const from = after === undefined ? "now" : { after };
   return bus.subscribe(filters, { from, until: "now", resumable: true, onGap, onUnreadable() {} });
 }
@@ -62,15 +66,15 @@ function replayAfter(bus: Bus, filters: readonly string[], after?: Position, onG
 class SubscriptionWithEnd implements ResumableSubscription {
   readonly ready: Promise<void>;
   end: Position | undefined;
-  readonly #events: Subscription;
-  #replay: Subscription | undefined;
+  readonly #events: RawSubscription;
+  #replay: RawSubscription | undefined;
   /** Id of the first event after the end. */
   #stopId: string | undefined;
   #hasStopped = false;
   /** Whether the gap for an event before the end may follow later events, which must then be read and dropped. */
   readonly #hasTombstones: boolean;
 
-  constructor(bus: Bus, { filters, from, until, end }: ResumableRequest, callbacks: Callbacks) {
+  constructor(bus: RawBus, { filters, from, until, end }: ResumableRequest, callbacks: Callbacks) {
     this.#hasTombstones = bus.capabilities.tombstones;
     const hasPosition = typeof from === "object" && "after" in from;
     // A client without a position begins anew, unless it has had retained events.
@@ -93,7 +97,7 @@ class SubscriptionWithEnd implements ResumableSubscription {
     this.ready.catch(() => this.return());
   }
 
-  async #findStopId(bus: Bus, filters: readonly string[]): Promise<void> {
+  async #findStopId(bus: RawBus, filters: readonly string[]): Promise<void> {
     this.#replay = replayAfter(bus, filters, this.end, (gap) => {
       // A gap that names no event means that the bus does not know the end any more, and repeats all events.
       if (gap.until.id === "") this.end = undefined;
@@ -102,7 +106,7 @@ class SubscriptionWithEnd implements ResumableSubscription {
     if (this.end !== undefined) this.#stopId = value?.id;
   }
 
-  async #findEnd(bus: Bus, filters: readonly string[]): Promise<Position | undefined> {
+  async #findEnd(bus: RawBus, filters: readonly string[]): Promise<Position | undefined> {
     this.#replay?.return();
     this.#replay = replayAfter(bus, filters);
     await this.#replay.next();
@@ -117,7 +121,7 @@ class SubscriptionWithEnd implements ResumableSubscription {
     return this.#events.caughtUp;
   }
 
-  async next(): Promise<IteratorResult<BusEvent, undefined>> {
+  async next(): Promise<IteratorResult<RawEvent, undefined>> {
     await this.ready;
     for (;;) {
       const next = await this.#events.next();
@@ -127,7 +131,7 @@ class SubscriptionWithEnd implements ResumableSubscription {
     }
   }
 
-  return(): Promise<IteratorResult<BusEvent, undefined>> {
+  return(): Promise<IteratorResult<RawEvent, undefined>> {
     this.#replay?.return();
     return this.#events.return();
   }
@@ -140,19 +144,19 @@ class SubscriptionWithEnd implements ResumableSubscription {
 class ResumedRetainedSubscription implements ResumableSubscription {
   readonly ready: Promise<void>;
   readonly end: Position;
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
   readonly #filters: readonly string[];
   /** The retained events, until all have been returned. */
-  #retained: Subscription | undefined;
-  readonly #afterEnd: Subscription;
+  #retained: RawSubscription | undefined;
+  readonly #afterEnd: RawSubscription;
   /** The last search for changes. The next one continues at its position. */
-  #replay: Subscription | undefined;
+  #replay: RawSubscription | undefined;
   readonly #changedTopics = new Set<string>();
   /** The batch that is being read. It outlasts a call of `next()` that rejects with an unreadable event. */
-  readonly #batch: BusEvent[] = [];
-  #unchanged: BusEvent[] = [];
+  readonly #batch: RawEvent[] = [];
+  #unchanged: RawEvent[] = [];
 
-  constructor(bus: Bus, { filters, end }: ResumableRequest & { readonly end: Position }, callbacks: Callbacks) {
+  constructor(bus: RawBus, { filters, end }: ResumableRequest & { readonly end: Position }, callbacks: Callbacks) {
     this.#bus = bus;
     this.#filters = filters;
     this.end = end;
@@ -171,7 +175,7 @@ class ResumedRetainedSubscription implements ResumableSubscription {
     return (this.#retained ?? this.#afterEnd).caughtUp;
   }
 
-  async next(): Promise<IteratorResult<BusEvent, undefined>> {
+  async next(): Promise<IteratorResult<RawEvent, undefined>> {
     await this.ready;
     while (this.#retained !== undefined) {
       const value = this.#unchanged.shift();
@@ -183,7 +187,7 @@ class ResumedRetainedSubscription implements ResumableSubscription {
     return await this.#afterEnd.next();
   }
 
-  async #readBatch(retained: Subscription): Promise<void> {
+  async #readBatch(retained: RawSubscription): Promise<void> {
     for (let bytes = 0; bytes < BATCH_BYTES;) {
       const { value } = await retained.next();
       if (value === undefined) return;
@@ -193,7 +197,7 @@ class ResumedRetainedSubscription implements ResumableSubscription {
   }
 
   /** Empties the batch. The search follows the reading, so it finds every change that the batch can show. */
-  async #takeUnchanged(): Promise<BusEvent[]> {
+  async #takeUnchanged(): Promise<RawEvent[]> {
     this.#replay = replayAfter(this.#bus, this.#filters, this.#replay?.position ?? this.end);
     for await (const { topic, headers } of this.#replay) {
       if (isRetained(headers)) this.#changedTopics.add(topic);
@@ -201,7 +205,7 @@ class ResumedRetainedSubscription implements ResumableSubscription {
     return this.#batch.splice(0).filter(({ topic }) => !this.#changedTopics.has(topic));
   }
 
-  return(): Promise<IteratorResult<BusEvent, undefined>> {
+  return(): Promise<IteratorResult<RawEvent, undefined>> {
     this.#unchanged = [];
     this.#replay?.return();
     this.#retained?.return();

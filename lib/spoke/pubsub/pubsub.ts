@@ -7,8 +7,8 @@
  *
  * @module
  */
-import type { Bus, Published } from "../../core/bus/bus.ts";
-import { type BusEvent, jsonToPayload, markText } from "../../core/event/event.ts";
+import type { Published, RawBus } from "../../core/bus/bus.ts";
+import { jsonToPayload, markText, type RawEvent } from "../../core/event/event.ts";
 import { topicToTypeAndId } from "../../core/event/topic.ts";
 import {
   type AnyEvents,
@@ -89,9 +89,9 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
  * ```
  */
 export function createPubSub<Events extends EventMap<Events> = AnyEvents>(
-  source: Spoke<Events> | Spoke | Bus,
+  source: Spoke<Events> | Spoke | RawBus,
 ): PubSub<Events>;
-export function createPubSub(source: Spoke | Bus): Record<keyof PubSub, unknown> {
+export function createPubSub(source: Spoke | RawBus): Record<keyof PubSub, unknown> {
   return {
     async publish(type: string, ...args: EventArguments): Promise<Published> {
       const { topic, json } = parsePublishArguments(type, args);
@@ -117,7 +117,7 @@ function throwError(error: BusError): never {
 }
 
 /** A subscription of a `Spoke` or a `Bus`. */
-interface SourceSubscription extends AsyncIterable<SpokeEvent | BusEvent> {
+interface SourceSubscription extends AsyncIterable<SpokeEvent | RawEvent> {
   readonly ready: Promise<unknown>;
   return(): Promise<unknown>;
 }

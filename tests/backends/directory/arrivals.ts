@@ -1,9 +1,8 @@
 /** Events that arrive with old names, and a client that resumes among them. */
 import assert from "node:assert/strict";
-import type { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import type { DirectoryBus, RawSubscribeOptions } from "../../../lib/backends/mod.ts";
 import { formatName } from "../../../lib/backends/directory/name.ts";
 import { systemClock } from "../../../lib/platform/time/clock.ts";
-import type { SubscribeOptions } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { resumeAt } from "./reported_gaps.ts";
 
@@ -31,7 +30,7 @@ export class Arriving {
 
 /** A client that subscribes again and again. It only remembers its position. */
 export class Client {
-  #from: NonNullable<SubscribeOptions["from"]> = "start";
+  #from: NonNullable<RawSubscribeOptions["from"]> = "start";
   readonly received: string[] = [];
 
   /** Reads a number of events, or up to an event with a topic. */

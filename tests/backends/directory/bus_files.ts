@@ -1,7 +1,6 @@
 /** Creates, lists and reads the event files of a directory bus. */
 import { SHARED_INDEX_FILE } from "../../../lib/backends/directory/index/database.ts";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import type { SubscribeOptions } from "../../../mod.ts";
+import { DirectoryBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 /** The database of the shared index, within a bus. */
@@ -48,7 +47,7 @@ export function readEvents(bus: string): { topic: string; payload: string }[] {
 }
 
 /** Reads the stored events with a new bus. Returns their ids, and `gap ID` for each gap, with its last event. */
-export async function readStored(path: string, options: SubscribeOptions, filter = ">"): Promise<string[]> {
+export async function readStored(path: string, options: RawSubscribeOptions, filter = ">"): Promise<string[]> {
   await using bus = new DirectoryBus(path);
   const found: string[] = [];
   const events = bus.subscribe(filter, {
@@ -61,7 +60,7 @@ export async function readStored(path: string, options: SubscribeOptions, filter
 }
 
 /** Returns a cursor that has begun at the stored events, and has acknowledged none. It stays there when it is used. */
-export async function cursorAtStart(path: string): Promise<SubscribeOptions["cursor"]> {
+export async function cursorAtStart(path: string): Promise<RawSubscribeOptions["cursor"]> {
   await using bus = new DirectoryBus(path);
   let saved: string | undefined;
   await bus.subscribe(">", { cursor: { load: () => saved, save: (text) => void (saved = text) } }).ready;

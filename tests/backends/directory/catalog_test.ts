@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import type { EventCatalog } from "../../../lib/core/bus/mod.ts";
+import { DirectoryBus, type EventCatalog } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { countListings } from "./bus_files.ts";
 

@@ -1,6 +1,6 @@
 /** A failed sync of `events/` fails its publisher. The readers of the same process go on. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { captureConsole } from "../../support/console.ts";
 import { until } from "../../support/deadline.ts";
 import { awaitReady, storedTexts, takeJob, takeTexts } from "../../support/reading.ts";

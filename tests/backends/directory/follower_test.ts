@@ -1,6 +1,6 @@
 /** The order of live events when watch events come late, come twice or are dropped. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { formatName } from "../../../lib/backends/directory/name.ts";
 import { systemClock } from "../../../lib/platform/time/clock.ts";
 import { until, within } from "../../support/deadline.ts";

@@ -1,6 +1,7 @@
 /** The gaps of subscribers that resume at a position, or are far behind. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { prune } from "../../../lib/backends/directory/mod.ts";
 import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "./bus_files.ts";

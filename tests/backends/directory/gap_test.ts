@@ -1,6 +1,7 @@
 /** The gap errors that subscribers to a directory receive for removed events. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { prune } from "../../../lib/backends/directory/mod.ts";
 import { GapError } from "../../../mod.ts";
 import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

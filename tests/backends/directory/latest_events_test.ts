@@ -1,7 +1,8 @@
 /** Subscriptions that begin with the last events of their topics. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import type { Subscription } from "../../../lib/core/bus/bus.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { prune } from "../../../lib/backends/directory/mod.ts";
+import type { RawSubscription } from "../../../lib/core/bus/bus.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { countListings, make, nameAt } from "./bus_files.ts";
@@ -31,7 +32,7 @@ async function findLatest(bus: DirectoryBus, filter = ">"): Promise<string[]> {
   return (await within(Array.fromAsync(events), "the end")).map(({ id }) => id);
 }
 
-async function collectIds(events: Subscription, count: number): Promise<(string | undefined)[]> {
+async function collectIds(events: RawSubscription, count: number): Promise<(string | undefined)[]> {
   const ids = [];
   while (ids.length < count) ids.push((await within(events.next(), "an event")).value?.id);
   return ids;

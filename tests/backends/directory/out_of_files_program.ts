@@ -3,7 +3,7 @@
  * is a directory. It contains the bus, and the files `event` and `second` that become its events.
  */
 import { openSharedIndex } from "../../../lib/backends/directory/index/open.ts";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { PinnedPath } from "../../../lib/platform/files/pinned_path.ts";
 import { until } from "../../support/deadline.ts";
 import { make, nameAt } from "./bus_files.ts";

@@ -1,6 +1,6 @@
 /** Adds recurring events to a directory, and publishes them at chosen times. */
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import type { Published, PublishOptions } from "../../../mod.ts";
+import { DirectoryBus, type RawPublishOptions } from "../../../lib/backends/mod.ts";
+import type { Published } from "../../../mod.ts";
 
 export const DAILY = { cron: "0 3 * * *", timeZone: "UTC" };
 
@@ -9,7 +9,12 @@ export function clockAt(time: string): () => bigint {
   return () => BigInt(Date.parse(`2020-01-${time}Z`)) * 1_000_000n;
 }
 
-export async function add(path: string, time: string, payload = "1", options: PublishOptions = {}): Promise<Published> {
+export async function add(
+  path: string,
+  time: string,
+  payload = "1",
+  options: RawPublishOptions = {},
+): Promise<Published> {
   await using bus = new DirectoryBus(path, { clock: clockAt(time) });
   return await bus.publish("n", payload, { ...DAILY, ...options });
 }

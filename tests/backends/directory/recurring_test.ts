@@ -1,6 +1,6 @@
 /** The recurring events of a directory, at chosen times. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { listNames, readEvents, readPayloads } from "./bus_files.ts";
 import { add, DAILY, listFiles, tick } from "./recurring_events.ts";
@@ -56,12 +56,12 @@ Deno.test("adding an event again neither doubles it nor drops an occurrence that
 Deno.test("an event replaces the one with its topic and deduplication id, and counts from then on", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const { id } = await add(path, "01T12:00", "old", { cron: "@yearly", deduplicationId: "k" });
-  const replaced = await add(path, "05T12:00", "new", { deduplicationId: "k" });
+  const { id } = await add(path, "01T12:00", "old", { cron: "@yearly", key: "k" });
+  const replaced = await add(path, "05T12:00", "new", { key: "k" });
   assert.deepEqual(replaced, { id, time: "2020-01-06T03:00:00.000000000Z" });
   await tick(path, "05T12:01");
   await tick(path, "06T03:00");
   assert.deepEqual(readEvents(path), [{ topic: "n", payload: "new" }]);
   await using bus = new DirectoryBus(path);
-  assert.notEqual((await bus.publish("other", "", { ...DAILY, deduplicationId: "k" })).id, id);
+  assert.notEqual((await bus.publish("other", "", { ...DAILY, key: "k" })).id, id);
 });

@@ -1,11 +1,11 @@
 /** Reads events together with the gaps between them. */
 import assert from "node:assert/strict";
-import type { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { GapError, type SubscribeOptions, type Subscription } from "../../../mod.ts";
+import type { DirectoryBus, RawSubscribeOptions, RawSubscription } from "../../../lib/backends/mod.ts";
+import { GapError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 
 /** Returns the next ids of events, with `gap AFTER UNTIL` for each gap error. */
-export async function told(subscription: Subscription, count: number): Promise<(string | undefined)[]> {
+export async function told(subscription: RawSubscription, count: number): Promise<(string | undefined)[]> {
   const said: (string | undefined)[] = [];
   while (said.length < count) {
     try {
@@ -26,7 +26,7 @@ export function gap(after: string | undefined, until: string): string {
 /** Returns what a subscription delivers from a position until now. */
 export async function toldFrom(
   bus: DirectoryBus,
-  from: SubscribeOptions["from"],
+  from: RawSubscribeOptions["from"],
   filter = "n",
 ): Promise<(string | undefined)[]> {
   const found: string[] = [];
@@ -36,7 +36,7 @@ export async function toldFrom(
 }
 
 /** Returns the `from` that resumes where a resumable subscription is. */
-export function resumeAt({ position }: Subscription): { after: string } {
+export function resumeAt({ position }: RawSubscription): { after: string } {
   assert(position !== undefined);
   return { after: position };
 }

@@ -1,6 +1,7 @@
 /** Subscriptions that resume at an earlier position, as clients of servers do, while events arrive with old names. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { prune } from "../../../lib/backends/directory/mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { Arriving, Client } from "./arrivals.ts";

@@ -1,7 +1,6 @@
 /** A subscription to a directory whose watch events and listings a test controls. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import type { Subscription } from "../../../mod.ts";
+import { DirectoryBus, type RawSubscription } from "../../../lib/backends/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -100,7 +99,7 @@ export class FollowerScene implements AsyncDisposable {
     return events.ready;
   }
 
-  async #read(events: Subscription): Promise<void> {
+  async #read(events: RawSubscription): Promise<void> {
     for await (const { id } of events) this.arrived.push(id);
   }
 

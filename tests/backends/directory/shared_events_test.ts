@@ -1,5 +1,5 @@
 /** Subscriptions that read the same events of a directory share them. */
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,9 +1,14 @@
 /** Events that arrive before their files in `headers/` and `via/`, as in a copy by rsync, or that have lost them. */
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
-import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import {
+  DirectoryBus,
+  type RawBus,
+  type RawPublishOptions,
+  type RawSubscribeOptions,
+} from "../../../lib/backends/mod.ts";
+import { prune } from "../../../lib/backends/directory/mod.ts";
 import { generateIdentity } from "../../../lib/core/bus/identity.ts";
-import type { Bus, PublishOptions, SubscribeOptions } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { awaitReady, REJECT_ON_LOSS, take, takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -16,7 +21,7 @@ const RETAINED = { headers: { retain: "true" } };
 const EXPIRED = { ttlMs: 1, time: "2020-05-08T12:34:56Z" };
 
 /** Publishes events whose payloads are their topics, and returns an empty bus to which a test copies their files. */
-async function prepareCopy(events: Readonly<Record<string, PublishOptions>>) {
+async function prepareCopy(events: Readonly<Record<string, RawPublishOptions>>) {
   const resources = new AsyncDisposableStack();
   const directory = resources.use(temporaryDirectory());
   const [original, path] = [`${directory.path}/original`, `${directory.path}/copy`];
@@ -45,7 +50,7 @@ async function awaitPolls(subdirectory: string): Promise<void> {
 }
 
 /** Returns the topics of the stored events, with `!` before those that are unreadable. */
-async function readTopics(bus: Bus, from: SubscribeOptions["from"] = "start"): Promise<string[]> {
+async function readTopics(bus: RawBus, from: RawSubscribeOptions["from"] = "start"): Promise<string[]> {
   const topics: string[] = [];
   const events = bus.subscribe(">", {
     from,

@@ -1,7 +1,7 @@
 /** Subscriptions that begin with the last events of their topics, or at a time, and that end. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import type { SubscribeOptions } from "../../../lib/core/bus/bus.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import type { RawSubscribeOptions } from "../../../lib/core/bus/bus.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -14,7 +14,7 @@ async function busWith(path: string, ...topics: readonly string[]): Promise<Dire
 }
 
 /** Returns the topic and the second of each event that a subscription returns until it ends. */
-async function readEvents(bus: DirectoryBus, filter: string, options: SubscribeOptions): Promise<string[]> {
+async function readEvents(bus: DirectoryBus, filter: string, options: RawSubscribeOptions): Promise<string[]> {
   const events: string[] = [];
   const all = async () => {
     for await (const { topic, time } of bus.subscribe(filter, options)) events.push(`${topic} ${time.slice(17, 19)}`);

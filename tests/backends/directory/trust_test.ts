@@ -1,5 +1,6 @@
 /** Files of other users in a bus's directory: links are not followed, and pipes do not block. */
-import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { prune } from "../../../lib/backends/directory/mod.ts";
 import { UnreadableEventError } from "../../../mod.ts";
 import { assumeConfinement } from "../../support/confinement.ts";
 import { within } from "../../support/deadline.ts";
@@ -226,7 +227,7 @@ Deno.test("only users who may write to a bus can open the files that processes l
     Deno.chmodSync(directory.path, directoryMode);
     const path = `${directory.path}/bus`;
     await using bus = new DirectoryBus(path);
-    for (let i = 0; i < 3; i++) await bus.publish("n", "x", { deduplicationId: `${i}` });
+    for (let i = 0; i < 3; i++) await bus.publish("n", "x", { key: `${i}` });
     const modes = new Set<number>();
     {
       await using jobs = bus.work("g");

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { ollie } from "../../support/ollie.ts";
 import { takeTexts } from "../../support/reading.ts";
 

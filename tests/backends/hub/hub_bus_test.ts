@@ -1,7 +1,8 @@
 /** HubBus, which uses a hub as a bus. */
 import assert from "node:assert/strict";
-import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { BusError, FilterError, link, MemoryBus, openBus, TopicError, UnreadableEventError } from "../../../mod.ts";
+import { HubBus, MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { BusError, FilterError, link, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { LocalHub } from "../../servers/hub/local_hub.ts";
 import { createEvent, getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
@@ -15,9 +16,9 @@ Deno.test("a HubBus rejects invalid addresses, topics and filters with a reason"
   await using bus = new HubBus("ws://127.0.0.1:1");
   await assert.rejects(bus.publish("a..b", ""), TopicError);
   assert.throws(() => bus.subscribe("a.>.b", REJECT_ON_LOSS), FilterError);
-  await assert.rejects(openBus("ws://"), BusError);
-  await assert.rejects(openBus("wss://a#b"), BusError);
-  assert(await openBus("WS://127.0.0.1") instanceof HubBus);
+  await assert.rejects(openRawBus("ws://"), BusError);
+  await assert.rejects(openRawBus("wss://a#b"), BusError);
+  assert(await openRawBus("WS://127.0.0.1") instanceof HubBus);
 });
 
 Deno.test("a HubBus that cannot connect the first time rejects with the reason", async () => {
@@ -306,8 +307,8 @@ Deno.test("a closed HubBus rejects every call", async () => {
 Deno.test("an event published through a hub is on its bus with the same bytes and id", async () => {
   using directory = temporaryDirectory();
   await using hub = await LocalHub.start(directory.path);
-  await using there = await openBus(directory.path);
-  await using bus = await openBus(hub.wsUrl);
+  await using there = await openRawBus(directory.path);
+  await using bus = await openRawBus(hub.wsUrl);
   await using live = bus.subscribe(">", REJECT_ON_LOSS);
   await live.ready;
   const text = new TextEncoder();
@@ -336,7 +337,7 @@ Deno.test("an event published through a hub is on its bus with the same bytes an
 
 Deno.test("events that a client publishes without waiting for answers arrive in their order", async () => {
   await using hub = await LocalHub.start();
-  await using bus = await openBus(hub.wsUrl);
+  await using bus = await openRawBus(hub.wsUrl);
   await using events = bus.subscribe("n.*", REJECT_ON_LOSS);
   await events.ready;
   const sent = Array.from({ length: 2000 }, (_, i) => `${i} ${"x".repeat(i)}`);
@@ -350,7 +351,7 @@ Deno.test("a hub accepts clients with a valid token and refuses others with a re
   await assert.rejects(lost.publish("n", "x"), /none was given \(401\)/);
   await using wrong = new HubBus(hub.wsUrl, { token: "wrong" });
   await assert.rejects(wrong.subscribe("n", REJECT_ON_LOSS).next(), /does not accept the token \(401\)/);
-  await using alice = await openBus(hub.wsUrl.replace("//", "//:s3cret@"));
+  await using alice = await openRawBus(hub.wsUrl.replace("//", "//:s3cret@"));
   await using events = alice.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   await alice.publish("n", "x");

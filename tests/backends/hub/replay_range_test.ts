@@ -1,8 +1,13 @@
 /** Which events of a hub's bus a subscription returns, and where it ends. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
-import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../mod.ts";
+import {
+  DirectoryBus,
+  HubBus,
+  MemoryBus,
+  type RawPublishOptions,
+  type RawSubscribeOptions,
+} from "../../../lib/backends/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { LocalHub } from "../../servers/hub/local_hub.ts";
 import { getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { within } from "../../support/deadline.ts";
@@ -10,7 +15,7 @@ import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Reads a subscription to its end. */
-async function readAll(bus: HubBus, options: SubscribeOptions): Promise<string[]> {
+async function readAll(bus: HubBus, options: RawSubscribeOptions): Promise<string[]> {
   const read = async () => {
     const texts = [];
     for await (const event of bus.subscribe("n.>", { ...REJECT_ON_LOSS, ...options })) texts.push(event.text());
@@ -94,9 +99,9 @@ Deno.test("a HubBus returns the selected events of a directory, also through a s
 
 /** A bus that records with which options events are published. */
 class RecordingBus extends MemoryBus {
-  readonly options: (PublishOptions | undefined)[] = [];
+  readonly options: (RawPublishOptions | undefined)[] = [];
 
-  override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions) {
+  override publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions) {
     this.options.push(options);
     return super.publish(topic, payload, options);
   }

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { BATCH_PROTOCOL, Hub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke, type SpokeTransport } from "../../../lib/spoke/mod.ts";
-import { BusError, MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
+import { BusError } from "../../../mod.ts";
 import { ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { until, within } from "../../support/deadline.ts";
 

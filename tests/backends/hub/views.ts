@@ -1,17 +1,17 @@
 /** `HubBus` and `Spoke` behind one interface, so that one suite runs on both. Payloads are texts. */
-import { HubBus, type Transport } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, type RawEvent, type RawPublishOptions, type Transport } from "../../../lib/backends/mod.ts";
 import { Spoke, type SpokeEvent, type SpokeSubscribeOptions } from "../../../lib/spoke/mod.ts";
-import type { BusEvent, Published, PublishOptions, RequestOptions } from "../../../mod.ts";
+import type { Published, RequestOptions } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 
-type ViewEvent = BusEvent | SpokeEvent;
+type ViewEvent = RawEvent | SpokeEvent;
 
 export interface ViewSubscription extends AsyncIterableIterator<ViewEvent, undefined>, AsyncDisposable {
   readonly ready: Promise<void>;
 }
 
 export interface View extends AsyncDisposable {
-  publish(topic: string, text: string, options?: Pick<PublishOptions, "due" | "headers">): Promise<Published>;
+  publish(topic: string, text: string, options?: Pick<RawPublishOptions, "due" | "headers">): Promise<Published>;
   subscribe(filter: string, options?: SpokeSubscribeOptions): ViewSubscription;
   request(topic: string, text: string, options?: RequestOptions): Promise<ViewEvent>;
 }

@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import type { ClientTiming } from "../../../lib/backends/hub/hub_client.ts";
 import { createUrlTransport, type Transport } from "../../../lib/backends/hub/transport.ts";
-import { Hub, HubBus } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
+import { Hub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { GapError, MemoryBus, openBus } from "../../../mod.ts";
+import { GapError } from "../../../mod.ts";
 import { BareServer } from "../../servers/hub/bare_server.ts";
 import { DEADLINE_MS, until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
@@ -122,7 +123,7 @@ Deno.test("a Spoke receives its own event from a bare server", async () => {
 
 Deno.test("a subscription at a bare server reports a gap after a reconnect, and continues", async () => {
   await using server = new BareServer();
-  await using bus = await openBus(server.url);
+  await using bus = await openRawBus(server.url);
   await using events = bus.subscribe("room:Living%20Room", REJECT_ON_LOSS);
   await events.ready;
   server.disconnect();
@@ -143,7 +144,7 @@ Deno.test("a bus at a bare server rejects all that needs an extension, and sends
     "headers": bus.publish("n", "1", { headers: { a: "b" } }),
     "delayed events": bus.publish("n", "1", { due: "2099-01-01T00:00:00Z" }),
     "recurring events": bus.publish("n", "1", { cron: "@yearly", timeZone: "UTC" }),
-    "deduplication": bus.publish("n", "1", { deduplicationId: "k" }),
+    "deduplication": bus.publish("n", "1", { key: "k" }),
     "links": bus.publish("n", "1", { via: ["0".repeat(32)] }),
     "binary": bus.publish("n", Uint8Array.of(255)),
     "identity": bus.identity(),

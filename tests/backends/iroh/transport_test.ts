@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { irohTransport, serveIroh } from "../../../lib/servers/iroh/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { MemoryBus, openBus } from "../../../mod.ts";
+import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a Spoke over Iroh follows the last event of each topic", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openBus(directory.path);
+  await using bus = await openRawBus(directory.path);
   await bus.publish("light.north", "red");
   await using hub = await serveHub(bus, { port: 0 });
   await using iroh = await serveIroh(hub, { hostname: "127.0.0.1" });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { BusError, FilterError, MemoryBus, SlowConsumerError, TopicError } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
+import { BusError, FilterError, SlowConsumerError, TopicError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { takeTexts } from "../../support/reading.ts";
 

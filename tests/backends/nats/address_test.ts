@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
 import "../../../lib/backends/nats/mod.ts";
 import { redactSecrets } from "../../../lib/core/bus/address.ts";
-import { BusError, openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
+import { BusError } from "../../../mod.ts";
 
 Deno.test("an address is parsed into servers, prefix and login", () => {
   for (
@@ -49,12 +50,16 @@ Deno.test("a wrong address is refused, without its password in the message", asy
       ["nats://h/x?stream=a", /it takes no query/],
     ] as const
   ) {
-    await assert.rejects(openBus(address), (error) => error instanceof BusError && reason.test(error.message), address);
+    await assert.rejects(
+      openRawBus(address),
+      (error) => error instanceof BusError && reason.test(error.message),
+      address,
+    );
     const withPassword = address.replace("//", "//me:hunter2@");
-    await assert.rejects(openBus(withPassword), (error: Error) => !/hunter2/.test(error.message));
+    await assert.rejects(openRawBus(withPassword), (error: Error) => !/hunter2/.test(error.message));
   }
   for (const address of ["nat://me:hunter2@h/x", "nats:me:hunter2@h/x", "nats//me:hunter2@h/x"]) {
-    await openBus(address).catch((error) => assert(!/hunter2/.test(error.message), error.message));
+    await openRawBus(address).catch((error) => assert(!/hunter2/.test(error.message), error.message));
   }
 });
 

@@ -1,15 +1,12 @@
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import {
-  BusError,
-  FilterError,
+  DirectoryBus,
   MemoryBus,
-  type PublishOptions,
-  SlowConsumerError,
-  type SubscribeOptions,
-  TopicError,
-  UnreadableEventError,
-} from "../../../mod.ts";
+  NinepBus,
+  type RawPublishOptions,
+  type RawSubscribeOptions,
+} from "../../../lib/backends/mod.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { BusError, FilterError, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { event, ScriptedBus } from "../../servers/ninep/scripted.ts";
 import { serve } from "../../servers/ninep/transcript.ts";
 import { until, within } from "../../support/deadline.ts";
@@ -208,7 +205,7 @@ Deno.test("a subscription asks a 9P server for a period, and ends with it", asyn
   await using bus = new NinepBus(`unix:${served.path}`);
   for (const topic of ["a", "b", "a"]) await bus.publish(topic, topic);
   const { time } = await bus.publish("b", "last");
-  const read = async (options: SubscribeOptions) => {
+  const read = async (options: RawSubscribeOptions) => {
     const texts = [];
     for await (const event of bus.subscribe(">", { ...REJECT_ON_LOSS, ...options })) texts.push(event.text());
     return texts;
@@ -241,7 +238,7 @@ Deno.test("a subscription resumes after the server was restarted, and returns ea
 Deno.test("a subscription from now until now returns no events of an outage", async () => {
   /** Withholds the end of a period, so that the connection closes before it. */
   class EndlessBus extends DirectoryBus {
-    override subscribe(filter: string | readonly string[], options?: SubscribeOptions) {
+    override subscribe(filter: string | readonly string[], options?: RawSubscribeOptions) {
       return super.subscribe(filter, { ...options, until: undefined });
     }
   }
@@ -278,7 +275,7 @@ Deno.test("a 9P server sends and receives headers", async () => {
 Deno.test("a 9P server passes the time of a copy to its bus", async () => {
   const times: unknown[] = [];
   class TimesBus extends MemoryBus {
-    override publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}) {
+    override publish(topic: string, payload: Uint8Array | string, options: RawPublishOptions = {}) {
       times.push(options.time);
       return super.publish(topic, payload, options);
     }

@@ -1,7 +1,6 @@
 /** Databases for tests. */
 import { DatabaseSync } from "node:sqlite";
-import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
-import type { Bus, SubscribeOptions } from "../../../mod.ts";
+import { type RawBus, type RawSubscribeOptions, SqliteBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Returns the place of a missing database, which is removed at the end of the block. */
@@ -33,7 +32,7 @@ export function runSql(path: string, sql: string): DatabaseSync {
 }
 
 /** Returns the payloads of the stored events in their order, with `GAP` for each gap. */
-export async function readTexts(bus: Bus, options: SubscribeOptions = {}, filter = ">"): Promise<string[]> {
+export async function readTexts(bus: RawBus, options: RawSubscribeOptions = {}, filter = ">"): Promise<string[]> {
   const texts: string[] = [];
   const onGap = () => texts.push("GAP");
   for await (const event of bus.subscribe(filter, { from: "start", until: "now", onGap, ...options })) {
@@ -43,6 +42,6 @@ export async function readTexts(bus: Bus, options: SubscribeOptions = {}, filter
 }
 
 /** Publishes events of some bytes each, all at once. */
-export async function publishMany(bus: Bus, count: number, bytes: number): Promise<void> {
+export async function publishMany(bus: RawBus, count: number, bytes: number): Promise<void> {
   await Promise.all(Array.from({ length: count }, () => bus.publish("many", "x".repeat(bytes))));
 }

@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { DirectoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,7 +1,8 @@
 /** What a database promises beyond the conformance suite. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { prune, type SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import type { SqliteBus } from "../../../lib/backends/mod.ts";
+import { prune } from "../../../lib/backends/sqlite/mod.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { until } from "../../support/deadline.ts";
 import { take, takeJob, takeTexts } from "../../support/reading.ts";
@@ -155,11 +156,11 @@ test("a time whose zone moves it past the year 9999 is refused", async (bus) => 
 });
 
 test("a subscriber receives what is stored, also where its own bus commits repeats and delayed events", async (bus) => {
-  await bus.publish("a", "old", { deduplicationId: "key" });
+  await bus.publish("a", "old", { key: "key" });
   await using events = bus.subscribe("a", { resumable: true });
   await events.ready;
   await bus.publish("a", "1");
-  await Promise.all([bus.publish("a", "repeat", { deduplicationId: "key" }), bus.publish("a", "2")]);
+  await Promise.all([bus.publish("a", "repeat", { key: "key" }), bus.publish("a", "2")]);
   await Promise.all([bus.publish("a", "later", { due: "2999-01-01T00:00Z" }), bus.publish("a", "3")]);
   await Promise.all([bus.publish("a", "4"), bus.publish("a", "5")]);
   assert.deepEqual(await takeTexts(events, 4), ["1", "2", "3", "4"]);

@@ -1,10 +1,10 @@
 /** Retention rules that unfinished jobs fill, on each store. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { DirectoryBus, type PrunePolicy, startRetention } from "../../../lib/backends/directory/mod.ts";
-import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
-import type { PublishOptions } from "../../../lib/core/bus/bus.ts";
-import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { DirectoryBus, HubBus, SqliteBus } from "../../../lib/backends/mod.ts";
+import { type PrunePolicy, startRetention } from "../../../lib/backends/directory/mod.ts";
+import type { RawPublishOptions } from "../../../lib/core/bus/bus.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/serve.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -26,7 +26,7 @@ class Fixture implements AsyncDisposable {
     count: number,
     outcome: "fail" | "ack",
     payload = "",
-    options?: PublishOptions,
+    options?: RawPublishOptions,
   ): Promise<void> {
     await using jobs = this.bus.work("invoices", "job:*", { retries: 0 });
     await jobs.ready;

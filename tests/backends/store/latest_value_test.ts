@@ -1,12 +1,12 @@
 /** Prune removes the latest event of a topic after all its others, so that no replaced value comes back. */
 import assert from "node:assert/strict";
-import type { Bus, SubscribeOptions } from "../../../mod.ts";
+import type { RawBus, RawSubscribeOptions } from "../../../lib/backends/mod.ts";
 import { takeJob } from "../../support/reading.ts";
 import { testOnLocalStores as test } from "./local_store.ts";
 
 const RETAIN = { headers: { retain: "true" } };
 
-async function read(bus: Bus, from: SubscribeOptions["from"]): Promise<string> {
+async function read(bus: RawBus, from: RawSubscribeOptions["from"]): Promise<string> {
   return (await Array.fromAsync(bus.subscribe(">", { from, until: "now" }), (event) => event.text().trim())).join(" ");
 }
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { prune as pruneDirectory, type PruneOptions } from "../../../lib/backends/directory/mod.ts";
 import { prune as pruneDatabase } from "../../../lib/backends/sqlite/mod.ts";
-import { type Bus, openBus, type PublishOptions } from "../../../mod.ts";
+import { openRawBus, type RawBus, type RawPublishOptions } from "../../../lib/backends/mod.ts";
 import { take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { readTexts } from "../sqlite/database.ts";
@@ -19,18 +19,18 @@ async function withClock<Result>(aheadMs: number, action: () => Promise<Result>)
   return await action().finally(() => Date.now = now);
 }
 
-async function publishDue(bus: Bus): Promise<number> {
+async function publishDue(bus: RawBus): Promise<number> {
   return (await bus.later?.publishDue?.() ?? assert.fail("the bus has no scheduler")).length;
 }
 
-async function listSchedules(bus: Bus): Promise<{ id: string; time: string }[]> {
+async function listSchedules(bus: RawBus): Promise<{ id: string; time: string }[]> {
   return (await bus.later?.list() ?? []).map(({ id, time }) => ({ id, time }));
 }
 
 interface Store {
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** Opens the store again, as another process would. */
-  open(): Promise<Bus>;
+  open(): Promise<RawBus>;
   prune(limits: PruneOptions): Promise<{ readonly events: number }>;
 }
 
@@ -40,7 +40,7 @@ function test(name: string, run: (store: Store) => Promise<void>, schemes = ["di
     Deno.test(`${scheme} ${name}`, async () => {
       using directory = temporaryDirectory();
       const path = `${directory.path}/bus`;
-      const open = () => openBus(scheme === "mem:" ? scheme : scheme + path);
+      const open = () => openRawBus(scheme === "mem:" ? scheme : scheme + path);
       await using bus = await open();
       await run({ bus, open, prune: (limits) => (scheme === "dir:" ? pruneDirectory : pruneDatabase)(path, limits) });
     });
@@ -53,8 +53,7 @@ const ALL = ["dir:", "sqlite:", "mem:"];
 
 test("stores events with keys once and in order, when two processes publish them at once", async ({ bus, open }) => {
   await using other = await open();
-  const publishAll = (bus: Bus) =>
-    Promise.all([..."1213"].map((n) => bus.publish("a", n, { deduplicationId: `k\0${n}` })));
+  const publishAll = (bus: RawBus) => Promise.all([..."1213"].map((n) => bus.publish("a", n, { key: `k\0${n}` })));
   const [one, two] = await Promise.all([publishAll(bus), publishAll(other)]);
   assert.deepEqual(one.map(({ id }) => id), two.map(({ id }) => id));
   assert.equal([...one, ...two].filter(({ duplicate }) => !duplicate).length, 3);
@@ -63,14 +62,13 @@ test("stores events with keys once and in order, when two processes publish them
 });
 
 test("keeps a key for minutes although its event is removed", async ({ bus, prune }) => {
-  const first = await bus.publish("a", "1", { deduplicationId: "k" });
+  const first = await bus.publish("a", "1", { key: "k" });
   await prune({ keep: 0 });
-  assert.deepEqual(await bus.publish("a", "2", { deduplicationId: "k" }), { ...first, duplicate: true });
+  assert.deepEqual(await bus.publish("a", "2", { key: "k" }), { ...first, duplicate: true });
 });
 
 test("keeps a key for four days, but not longer than its event", async ({ bus, prune }) => {
-  const publish = async (key: string) =>
-    (await bus.publish("a", key, { deduplicationId: key, deduplicationWindow: "days" })).duplicate;
+  const publish = async (key: string) => (await bus.publish("a", key, { key, deduplicationWindow: "days" })).duplicate;
   for (const key of "abc") await publish(key);
   await prune({ keep: 2 });
   assert.deepEqual([await publish("a"), await withClock(3.9 * DAY_MS, () => publish("b"))], [undefined, true]);
@@ -78,24 +76,24 @@ test("keeps a key for four days, but not longer than its event", async ({ bus, p
 });
 
 test("forgets a key that a wrong clock has dated in the future", async ({ bus }) => {
-  await withClock(365 * DAY_MS, () => bus.publish("a", "1", { deduplicationId: "k" }));
-  assert.equal((await bus.publish("a", "2", { deduplicationId: "k" })).duplicate, undefined);
+  await withClock(365 * DAY_MS, () => bus.publish("a", "1", { key: "k" }));
+  assert.equal((await bus.publish("a", "2", { key: "k" })).duplicate, undefined);
 });
 
 // Producers.
 
 test("answers a retry after 23 hours with the first result, whatever the event's options", async (store) => {
   const { bus, open, prune } = store;
-  const kinds: PublishOptions[] = [
+  const kinds: RawPublishOptions[] = [
     {},
-    { deduplicationId: "k" },
-    { deduplicationId: "k" },
+    { key: "k" },
+    { key: "k" },
     { due: inMs(HOUR_MS) },
-    { due: inMs(2 * DAY_MS), deduplicationId: "moved" },
-    { ...YEARLY, deduplicationId: "cancelled" },
+    { due: inMs(2 * DAY_MS), key: "moved" },
+    { ...YEARLY, key: "cancelled" },
     { time: "2020-05-08T12:34:56Z" },
   ];
-  const publishAll = async (bus: Bus) => {
+  const publishAll = async (bus: RawBus) => {
     const results = [];
     for (const [sequence, options] of kinds.entries()) {
       results.push(await bus.publish("a", `${sequence}`, { ...options, producer: { id: "p", sequence, oldest: 0 } }));
@@ -103,7 +101,7 @@ test("answers a retry after 23 hours with the first result, whatever the event's
     return results;
   };
   const first = await publishAll(bus);
-  const moved = await bus.publish("a", "moved", { due: inMs(3 * DAY_MS), deduplicationId: "moved" });
+  const moved = await bus.publish("a", "moved", { due: inMs(3 * DAY_MS), key: "moved" });
   await bus.later?.cancel(first[5].id);
   await withClock(23 * HOUR_MS, async () => {
     assert.equal(await publishDue(bus), 1);
@@ -118,7 +116,7 @@ test("answers a retry after 23 hours with the first result, whatever the event's
 
 test("knows the schedule that a producer has added through another process", async ({ bus, open }) => {
   await using other = await open();
-  const schedule = (bus: Bus, sequence: number) =>
+  const schedule = (bus: RawBus, sequence: number) =>
     bus.publish("a", "", { due: inMs(HOUR_MS), producer: { id: "p", sequence, oldest: 0 } });
   await schedule(bus, 0);
   // This process now has the producer in memory, and has not saved it.
@@ -142,12 +140,12 @@ test("forgets a producer after a day", async ({ bus, prune }) => {
 
 test("lets the last of the calls with one key win, although none was awaited", async ({ bus }) => {
   const dues = [inMs(HOUR_MS), inMs(-HOUR_MS), inMs(3 * HOUR_MS), inMs(2 * HOUR_MS)];
-  const results = await Promise.all(dues.map((due) => bus.publish("a", due, { due, deduplicationId: "k" })));
+  const results = await Promise.all(dues.map((due) => bus.publish("a", due, { due, key: "k" })));
   assert.deepEqual(await listSchedules(bus), [{ id: results[3].id, time: dues[3].replace("Z", "000000Z") }]);
 }, ALL);
 
 test("lets a delayed event replace a recurring one whose call has just begun", async ({ bus }) => {
-  const publish = (options: PublishOptions) => bus.publish("a", "", { ...options, deduplicationId: "k" });
+  const publish = (options: RawPublishOptions) => bus.publish("a", "", { ...options, key: "k" });
   const [, last] = await Promise.all([publish(YEARLY), publish({ due: inMs(HOUR_MS) })]);
   assert.deepEqual(await listSchedules(bus), [last]);
 }, ALL);
@@ -155,15 +153,15 @@ test("lets a delayed event replace a recurring one whose call has just begun", a
 test("publishes at once an overdue event that replaces a schedule, each time", async ({ bus }) => {
   await using events = bus.subscribe("a");
   await events.ready;
-  await bus.publish("a", "waits", { ...YEARLY, deduplicationId: "k" });
-  for (const text of "12") await bus.publish("a", text, { due: inMs(-1000), deduplicationId: "k" });
+  await bus.publish("a", "waits", { ...YEARLY, key: "k" });
+  for (const text of "12") await bus.publish("a", text, { due: inMs(-1000), key: "k" });
   assert.deepEqual([await takeTexts(events, 2), await listSchedules(bus)], [["1", "2"], []]);
 }, ALL);
 
 test("publishes the events that are due at the same time in the order of their calls", async ({ bus }) => {
   const due = inMs(HOUR_MS);
   const texts = Array.from({ length: 300 }, (_, i) => `${i}`);
-  await Promise.all(texts.map((text, i) => bus.publish("a", text, { due, deduplicationId: i % 2 ? text : undefined })));
+  await Promise.all(texts.map((text, i) => bus.publish("a", text, { due, key: i % 2 ? text : undefined })));
   await withClock(2 * HOUR_MS, () => publishDue(bus));
   assert.deepEqual(await readTexts(bus), texts);
 });
@@ -214,9 +212,9 @@ test("gives an event that is published late only the time that it has left", asy
   await bus.publish("a", "late", { due, ttlMs: 60 * MINUTE_MS });
   await withClock(HOUR_MS + 20 * MINUTE_MS, async () => {
     await publishDue(bus);
-    for (const deduplicationId of [undefined, "k"]) {
-      await bus.publish("a", "expired", { due, ttlMs: 10 * MINUTE_MS, deduplicationId });
-      await bus.publish("a", "overdue", { due, ttlMs: 60 * MINUTE_MS, deduplicationId });
+    for (const key of [undefined, "k"]) {
+      await bus.publish("a", "expired", { due, ttlMs: 10 * MINUTE_MS, key });
+      await bus.publish("a", "overdue", { due, ttlMs: 60 * MINUTE_MS, key });
     }
     const received = await take(events, 3);
     assert.deepEqual(received.map((event) => event.text()), ["late", "overdue", "overdue"]);

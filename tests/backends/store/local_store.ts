@@ -1,8 +1,8 @@
 /** Runs a test on a directory and on a database, with the `prune` of each. */
-import { DirectoryBus, prune as pruneDirectory, type PruneOptions } from "../../../lib/backends/directory/mod.ts";
-import { prune as pruneDatabase, SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { DirectoryBus, type RawBus, SqliteBus } from "../../../lib/backends/mod.ts";
+import { prune as pruneDirectory, type PruneOptions } from "../../../lib/backends/directory/mod.ts";
+import { prune as pruneDatabase } from "../../../lib/backends/sqlite/mod.ts";
 import type { Pruned } from "../../../lib/backends/store/retention/pruning.ts";
-import type { Bus } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const STORES = [["a directory", DirectoryBus, pruneDirectory], ["a database", SqliteBus, pruneDatabase]] as const;
@@ -10,7 +10,7 @@ const STORES = [["a directory", DirectoryBus, pruneDirectory], ["a database", Sq
 /** Registers a test for each store, which gets a new bus that does not sync. */
 export function testOnLocalStores(
   name: string,
-  run: (bus: Bus, prune: (options: PruneOptions) => Promise<Pruned>) => Promise<void>,
+  run: (bus: RawBus, prune: (options: PruneOptions) => Promise<Pruned>) => Promise<void>,
 ): void {
   for (const [store, StoreBus, prune] of STORES) {
     Deno.test(`${store}: ${name}`, async () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { prune as pruneDirectory, type PruneOptions } from "../../../lib/backends/directory/mod.ts";
 import { prune as pruneDatabase } from "../../../lib/backends/sqlite/mod.ts";
-import { type Bus, openBus, type SubscribeOptions } from "../../../mod.ts";
+import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const RETAIN = { headers: { retain: "true" } };
@@ -11,18 +11,18 @@ const RETAIN = { headers: { retain: "true" } };
 const PLAIN_SIZE = 258;
 const RETAINED_SIZE = PLAIN_SIZE + JSON.stringify(RETAIN).length;
 
-async function readTopics(bus: Bus, from: SubscribeOptions["from"], onGap = () => {}): Promise<string> {
+async function readTopics(bus: RawBus, from: RawSubscribeOptions["from"], onGap = () => {}): Promise<string> {
   return (await Array.fromAsync(bus.subscribe(">", { from, until: "now", onGap }), ({ topic }) => topic)).join("");
 }
 
 const STORES = [["a directory", "", pruneDirectory], ["a database", "sqlite:", pruneDatabase]] as const;
 
 for (const [store, scheme, pruneStore] of STORES) {
-  const test = (name: string, run: (bus: Bus, prune: typeof pruneStore, path: string) => Promise<void>) =>
+  const test = (name: string, run: (bus: RawBus, prune: typeof pruneStore, path: string) => Promise<void>) =>
     Deno.test(`max-bytes on ${store} ${name}`, async () => {
       using directory = temporaryDirectory();
       const path = `${directory.path}/bus`;
-      await using bus = await openBus(scheme + path);
+      await using bus = await openRawBus(scheme + path);
       await run(bus, pruneStore, path);
     });
 
@@ -93,10 +93,10 @@ Deno.test("a database stores no long key or producer beyond what its event count
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
   {
-    await using bus = await openBus(`sqlite:${path}`);
+    await using bus = await openRawBus(`sqlite:${path}`);
     const publish = (n: number, sender: string) => {
       const producer = { id: `${"p".repeat(990)}${sender}${n}`, sequence: 0, oldest: 0 };
-      return bus.publish("a", "", { deduplicationId: `${"k".repeat(990)}${n}`, producer });
+      return bus.publish("a", "", { key: `${"k".repeat(990)}${n}`, producer });
     };
     const first = await publish(1, "a");
     assert.deepEqual(await publish(1, "a"), first);

@@ -1,23 +1,24 @@
 /** A read that prune overtakes reports a gap, wherever the tombstone of its missed events lies. */
 import assert from "node:assert/strict";
-import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, type RawBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { subscribeResumably } from "../../../lib/servers/shared/resumable_subscription.ts";
-import type { Bus, GapError, SubscribeOptions } from "../../../mod.ts";
+import type { GapError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { testOnLocalStores as test } from "./local_store.ts";
 
 /** Publishes more events than a subscription reads ahead. */
-async function publishBacklog(bus: Bus): Promise<void> {
+async function publishBacklog(bus: RawBus): Promise<void> {
   await bus.publishBatch(Array(260).fill({ topic: "backlog", payload: "" }));
 }
 
 /** Publishes events. The topic of each is its payload without digits. */
-async function publish(bus: Bus, ...payloads: string[]): Promise<void> {
+async function publish(bus: RawBus, ...payloads: string[]): Promise<void> {
   for (const payload of payloads) await bus.publish(payload.replace(/\d/, ""), payload);
 }
 
 /** Takes one event. Returns a function that reads on up to `end`, and returns all but the backlog. */
-async function beginRead(bus: Bus, options: SubscribeOptions): Promise<() => Promise<string>> {
+async function beginRead(bus: RawBus, options: RawSubscribeOptions): Promise<() => Promise<string>> {
   const found: string[] = [];
   const onGap = ({ topics }: GapError) => found.push(`GAP(${topics})`);
   const events = bus.subscribe(">", { from: "start", onGap, ...options });

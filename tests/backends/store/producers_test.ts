@@ -1,22 +1,21 @@
 /** Producers on a directory and a database: several publishers, stale retries, and failed writes. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { type Bus, openBus } from "../../../mod.ts";
+import { DirectoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { readPayloads } from "../directory/bus_files.ts";
 
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => i);
 
-function publish(bus: Bus, id: string, sequence: number, oldest = 0) {
+function publish(bus: RawBus, id: string, sequence: number, oldest = 0) {
   return bus.publish("n", `${id}${sequence}`, { producer: { id, sequence, oldest } });
 }
 
 for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
   Deno.test(`${store} stores an event once when two buses get it at once, in opposite orders`, async () => {
     using directory = temporaryDirectory();
-    await using one = await openBus(`${scheme}${directory.path}/bus`);
-    await using other = await openBus(`${scheme}${directory.path}/bus`);
-    const publishAll = (bus: Bus, order: number[]) => Promise.all(order.map((n) => publish(bus, `${n % 250}.`, n)));
+    await using one = await openRawBus(`${scheme}${directory.path}/bus`);
+    await using other = await openRawBus(`${scheme}${directory.path}/bus`);
+    const publishAll = (bus: RawBus, order: number[]) => Promise.all(order.map((n) => publish(bus, `${n % 250}.`, n)));
     const [first, second] = await Promise.all([
       publishAll(one, numbers(500)),
       publishAll(other, numbers(500).reverse()),
@@ -27,7 +26,7 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
 
   Deno.test(`${store} refuses a stale retry without failing the series of another producer`, async () => {
     using directory = temporaryDirectory();
-    await using bus = await openBus(`${scheme}${directory.path}/bus`);
+    await using bus = await openRawBus(`${scheme}${directory.path}/bus`);
     await publish(bus, "a", 1, 1);
     const enqueue = (id: string) => bus.enqueue?.("n", id, { producer: { id, sequence: 0, oldest: 0 } }, {});
     const results = await Promise.allSettled(["b", "a", "c"].map(enqueue));
@@ -77,7 +76,7 @@ Deno.test("a directory answers a retry while another bus publishes for the same 
 });
 
 Deno.test("a directory does not hold up other events while a publisher repeats one", async () => {
-  for (const options of [{ producer: { id: "a", sequence: 0, oldest: 0 } }, { deduplicationId: "a" }]) {
+  for (const options of [{ producer: { id: "a", sequence: 0, oldest: 0 } }, { key: "a" }]) {
     using directory = temporaryDirectory();
     await using bus = new DirectoryBus(directory.path);
     const repeats = numbers(50).map((at) => bus[at === 0 ? "publish" : "enqueue"]("n", "repeated", options));

@@ -4,7 +4,7 @@ import { mock } from "node:test";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/serve.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const FAR = "2999-12-24T18:00:00.000000000Z";
@@ -23,7 +23,7 @@ const BY_AUTHOR = "SEARCH schedules USING INDEX by_author";
 
 Deno.test("the requests of a restricted user read only that user's schedules", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openBus(`sqlite:${directory.path}/bus`);
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
   const tokens = await Tokens.parse("1 ann pub=todo sub=todo schedule=todo");
   await using hub = await serveHub(bus, { port: 0, tokens, dashboard: false });
   await using ntfy = await serveNtfy(bus, { port: 0, tokens });
@@ -50,7 +50,7 @@ for (const [scheme, file] of [["dir:", "bus/work/groups.db"], ["sqlite:", "bus"]
     using directory = temporaryDirectory();
     const address = `${scheme}${directory.path}/bus`;
     {
-      await using bus = await openBus(address);
+      await using bus = await openRawBus(address);
       await bus.publish("a", "12", { due: FAR, headers: { "published-by": "ann" } });
       await bus.publish("b", "", { due: FAR });
     }
@@ -58,14 +58,14 @@ for (const [scheme, file] of [["dir:", "bus/work/groups.db"], ["sqlite:", "bus"]
     sql.exec("DROP INDEX by_author; UPDATE schedules SET metadata = 'not JSON' WHERE topic = 'b'");
     sql.close();
 
-    await using bus = await openBus(address);
+    await using bus = await openRawBus(address);
     assert.deepEqual((await bus.later?.list())?.map(({ author, size }) => [author, size]), [["ann", 2], [
       undefined,
       0,
     ]]);
     await bus.publish("c", "", { due: FAR, headers: { "published-by": "ann" } });
     // A second connection checks the file against the log that has the change.
-    await using other = await openBus(address);
+    await using other = await openRawBus(address);
     const plans = await explainListings(async () => {
       assert.deepEqual((await other.later?.list({ author: "ann" }))?.map(({ topic }) => topic), ["a", "c"]);
     });

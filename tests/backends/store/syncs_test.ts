@@ -1,10 +1,8 @@
 /** What is on the disk before an answer, and in which order it gets there. The tests of power cuts show the effect. */
 import assert from "node:assert/strict";
 import { relative } from "node:path";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { DirectoryBus, type RawBus, type RawPublishOptions, SqliteBus } from "../../../lib/backends/mod.ts";
 import { DurableSqlite } from "../../../lib/platform/sqlite/durable_sqlite.ts";
-import type { Bus, PublishOptions } from "../../../mod.ts";
 import { take, takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -53,7 +51,12 @@ function assertStages(steps: readonly string[], ...stages: readonly string[][]):
 }
 
 /** Returns the steps of events that are published at once. An earlier event has created the files of the bus. */
-async function recordPublishes(bus: Bus, path: string, topics: string[], options?: PublishOptions): Promise<string[]> {
+async function recordPublishes(
+  bus: RawBus,
+  path: string,
+  topics: string[],
+  options?: RawPublishOptions,
+): Promise<string[]> {
   await bus.publish("earlier", "", { ...options, sync: true });
   return await recordSteps(path, () => Promise.all(topics.map((topic) => bus.publish(topic, "", options))));
 }
@@ -73,7 +76,7 @@ Deno.test("a directory syncs an event before the key that makes its retry a dupl
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   assertStages(
-    await recordPublishes(bus, directory.path, ["a"], { deduplicationId: "k" }),
+    await recordPublishes(bus, directory.path, ["a"], { key: "k" }),
     // The ledger forgets the rename of the earlier event only after a sync of events/.
     ["sync tmp", "sync tmp/a", "sync events"],
     ["commit and sync"],

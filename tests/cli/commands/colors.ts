@@ -1,5 +1,5 @@
 /** A bus for the tests of `ollie sub`. */
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 
 /** Creates a bus with a few events. Returns the bus and their ids. */
 export async function createBus(

@@ -162,10 +162,10 @@ Deno.test("ollie pub fails before it publishes an event that it cannot sync", as
   assert.equal(readEvents(bus).length, 1);
 });
 
-Deno.test("--header adds headers, and --id publishes once", async () => {
+Deno.test("--header adds headers, and --key publishes once", async () => {
   using directory = temporaryDirectory();
   const bus = directory.path;
-  const args = ["pub", "-v", "--header", "Content-Type=text/plain; charset=utf-8", "--header=a=b=c", "--id", "1", bus];
+  const args = ["pub", "-v", "--header", "Content-Type=text/plain; charset=utf-8", "--header=a=b=c", "--key", "1", bus];
   const ids = await Promise.all(["red", "blue", "green"].map((text) => ollie([...args, "-d", text])));
   const notice = `ollie pub: not published again: ${ids[0].stdout.trim()} has the same topic and key\n`;
   assert.deepEqual(ids.map(({ code, stderr }) => [code, stderr]).sort(), [[0, ""], [0, notice], [0, notice]]);
@@ -180,9 +180,9 @@ Deno.test("ollie pub refuses contradictory options", async () => {
     const [args, reason] of [
       [["--header", "a"], '--header takes NAME=VALUE, not "a"'],
       [["--header", "=a"], '--header takes NAME=VALUE, not "=a"'],
-      [["--id="], "--id needs a text that names the event"],
-      [["-l", "--id", "1"], "--id names one event, but each line is an event"],
-      [["--json", "--id", "1"], "--id names one event, but each line is an event"],
+      [["--key="], "--key needs a text that names the event"],
+      [["-l", "--key", "1"], "--key names one event, but each line is an event"],
+      [["--json", "--key", "1"], "--key names one event, but each line is an event"],
       [["--json", "-l"], "--lines and --json do not go together: a line is a payload or an event"],
       [["--json", "-d", "1"], "--data and --json do not go together: --json reads standard input"],
       [["--json", "--header", "a=b"], '--header does not go with --json: each line has its "headers"'],

@@ -1,6 +1,6 @@
 /** A work group for the tests of `ollie jobs`. */
 import assert from "node:assert/strict";
-import type { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import type { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { callOllie } from "../../support/shared_process.ts";
 
 /** Creates a group with a dead job, a running one and a waiting one. Returns their ids. */

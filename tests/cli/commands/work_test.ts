@@ -1,6 +1,6 @@
 /** `ollie work`: the input of a command, and how its exit status decides about the job. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import type { Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { jobThatIs, startWork } from "./working.ts";

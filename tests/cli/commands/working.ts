@@ -1,6 +1,6 @@
 /** Runs `ollie work` in tests. */
 import assert from "node:assert/strict";
-import type { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import type { DirectoryBus } from "../../../lib/backends/mod.ts";
 import type { JobStatus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";

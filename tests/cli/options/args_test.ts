@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../../lib/cli/errors.ts";
-import { findClosestMatch, formatList, parseArgs } from "../../../lib/cli/options/args.ts";
+import { formatList, parseArgs } from "../../../lib/cli/options/args.ts";
+import { findClosestMatch } from "../../../lib/platform/encoding/spelling.ts";
 
 const table = {
   monitor: { short: "m", help: "" },

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../../lib/cli/errors.ts";
 import { parseTemplate } from "../../../lib/cli/output/event_template.ts";
-import { BusEvent } from "../../../mod.ts";
+import { RawEvent } from "../../../lib/backends/mod.ts";
 
-const event = new BusEvent({
+const event = new RawEvent({
   id: "7",
   time: "2026-05-08T12:34:56.123456789Z",
   topic: "color",

@@ -1,18 +1,15 @@
 /** The table of capabilities in the docs, and the publishers that adapt to a bus. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, HubBus, MemoryBus, NinepBus, type RawBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
 import { listCapabilities, NO_CAPABILITIES } from "../../../lib/core/bus/capabilities.ts";
-import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
-import { NinepBus } from "../../../lib/servers/ninep/mod.ts";
-import { type Bus, MemoryBus } from "../../../mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("the table in the docs shows the capabilities of each backend", async () => {
   using directory = temporaryDirectory();
-  const backends: Record<string, () => Bus> = {
+  const backends: Record<string, () => RawBus> = {
     "directory": () => new DirectoryBus(directory.path),
     "database": () => new SqliteBus(`${directory.path}/bus.db`),
     "mem:": () => new MemoryBus(),

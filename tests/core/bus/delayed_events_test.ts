@@ -1,9 +1,9 @@
 /** The limits and the keys of delayed events. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { DirectoryBus, HubBus, MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
+import { prune } from "../../../lib/backends/directory/mod.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { MemoryBus, openBus } from "../../../mod.ts";
 import { ollie, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -15,7 +15,7 @@ Deno.test("an event that cannot be delayed is refused", async () => {
   await using memory = new MemoryBus({ maxQueueBytes: 100_000 });
   await assert.rejects(bus.publish("n", "", { due: "soon" }), /cannot publish "n" later: "soon" is not a time/);
   await assert.rejects(bus.publish("n", "", { due: FAR, time: FAR }), /leave out one of due and time/);
-  const schedule = (deduplicationId: string) => memory.publish("n", "x".repeat(40_000), { due: FAR, deduplicationId });
+  const schedule = (key: string) => memory.publish("n", "x".repeat(40_000), { due: FAR, key });
   for (const key of "abab") await schedule(key);
   await assert.rejects(schedule("c"), { code: "overloaded", message: /more than 100000 bytes/ });
   assert.equal((await memory.later.list()).length, 2);
@@ -33,16 +33,16 @@ for (const scheme of ["dir:", "sqlite:"]) {
   Deno.test(`a key schedules one event on ${scheme}, from the command line, HTTP and both clients`, async () => {
     using directory = temporaryDirectory();
     const address = `${scheme}${directory.path}/bus`;
-    await using bus = await openBus(address);
+    await using bus = await openRawBus(address);
     await using hub = await serveHub(bus, { port: 0 });
     await using client = new HubBus(hub.url);
     await using spoke = new Spoke(hub.url);
     const post = fetch(`${hub.url}/pub/n?due=1h`, { method: "POST", headers: { "idempotency-key": "k" } });
     const results = await Promise.all([
-      succeed("pub", "-v", "--in", "1h", "--id", "k", "-d", "", address, "n").then((id) => ({ id: id.trim() })),
+      succeed("pub", "-v", "--in", "1h", "--key", "k", "-d", "", address, "n").then((id) => ({ id: id.trim() })),
       post.then((response) => response.json()),
-      client.publish("n", "", { due: FAR, deduplicationId: "k" }),
-      spoke.publish("n", "", { due: FAR, deduplicationId: "k" }),
+      client.publish("n", "", { due: FAR, key: "k" }),
+      spoke.publish("n", "", { due: FAR, key: "k" }),
     ]);
     assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [...new Set(results.map(({ id }) => id))]);
     assert.equal((await bus.later?.list())?.length, 1);
@@ -51,9 +51,9 @@ for (const scheme of ["dir:", "sqlite:"]) {
 
 Deno.test("ollie later cancel takes the key of a delayed event, also one that a token has scheduled", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openBus(`sqlite:${directory.path}/bus`);
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
   await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("1 ann\n2 bob") });
-  const options = { due: FAR, deduplicationId: "k" };
+  const options = { due: FAR, key: "k" };
   await using ann = new HubBus(hub.url, { token: "1" });
   await using bob = new HubBus(hub.url, { token: "2" });
   await ann.publish("a", "", options);

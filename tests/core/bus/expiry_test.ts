@@ -1,10 +1,11 @@
 /** Events that expire while they are stored or queued. The model covers those that have expired on arrival. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune as pruneDirectory } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
+import { prune as pruneDirectory } from "../../../lib/backends/directory/mod.ts";
 import { MemoryBus } from "../../../lib/backends/memory/memory_bus.ts";
-import { prune as pruneDatabase, SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { prune as pruneDatabase } from "../../../lib/backends/sqlite/mod.ts";
 import { REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../../lib/conformance/support/reading.ts";
-import type { Bus, SubscribeOptions } from "../../../lib/core/bus/bus.ts";
+import type { RawBus, RawSubscribeOptions } from "../../../lib/core/bus/bus.ts";
 import { reply } from "../../../lib/core/bus/request.ts";
 import type { JobStatus } from "../../../lib/core/work/work.ts";
 import { WorkerJobs } from "../../../lib/core/work/worker_jobs.ts";
@@ -20,7 +21,7 @@ const STORES = [
   { name: "a database", open: (path: string) => new SqliteBus(path, { sync: false }), prune: pruneDatabase },
 ];
 
-function readStored(bus: Bus, from: SubscribeOptions["from"]) {
+function readStored(bus: RawBus, from: RawSubscribeOptions["from"]) {
   return takeTexts(bus.subscribe(">", { from, until: "now", ...REJECT_ON_LOSS }), Infinity);
 }
 

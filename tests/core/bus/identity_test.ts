@@ -1,8 +1,8 @@
 /** The identity of a bus, which does not depend on its address, and the buses that an event has been on. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../lib/backends/mod.ts";
 import { generateIdentity } from "../../../lib/core/bus/identity.ts";
-import { BusError, MemoryBus } from "../../../mod.ts";
+import { BusError } from "../../../mod.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { checkVia } from "./via.ts";
 

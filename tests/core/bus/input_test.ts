@@ -1,11 +1,11 @@
 /** Payloads that only JavaScript without types can pass. */
 import assert from "node:assert/strict";
 import { Hub } from "../../../lib/servers/hub/mod.ts";
-import { type Bus, MemoryBus } from "../../../mod.ts";
+import { MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { takeTexts } from "../../support/reading.ts";
 
 /** Calls `publish` with a value that its type forbids, as JavaScript can. */
-const publishAny = (bus: Pick<Bus, "publish">, topic: unknown, payload: unknown): Promise<unknown> =>
+const publishAny = (bus: Pick<RawBus, "publish">, topic: unknown, payload: unknown): Promise<unknown> =>
   Reflect.apply(bus.publish, bus, [topic, payload]);
 
 Deno.test("HubService.publish rejects with a TypeError when a payload is an object", async () => {

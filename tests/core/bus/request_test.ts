@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { REPLY_ERROR, REPLY_TO } from "../../../lib/core/bus/mod.ts";
-import { MemoryBus, type Published, reply, RequestError } from "../../../mod.ts";
+import { MemoryBus, REPLY_ERROR, REPLY_TO } from "../../../lib/backends/mod.ts";
+import { type Published, reply, RequestError } from "../../../mod.ts";
 
 Deno.test("a request returns the first answer", async () => {
   await using bus = new MemoryBus();

@@ -1,11 +1,11 @@
 /** Checks that a bus keeps the `via` of an event. */
 import assert from "node:assert/strict";
 import { generateIdentity } from "../../../lib/core/bus/identity.ts";
-import type { Bus } from "../../../mod.ts";
+import type { RawBus } from "../../../lib/backends/mod.ts";
 import { take } from "../../support/reading.ts";
 
 /** Publishes an event that has been on other buses and one that has not. Returns the `via` of both. */
-export async function checkVia(bus: Bus): Promise<void> {
+export async function checkVia(bus: RawBus): Promise<void> {
   const via = [generateIdentity(), generateIdentity()];
   await using events = bus.subscribe(">");
   await events.ready;

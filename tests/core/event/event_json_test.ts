@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { parseEventLine } from "../../../lib/core/bus/publish/json_line.ts";
-import { BusEvent } from "../../../lib/core/event/event.ts";
+import { RawEvent } from "../../../lib/core/event/event.ts";
 import { encodeEventJson } from "../../../lib/core/event/json.ts";
 
 const utf8 = new TextEncoder();
 
-function event(payload: string | Uint8Array): BusEvent {
-  return new BusEvent({
+function event(payload: string | Uint8Array): RawEvent {
+  return new RawEvent({
     id: "1",
     time: "2026-05-08T12:34:56.123456789Z",
     topic: "color",
@@ -15,7 +15,7 @@ function event(payload: string | Uint8Array): BusEvent {
   });
 }
 
-function json(event: BusEvent): string {
+function json(event: RawEvent): string {
   return new TextDecoder().decode(encodeEventJson(event));
 }
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { BusEvent } from "../../../lib/core/event/event.ts";
+import { RawEvent } from "../../../lib/core/event/event.ts";
 import { formatEventText } from "../../../lib/core/event/text.ts";
 
 const utf8 = new TextEncoder();
 
-function event(payload: string | Uint8Array, topic = "color"): BusEvent {
-  return new BusEvent({
+function event(payload: string | Uint8Array, topic = "color"): RawEvent {
+  return new RawEvent({
     id: "1",
     time: "2026-05-08T12:34:56.123456789Z",
     topic,

@@ -7,7 +7,7 @@ import { toPayloadBytes } from "../../../lib/core/event/payload.ts";
 import { decodeEnvelopePayload, formatEnvelope, parseEnvelope } from "../../../lib/protocols/hub/envelope.ts";
 import { createPubSub } from "../../../lib/spoke/pubsub/pubsub.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";
 
 const CASES: readonly [type: string | undefined, payload: string | Uint8Array, value: unknown][] = [

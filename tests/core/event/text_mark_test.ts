@@ -7,7 +7,7 @@ import { serveNinep } from "../../../lib/servers/ninep/serve.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/serve.ts";
 import { createPubSub } from "../../../lib/spoke/pubsub/pubsub.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { type Bus, type BusEvent, MemoryBus, openBus, type Subscription } from "../../../mod.ts";
+import { MemoryBus, openRawBus, type RawBus, type RawEvent, type RawSubscription } from "../../../lib/backends/mod.ts";
 import { BareServer } from "../../servers/hub/bare_server.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";
 import { until } from "../../support/deadline.ts";
@@ -37,16 +37,16 @@ async function pipeLines(args: readonly string[], stdin = LINES): Promise<void> 
   assert.equal(code, 0, stderr);
 }
 
-async function readEvent(events: Subscription): Promise<BusEvent> {
+async function readEvent(events: RawSubscription): Promise<RawEvent> {
   return (await events.next()).value ?? assert.fail("no event");
 }
 
-async function publishTexts(source: Bus | Spoke): Promise<void> {
+async function publishTexts(source: RawBus | Spoke): Promise<void> {
   await Promise.all(TEXTS.map((text) => createPubSub(source).publish("a", text)));
 }
 
 /** Each publishes `TEXTS` on a bus, or at its hub. */
-const PUBLISHERS: Record<string, (url: string, bus: Bus) => Promise<unknown>> = {
+const PUBLISHERS: Record<string, (url: string, bus: RawBus) => Promise<unknown>> = {
   "a Spoke": async (url) => {
     await using spoke = new Spoke(url);
     await publishTexts(spoke);
@@ -62,7 +62,7 @@ const PUBLISHERS: Record<string, (url: string, bus: Bus) => Promise<unknown>> = 
   },
   "a PubSub on the bus": (_url, bus) => publishTexts(bus),
   "a PubSub on a HubBus": async (url) => {
-    await using remote = await openBus(url.replace("http", "ws"));
+    await using remote = await openRawBus(url.replace("http", "ws"));
     await publishTexts(remote);
   },
 };
@@ -108,7 +108,7 @@ for (const [kind, Backend] of [["with", MemoryBus], ["without", HeaderlessBus]] 
 Deno.test("a HubBus and the lines of ollie events copy bytes and headers exactly", async () => {
   await using served = await ServedDirectory.start();
   await using copy = await ServedDirectory.start();
-  await using remote = await openBus(served.url.replace("http", "ws"));
+  await using remote = await openRawBus(served.url.replace("http", "ws"));
   const sent = TEXTS.flatMap((text) => [undefined, MARK].map((headers) => ({ text, headers })));
   for (const { text, headers } of sent) await remote.publish("a", text, { headers });
   await pipeLines(["pub", "--json", copy.path], await succeed("events", "-f", "json", served.path));
@@ -121,7 +121,7 @@ Deno.test("a HubBus and the lines of ollie events copy bytes and headers exactly
 Deno.test("a basic server receives a string from a Spoke or a HubBus without the mark", async () => {
   await using server = new BareServer();
   await using spoke = new Spoke(server.url);
-  await using remote = await openBus(server.url);
+  await using remote = await openRawBus(server.url);
   for (const source of [spoke, remote]) {
     await publishTexts(source);
     await until("the events", () => server.received.length === TEXTS.length);
@@ -150,7 +150,7 @@ Deno.test("a message of ntfy is a string when it looks like a number", async () 
 Deno.test("a job has the value that was published, over WebSocket and HTTP", async () => {
   await using served = await ServedDirectory.start();
   await using spoke = new Spoke(served.url);
-  await using remote = await openBus(served.url.replace("http", "ws"));
+  await using remote = await openRawBus(served.url.replace("http", "ws"));
   await using jobs = remote.work("socket", "a");
   await jobs.ready;
   for (const value of ["A1234", "12345", 12345, { a: "1" }, null]) {

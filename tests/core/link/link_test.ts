@@ -1,16 +1,16 @@
 /** Links within one process: which events they copy to which bus. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus, openRawBus, type RawBus, type RawEvent } from "../../../lib/backends/mod.ts";
 import { generateIdentity, MAX_HOPS } from "../../../lib/core/bus/identity.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { type Bus, BusError, type BusEvent, link, MemoryBus, openBus, RefusedEventError } from "../../../mod.ts";
+import { BusError, link, RefusedEventError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { take, takeTexts } from "../../support/reading.ts";
 import { startTcpProxy } from "../../support/tcp_proxy.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Links two buses until the end of the block. */
-async function linked(from: Bus, to: Bus): Promise<AsyncDisposable & { readonly log: readonly string[] }> {
+async function linked(from: RawBus, to: RawBus): Promise<AsyncDisposable & { readonly log: readonly string[] }> {
   const log: string[] = [];
   const running = await link({ bus: from, name: "from" }, { bus: to, name: "to" }, {
     log: (message) => log.push(message),
@@ -93,7 +93,7 @@ Deno.test("a link retries a failed source, and logs that events may be lost", as
   );
   assert.equal(running.log[1], "from is back");
   await a.publish("n", "last");
-  const isLast = ({ payload }: BusEvent) => new TextDecoder().decode(payload) === "last";
+  const isLast = ({ payload }: RawEvent) => new TextDecoder().decode(payload) === "last";
   while (!isLast((await take(events, 1))[0]));
 });
 
@@ -146,7 +146,7 @@ Deno.test("links store each event in a directory once, with its time and headers
     await a.publish("n", "last");
     assert.deepEqual(await takeTexts(events, 1), ["last"]);
   }
-  const storedOn = async (bus: Bus) => {
+  const storedOn = async (bus: RawBus) => {
     await using events = bus.subscribe(">", { from: "start", until: "now" });
     return (await take(events, Infinity)).map(({ time, topic, payload, headers }) => ({
       time,
@@ -279,14 +279,14 @@ Deno.test("a link that closes copies the backlog behind an event that is dated i
 for (const store of ["mem:", "sqlite:"]) {
   Deno.test(`a link that closes copies the events that are on their way from a distant hub on ${store}`, async () => {
     using directory = temporaryDirectory();
-    await using a = await openBus(store === "mem:" ? store : `${store}${directory.path}/bus.db`);
+    await using a = await openRawBus(store === "mem:" ? store : `${store}${directory.path}/bus.db`);
     await using hub = await serveHub(a, { port: 0 });
     let latencyMs = 0;
     using proxy = await startTcpProxy(Number(new URL(hub.url).port), (client, server) => {
       client.pipe(server);
       server.on("data", (chunk) => setTimeout(() => client.write(chunk), latencyMs));
     });
-    await using distant = await openBus(`ws://127.0.0.1:${proxy.port}`);
+    await using distant = await openRawBus(`ws://127.0.0.1:${proxy.port}`);
     await using b = new MemoryBus();
     await using copies = b.subscribe("n");
     const running = await link(distant, b);

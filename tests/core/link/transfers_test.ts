@@ -1,11 +1,12 @@
 /** The events in flight of a link: in order, limited, and retried. */
 import assert from "node:assert/strict";
 import { Transfers } from "../../../lib/core/link/transfers.ts";
-import { BusError, BusEvent, RefusedEventError } from "../../../mod.ts";
+import { RawEvent } from "../../../lib/backends/mod.ts";
+import { BusError, RefusedEventError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 
 /** An event that calls back when it is acknowledged. */
-class AcknowledgedEvent extends BusEvent {
+class AcknowledgedEvent extends RawEvent {
   readonly #acknowledged: () => void;
 
   constructor(id: string, bytes: number, acknowledged: () => void) {

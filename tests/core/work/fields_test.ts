@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
-import { type Jobs, MemoryBus, type WorkOptions } from "../../../mod.ts";
+import { type Jobs, MemoryBus, type RawWorkOptions } from "../../../lib/backends/mod.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 
 /** A bus that records the options of its workers. */
 class RecordingBus extends MemoryBus {
-  readonly options: WorkOptions[] = [];
+  readonly options: RawWorkOptions[] = [];
 
-  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     this.options.push(options);
     return super.workOn(group, filters, options);
   }

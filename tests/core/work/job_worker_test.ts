@@ -1,7 +1,7 @@
 /** Workers that call a function, and loops that leave a job unanswered: on a bus, and through a hub. */
 import assert from "node:assert/strict";
-import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
-import { type Bus, type Job, MemoryBus } from "../../../mod.ts";
+import { HubBus, MemoryBus, type RawBus, type RawJob } from "../../../lib/backends/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { until, within } from "../../support/deadline.ts";
 import { takeJob } from "../../support/reading.ts";
@@ -15,7 +15,7 @@ async function openStore(): Promise<MemoryBus> {
 }
 
 /** Runs a test on a bus and on its hub's client. `store` is the bus that has the group. */
-function test(name: string, run: (bus: Bus, store: MemoryBus) => Promise<void>): void {
+function test(name: string, run: (bus: RawBus, store: MemoryBus) => Promise<void>): void {
   Deno.test(`on a bus, ${name}`, async () => {
     await using store = await openStore();
     await run(store, store);
@@ -31,8 +31,8 @@ function test(name: string, run: (bus: Bus, store: MemoryBus) => Promise<void>):
 /** Returns a handler that runs until `finish` is called. `full` resolves once it has that many jobs. */
 function holdJobs(count: number) {
   const [full, finished] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  const jobs: Job[] = [];
-  async function handler(job: Job): Promise<string> {
+  const jobs: RawJob[] = [];
+  async function handler(job: RawJob): Promise<string> {
     if (jobs.push(job) === count) full.resolve();
     await finished.promise;
     job.signal.throwIfAborted();

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
-import { type Bus, MemoryBus } from "../../../mod.ts";
+import { HubBus, MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { forwardSlowly } from "../../support/slow_link.ts";
 import { NatsServer } from "./nats/nats_server.ts";
 import { TestRedis } from "./redis/redis_server.ts";
@@ -12,7 +12,7 @@ import { TestRedis } from "./redis/redis_server.ts";
 const EVENT_COUNT = 6000;
 const BYTES_PER_MS = 200;
 
-async function checkClose(port: number, open: (host: string) => Bus | Promise<Bus>): Promise<void> {
+async function checkClose(port: number, open: (host: string) => RawBus | Promise<RawBus>): Promise<void> {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   forwardSlowly(listener, port, BYTES_PER_MS).catch(() => {});
   const bus = await open(`127.0.0.1:${listener.addr.port}`);

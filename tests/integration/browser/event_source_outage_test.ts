@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { Browser } from "playwright-core";
 import { createHubHandler, serveHub } from "../../../lib/servers/hub/mod.ts";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { WebServer } from "../servers/hub/web_server.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -57,7 +57,7 @@ for (const name of ["nginx", "caddy", "haproxy"] as const) {
     await using proxy = await WebServer.start(name, directory.path);
     const url = `http://127.0.0.1:${proxy.port}${name === "haproxy" ? "" : "/ollie"}`;
     await using site = serveSite();
-    await using bus = await openBus(`sqlite:${directory.path}/bus.db`);
+    await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
     const options = {
       port: proxy.hubPort,
       allowedOrigins: [site.origin],
@@ -89,9 +89,9 @@ for (const fault of ["is closing", "is full", "has lost its bus"]) {
     using directory = temporaryDirectory();
     await using site = serveSite();
     const options = { anonymous: true, allowedOrigins: [site.origin] };
-    await using bus = await openBus(`sqlite:${directory.path}/bus.db`);
+    await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
     await using upstream = await serveHub(bus, { port: 0 });
-    await using remoteBus = await openBus(upstream.url.replace("http", "ws"));
+    await using remoteBus = await openRawBus(upstream.url.replace("http", "ws"));
     await using first = await createHubHandler(bus, options);
     await using faulty = await createHubHandler(remoteBus, { ...options, maxConnections: fault === "is full" ? 0 : 1 });
     await using last = await createHubHandler(bus, options);
@@ -116,7 +116,7 @@ for (const fault of ["is closing", "is full", "has lost its bus"]) {
 Deno.test("an EventSource retries while a hub accepts no further TCP connection", async () => {
   using directory = temporaryDirectory();
   await using site = serveSite();
-  await using bus = await openBus(`sqlite:${directory.path}/bus.db`);
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
   const options = { port: 0, transport: "ws", maxTcpConnections: 1, allowedOrigins: [site.origin] } as const;
   await using hub = await serveHub(bus, options);
   await bus.publish(TOPIC, "a");

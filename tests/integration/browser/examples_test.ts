@@ -1,7 +1,7 @@
 /** The examples of the documentation that run in a browser. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { type Identifier, Node, Project, SyntaxKind, ts } from "ts-morph";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { bundle, bundleDashboard } from "../../../tools/release/browser_bundle.ts";
 import { CLIENT_SCRIPTS, OLDEST_BROWSERS } from "../../../tools/release/browsers.ts";
 import { CLIENT } from "../../../tools/release/npm_module.ts";

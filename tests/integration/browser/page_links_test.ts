@@ -2,7 +2,7 @@
 /** The URLs of jobs, groups and events on the dashboard, in a real browser, against a real hub. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, Tabs } from "./browser.ts";

@@ -1,6 +1,6 @@
 /** The dashboard of a hub that a program has mounted under a prefix, in a real browser. */
 import { createHubHandler, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, Tabs } from "./browser.ts";
 import { tailIs } from "./page_parts.ts";
@@ -8,7 +8,7 @@ import { tailIs } from "./page_parts.ts";
 for (const [path, otherPath] of [["/api/bus", "/api/bus/"], ["/api/bus/", "/api/bus"]]) {
   Deno.test(`the dashboard works in a framework that redirects ${otherPath} to ${path}`, async () => {
     using directory = temporaryDirectory();
-    await using bus = await openBus(`sqlite:${directory.path}/bus.db`);
+    await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
     await using hub = await createHubHandler(bus, { prefix: path, tokens: await Tokens.parse("s3cret ann") });
     await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request, info) => {
       const isRedirected = new URL(request.url).pathname === otherPath;

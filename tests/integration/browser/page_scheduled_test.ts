@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { startBrowser, Tabs } from "./browser.ts";
 import { rowsAre, says } from "./page_parts.ts";
 

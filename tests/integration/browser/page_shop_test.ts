@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /** The dashboard of a shop with thousands of orders and some sensors, on a desktop and on a phone. */
 import assert from "node:assert/strict";
-import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -2,7 +2,7 @@
 /** The order of the dashboard's tables, and the sparklines of its topics, in a real browser, against a real hub. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { formatSparklinePath } from "../../../lib/dashboard/rates.ts";
 import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";

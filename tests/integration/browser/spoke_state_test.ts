@@ -1,6 +1,6 @@
 /** `SpokeState` in a browser. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { BATCH_PROTOCOL, Hub } from "../../../lib/servers/hub/mod.ts";
 import { bundle } from "../../../tools/release/browser_bundle.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -2,7 +2,7 @@
 /** The client of a page that wakes up, whose socket may have died without closing. */
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { bundle } from "../../../tools/release/browser_bundle.ts";
 import { until } from "../../support/deadline.ts";
 import { startTcpProxy } from "../../support/tcp_proxy.ts";

@@ -34,7 +34,7 @@ const PUB = [
   "--format",
   "-f",
   "--header",
-  "--id",
+  "--key",
   "--in",
   "--json",
   "--retain",

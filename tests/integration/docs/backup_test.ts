@@ -1,6 +1,6 @@
 /** Buses that the system cleans away, and the script of docs/guides/backup.md on a bus that is in use. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { ollie, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { parseExamples } from "../../support/page.ts";
@@ -44,7 +44,7 @@ Deno.test("a backup of a busy bus has whole events, and each of them is a job th
     let isBusy = true;
     const publishing = (async () => {
       for (; isBusy; published++) {
-        await bus.publish("n", `${published}`, { headers: { n: `${published}` }, deduplicationId: `${published}` });
+        await bus.publish("n", `${published}`, { headers: { n: `${published}` }, key: `${published}` });
       }
     })();
     // Later runs update the copy of the first one.
@@ -64,7 +64,7 @@ Deno.test("a backup of a busy bus has whole events, and each of them is a job th
   assert((await readEvents()).length >= saved);
   // A publisher that repeats everything finds no key without its event.
   await Promise.all(Array.from({ length: published }, (_, n) => {
-    return copy.publish("n", `${n}`, { headers: { n: `${n}` }, deduplicationId: `${n}` });
+    return copy.publish("n", `${n}`, { headers: { n: `${n}` }, key: `${n}` });
   }));
   const events = await readEvents();
   assert.equal(new Set(events.map((event) => event.text())).size, published);

@@ -1,6 +1,6 @@
 /** Examples of the README and docs/ that need more than `pages_test.ts` has: events, a handler or a browser. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { shell, startServer } from "../../support/ollie.ts";

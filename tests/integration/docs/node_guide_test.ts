@@ -1,6 +1,6 @@
 /** The service of docs/guides/node.md runs from the npm package in Node and Bun, with its page in a browser. */
 import assert from "node:assert/strict";
-import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";

@@ -1,7 +1,7 @@
 /** The table in docs/reference/permissions.md: its flags suffice, and each of their values is needed. */
 import assert from "node:assert/strict";
 import "../../../lib/servers/iroh/mod.ts";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import {
   formatFlags,
   formatPermissionTable,
@@ -100,7 +100,7 @@ async function attempt(
 }
 
 async function publishRed(address: string): Promise<void> {
-  await using bus = await openBus(address);
+  await using bus = await openRawBus(address);
   await bus.publish("color", "red");
 }
 

@@ -1,7 +1,7 @@
 /** The programs of the Python guide lose no event and repeat none while their hub is killed. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -39,7 +39,7 @@ for (const scheme of ["dir:", "sqlite:"]) {
     using home = temporaryDirectory();
     const address = `${scheme}${home.path}/bus`;
     await using hub = await startGuideHub(home.path, address);
-    await using bus = await openBus(address);
+    await using bus = await openRawBus(address);
     await using publisher = startPython(home.path, "-c", PUBLISHER);
     const ids: string[] = [];
     for (const [mode, count] of [["single", 30], ["batch", 600]] as const) {
@@ -79,7 +79,7 @@ work(handle)
 Deno.test("the Python worker repeats only a failed job when the hub is killed before each answer", async () => {
   using home = temporaryDirectory();
   await using hub = await startGuideHub(home.path, `${home.path}/bus`);
-  await using bus = await openBus(`${home.path}/bus`);
+  await using bus = await openRawBus(`${home.path}/bus`);
   await using worker = startPython(home.path, "-c", WORKER);
   const { id } = await bus.publishJson("order.new", { item: "tea" });
   for (const result of ["fail", "succeed"]) {

@@ -1,6 +1,6 @@
 /** The client in c/worker.c, a worker in C that speaks 9P2000 without a library. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

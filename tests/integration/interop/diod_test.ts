@@ -1,6 +1,6 @@
 /** `diodcat` and `diodls`, which speak only 9P2000.L. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";

@@ -1,8 +1,8 @@
 /** The clients in go/, which use the files through two Go libraries for 9P. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, NinepBus } from "../../../lib/backends/mod.ts";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
-import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

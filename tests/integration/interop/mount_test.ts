@@ -4,7 +4,7 @@
  * `linux_guest` boots the kernel in an emulated machine.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { KERNELS, parseSections, runInGuest } from "./guest.ts";

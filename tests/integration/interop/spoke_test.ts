@@ -1,6 +1,6 @@
 /** The client of a hub in Node and Bun, which run its source without a build. */
 import assert from "node:assert/strict";
-import { HubBus } from "../../../lib/servers/hub/mod.ts";
+import { HubBus } from "../../../lib/backends/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";

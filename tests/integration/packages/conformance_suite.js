@@ -1,7 +1,7 @@
 /** The conformance suite of the installed package, on `mem:` and `sqlite:`, for `node --test` and `bun test`. */
 import { mkdtempSync } from "node:fs";
 import { MemoryBus } from "@ollie/ollie";
-import { testBackend } from "@ollie/ollie/conformance";
+import { testBackend } from "@ollie/ollie/unstable/conformance";
 import { prune, SqliteBus } from "@ollie/ollie/sqlite";
 
 testBackend({ name: "memory", open: (stack) => Promise.resolve(stack.use(new MemoryBus())) });

@@ -1,7 +1,7 @@
 /** The app of docs/guides/react.md, built from the files that it shows, in a browser. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { CLIENT, packModules } from "../../../tools/release/npm_module.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";

@@ -1,7 +1,7 @@
 /** `sqlite:` of the npm package in Node and Bun: the conformance suite, kills, and one database for all runtimes. */
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { type Bus, openBus } from "../../../mod.ts";
+import { openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -39,7 +39,7 @@ async function readPayloads(address: string): Promise<string[]> {
   return (await succeed("events", "-f", "{payload}", address)).split("\n").slice(0, -1);
 }
 
-async function countDoneJobs(bus: Bus): Promise<number | undefined> {
+async function countDoneJobs(bus: RawBus): Promise<number | undefined> {
   return (await bus.groups?.list())?.[0]?.done;
 }
 
@@ -72,7 +72,7 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
 
   Deno.test(`${runtime}: killed workers lose no job, and repeat only those that were running`, async () => {
     const [address, jobs, kills] = [createAddress(), 5000, 6];
-    await using bus = await openBus(address);
+    await using bus = await openRawBus(address);
     await Promise.all(Array.from({ length: jobs }, (_, number) => bus.publish("n", `${number}`)));
     const handled = [];
     for (let round = 0; round < kills && await countDoneJobs(bus) !== jobs; round++) {
@@ -95,7 +95,7 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
       // A worker of the other runtime takes only the later job.
       await succeed("pub", "-d", "free", address, "n");
       await using other = start(name === "Deno" ? runtime : "Deno", "work", address);
-      await using bus = await openBus(address);
+      await using bus = await openRawBus(address);
       await until("the end of the later job", async () => await countDoneJobs(bus) === index + 1);
       assert.deepEqual(await killAfter(other, 1), ["free"]);
     }
@@ -178,7 +178,7 @@ Deno.test("the executable and all runtimes publish to one database at once, and 
   await hub.status;
   const stored = await readPayloads(address);
   assert.deepEqual(new Set(acknowledged).difference(new Set(stored)), new Set());
-  await using bus = await openBus(address);
+  await using bus = await openRawBus(address);
   await until("the end of all jobs", async () => await countDoneJobs(bus) === stored.length);
   const handled = (await Promise.all(workers.map((worker) => killAfter(worker, 0)))).flat();
   assert.deepEqual(handled.sort(), stored.sort());

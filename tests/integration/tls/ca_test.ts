@@ -1,7 +1,7 @@
 /** `--ca` and the option `ca`, and the remedies for certificates that cannot be used. */
 import assert from "node:assert/strict";
 import { connect } from "node:tls";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { exportJWK, generateKeyPair, SignJWT } from "jose";
 import { explainCertificateError } from "../../../lib/platform/network/certificates.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
@@ -58,10 +58,10 @@ const FAULTS: readonly (readonly [server: string, trusted: string, explanation: 
 ];
 
 Deno.test("a bus with the option ca explains each fault of a hub's certificate", async () => {
-  await using memory = await openBus("mem:");
+  await using memory = await openRawBus("mem:");
   for (const [server, trusted, message] of FAULTS) {
     await using hub = await serveHub(memory, { port: 0, tls: { cert: made.text(server), key: made.text("key") } });
-    await using bus = await openBus(`wss://localhost:${new URL(hub.url).port}`, { ca: made.text(trusted) });
+    await using bus = await openRawBus(`wss://localhost:${new URL(hub.url).port}`, { ca: made.text(trusted) });
     await assert.rejects(bus.publish("color", "red"), { name: "BusError", message });
     await assert.rejects(async () => await bus.groups?.list(), { name: "BusError", message });
   }
@@ -84,7 +84,7 @@ Deno.test("certificateProblem explains the errors of node:tls", async () => {
 });
 
 Deno.test("a Spoke trusts the option ca", async () => {
-  await using memory = await openBus("mem:");
+  await using memory = await openRawBus("mem:");
   await using hub = await serveHub(memory, { port: 0, tls: { cert: made.text("good"), key: made.text("key") } });
   const spoke = new Spoke(`wss://localhost:${new URL(hub.url).port}`, { ca: made.text("ca") });
   await spoke.publish("color", "red").finally(() => spoke.close());
@@ -94,10 +94,10 @@ Deno.test("openBus refuses an option ca without a usable certificate", async () 
   const damaged = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
   for (const address of ["wss://hub", "tls://nats/app", "rediss://redis/app"]) {
     await assert.rejects(
-      openBus(address, { ca: "/etc/ca.pem" }),
+      openRawBus(address, { ca: "/etc/ca.pem" }),
       /option ca for .*: it has no certificate in PEM; give/,
     );
-    await assert.rejects(openBus(address, { ca: damaged }), /: a certificate in it is damaged/);
+    await assert.rejects(openRawBus(address, { ca: damaged }), /: a certificate in it is damaged/);
   }
 });
 
@@ -111,7 +111,7 @@ Deno.test("ollie pub refuses a --ca that is a key", async () => {
 
 Deno.test("a client names the right scheme if it speaks plain text to an untrusted hub with TLS", async () => {
   await using hub = await made.startHub("good");
-  await using bus = await openBus(`ws://localhost:${hub.port}`);
+  await using bus = await openRawBus(`ws://localhost:${hub.port}`);
   await assert.rejects(bus.publish("color", "red"), /: the server there requires TLS; use wss:\/\/localhost:/);
 });
 
@@ -181,7 +181,7 @@ Deno.test("ollie hub --check needs --ca for a hub whose certificate has a privat
 });
 
 Deno.test("serveHub explains a certificate or a key that it cannot use", async () => {
-  await using memory = await openBus("mem:");
+  await using memory = await openRawBus("mem:");
   const faults = [
     ["key", "good", /: the certificate is not PEM, or is swapped with the key; give/],
     ["good", "good", /: the key is not a private key in PEM, or has a password; write/],
@@ -207,6 +207,6 @@ Deno.test("a server warns of a --cert that clients will refuse", async () => {
 
 Deno.test("a client names the right scheme if nginx refuses its plain text at a port for TLS", async () => {
   await using nginx = await WebServer.start("nginx", made.path, [made.file("good"), made.file("key")]);
-  await using bus = await openBus(`ws://localhost:${nginx.port}`);
+  await using bus = await openRawBus(`ws://localhost:${nginx.port}`);
   await assert.rejects(bus.publish("color", "red"), /: the server there requires TLS; use wss:\/\/localhost:/);
 });

@@ -2,7 +2,8 @@
 import { ERROR_CODES, parseErrorCode } from "../../../lib/platform/errors/bus_error.ts";
 import { Reason } from "../../../lib/protocols/mqtt/reason.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { BusError, MemoryBus, openBus } from "../../../mod.ts";
+import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
+import { BusError } from "../../../mod.ts";
 import { serve } from "../../servers/ninep/transcript.ts";
 import assert from "node:assert/strict";
 
@@ -14,7 +15,7 @@ for (const code of Object.keys(ERROR_CODES).flatMap((key) => parseErrorCode(key)
     await using ninep = serve(bus);
     await using hub = await serveHub(bus, { port: 0, log: () => {} });
     for (const address of [hub.url.replace("http", "ws"), `unix:${ninep.path}`]) {
-      await using remote = await openBus(address);
+      await using remote = await openRawBus(address);
       await assert.rejects(remote.publish("color", "red"), { code, retryable, message: /: it went wrong$/ });
     }
     const response = await fetch(`${hub.url}/pub/color`, { method: "POST", body: "red" });
@@ -31,7 +32,7 @@ Deno.test("a replay of a bus without storage is unsupported through every interf
   await using ninep = serve(bus);
   await using hub = await serveHub(bus, { port: 0 });
   for (const address of ["mem:", hub.url.replace("http", "ws"), `unix:${ninep.path}`]) {
-    await using remote = await openBus(address);
+    await using remote = await openRawBus(address);
     await assert.rejects(async () => {
       await using events = remote.subscribe("color", { from: "start" });
       await events[Symbol.asyncIterator]().next();

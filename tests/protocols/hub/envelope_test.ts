@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { BusEvent } from "../../../lib/core/event/event.ts";
+import { RawEvent } from "../../../lib/core/event/event.ts";
 import {
   appendMembers,
   decodeEnvelopeContent,
@@ -14,8 +14,8 @@ import {
 const encoder = new TextEncoder();
 const bytes = (payload: Uint8Array | string) => typeof payload === "string" ? encoder.encode(payload) : payload;
 
-function event(topic: string, payload: Uint8Array | string): BusEvent {
-  return new BusEvent({ id: "7", time: "2026-05-08T12:34:56.123456789Z", topic, payload: bytes(payload) });
+function event(topic: string, payload: Uint8Array | string): RawEvent {
+  return new RawEvent({ id: "7", time: "2026-05-08T12:34:56.123456789Z", topic, payload: bytes(payload) });
 }
 
 Deno.test("an envelope has a type, an id and a payload", () => {

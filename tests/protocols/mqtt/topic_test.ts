@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { checkTopic } from "../../../lib/core/bus/mod.ts";
+import { checkTopic } from "../../../lib/backends/mod.ts";
 import { compileFilters } from "../../../lib/core/filter/filter.ts";
 import { MqttError } from "../../../lib/protocols/mqtt/reason.ts";
 import { toBusFilters, toBusTopic, toMqttTopicName } from "../../../lib/protocols/mqtt/topic.ts";

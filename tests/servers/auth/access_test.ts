@@ -1,6 +1,6 @@
 /** Access to a hub: tokens, pages of other sites, host names that resolve to this machine, TLS. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { Access, type ServeHubOptions, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { EventStream } from "../hub/event_stream.ts";

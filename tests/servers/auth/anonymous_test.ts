@@ -1,9 +1,9 @@
 /** Beside tokens, all clients without one are one restricted name. */
 import assert from "node:assert/strict";
-import { Access, ClientLimiter, type ClientLimits, HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, MemoryBus } from "../../../lib/backends/mod.ts";
+import { Access, ClientLimiter, type ClientLimits, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { TestClient } from "../mqtt/mqtt_client.ts";
 

@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import { Access, createHubHandler, serveHub, type TokenVerifier } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { TestClient } from "../mqtt/mqtt_client.ts";
 

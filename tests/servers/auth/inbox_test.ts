@@ -1,10 +1,11 @@
 /** An answer is for its requester alone, which needs no permission to subscribe. */
 import assert from "node:assert/strict";
-import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, MemoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { type Bus, link, MemoryBus, openBus, reply } from "../../../mod.ts";
+import { link, reply } from "../../../mod.ts";
 import { take } from "../../support/reading.ts";
 import { Switchboard } from "../hub/switchboard.ts";
 import { TestClient } from "../mqtt/mqtt_client.ts";
@@ -24,7 +25,7 @@ const FORBIDDEN = { code: "forbidden" };
 async function startHub() {
   const stack = new AsyncDisposableStack();
   const directory = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
-  const bus = stack.use(await openBus(`sqlite:${directory}/bus.db`));
+  const bus = stack.use(await openRawBus(`sqlite:${directory}/bus.db`));
   const { url } = stack.use(await serveHub(bus, SERVER_OPTIONS));
   const address = url.replace("http", "ws");
   const get = (path: string, token: string) => ask(`${url}${path}`, { headers: bearer(token) });
@@ -33,7 +34,7 @@ async function startHub() {
 }
 
 /** Answers one request, and returns the topic of the answer once the requester has it. */
-async function exchange(requester: Bus | Spoke, responder: Bus, beforeReply?: () => void): Promise<string> {
+async function exchange(requester: RawBus | Spoke, responder: RawBus, beforeReply?: () => void): Promise<string> {
   await using requests = responder.subscribe("double");
   await requests.ready;
   const [answer, topic] = await Promise.all([

@@ -1,9 +1,9 @@
 /** A client for the tests of single parts of a server. */
 import { ClientLimiter } from "../../../lib/servers/auth/limiter.ts";
 import { Visitor } from "../../../lib/servers/auth/visitor.ts";
-import type { Bus } from "../../../mod.ts";
+import type { RawBus } from "../../../lib/backends/mod.ts";
 
 /** Returns a client of a server without tokens. */
-export function createOpenVisitor(bus: Bus): Visitor {
+export function createOpenVisitor(bus: RawBus): Visitor {
   return new Visitor({ bus, limiter: new ClientLimiter(), access: undefined });
 }

@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { Client, runFor } from "../../../lib/platform/async/fair_share.ts";
 import { FIND_USAGE } from "../../../lib/servers/auth/limiter.ts";
 import type { Usage } from "../../../lib/servers/auth/usage.ts";
-import { ClientLimiter, HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { ClientLimiter, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import type { Bus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { PausedAccount } from "../../support/turns.ts";
@@ -28,7 +28,7 @@ export class PausingLimiter extends ClientLimiter {
 }
 
 /** Checks that `ann` can use each feature of a hub and an MQTT server on a bus, while `eve` is paused. */
-export async function checkPausedName(bus: Bus, { hasJobs = true } = {}): Promise<void> {
+export async function checkPausedName(bus: RawBus, { hasJobs = true } = {}): Promise<void> {
   await using stack = new AsyncDisposableStack();
   // This client does not even get its first turn.
   runFor(new Client(stack.use(new PausedAccount())), () => {

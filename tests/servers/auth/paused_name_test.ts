@@ -1,7 +1,7 @@
 /** A name that gets no turn delays no other name, on the embedded stores. */
 import assert from "node:assert/strict";
 import { Access, Hub, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { EventStream } from "../hub/event_stream.ts";
@@ -11,13 +11,13 @@ import { checkPausedName, PausingLimiter } from "./paused_name.ts";
 for (const [store, prefix] of [["a directory", ""], ["a database", "sqlite:"]]) {
   Deno.test(`a name that sits out delays no other name on ${store}`, async () => {
     using directory = temporaryDirectory();
-    await using bus = await openBus(`${prefix}${directory.path}/bus`);
+    await using bus = await openRawBus(`${prefix}${directory.path}/bus`);
     await checkPausedName(bus);
   });
 }
 
 Deno.test("a hub reports the members of a topic while the name that has entered first sits out", async () => {
-  await using bus = await openBus("mem:");
+  await using bus = await openRawBus("mem:");
   const limiter = new PausingLimiter();
   const hub = new Hub(bus, { limiter });
   using _pause = limiter.eve;
@@ -33,7 +33,7 @@ Deno.test("a hub reports the members of a topic while the name that has entered 
 });
 
 Deno.test("an event stream sends nothing while its name sits out", async () => {
-  await using bus = await openBus("mem:");
+  await using bus = await openRawBus("mem:");
   const limiter = new PausingLimiter();
   const tokens = await Tokens.parse("eve eve sub=room\nroot root\n");
   await using hub = await serveHub(bus, { port: 0, transport: "ws", tokens, limiter });

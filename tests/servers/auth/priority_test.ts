@@ -1,9 +1,10 @@
 /** A restricted token can only lower a priority, unless it has `priority=N`. */
 import assert from "node:assert/strict";
-import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, MemoryBus } from "../../../lib/backends/mod.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { link, MemoryBus } from "../../../mod.ts";
+import { link } from "../../../mod.ts";
 import { ollie } from "../../support/ollie.ts";
 import { take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

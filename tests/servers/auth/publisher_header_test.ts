@@ -1,10 +1,11 @@
 /** Servers name the token of a publisher in `published-by`, and no client can set that header. */
 import assert from "node:assert/strict";
 import { MAX_HEADER_CHARACTERS } from "../../../lib/core/event/headers.ts";
-import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { type Bus, link, MemoryBus, RefusedEventError } from "../../../mod.ts";
+import { link, RefusedEventError } from "../../../mod.ts";
 import { take } from "../../support/reading.ts";
 import { TestClient } from "../mqtt/mqtt_client.ts";
 
@@ -24,7 +25,7 @@ async function post(url: string, token: string | undefined, headers: Record<stri
 }
 
 /** Each starts a server, and publishes one event in the name of bob. */
-const FORGERS: Record<string, (bus: Bus, options: ServerOptions, token?: string) => Promise<void>> = {
+const FORGERS: Record<string, (bus: RawBus, options: ServerOptions, token?: string) => Promise<void>> = {
   async "an envelope"(bus, options, token) {
     await using hub = await serveHub(bus, options);
     await using client = new HubBus(hub.url.replace("http", "ws"), { token });

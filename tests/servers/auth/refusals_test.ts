@@ -1,14 +1,13 @@
 /** One table of refusals, which holds for each interface that can express the request. */
 import assert from "node:assert/strict";
-import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
-import type { BatchEvent, PublishOptions } from "../../../lib/core/bus/bus.ts";
+import { HubBus, SqliteBus } from "../../../lib/backends/mod.ts";
+import type { BatchEvent, RawPublishOptions } from "../../../lib/core/bus/bus.ts";
 import { ALL_PERMISSIONS } from "../../../lib/servers/auth/access.ts";
 import {
   Access,
   type AccessOptions,
   ClientLimiter,
   type ClientLimits,
-  HubBus,
   serveHub,
 } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
@@ -58,7 +57,7 @@ function settle(call: Promise<unknown>): Promise<Outcome> {
   });
 }
 
-function formatQuery({ due, cron, timeZone: tz }: PublishOptions): string {
+function formatQuery({ due, cron, timeZone: tz }: RawPublishOptions): string {
   return `${new URLSearchParams(
     Object.entries({ due, cron, tz }).flatMap(([name, text]) => text ? [[name, text]] : []),
   )}`;
@@ -66,13 +65,13 @@ function formatQuery({ due, cron, timeZone: tz }: PublishOptions): string {
 
 interface Publisher {
   /** The options that the protocol has. */
-  readonly options: readonly (keyof PublishOptions)[];
+  readonly options: readonly (keyof RawPublishOptions)[];
   /** Whether the server delays an event beyond the rate, instead of refusing it. */
   readonly isThrottled?: boolean;
-  publish(servers: Servers, topic: string, payload: string, options: PublishOptions): Promise<Outcome>;
+  publish(servers: Servers, topic: string, payload: string, options: RawPublishOptions): Promise<Outcome>;
 }
 
-const HUB_OPTIONS = ["headers", "due", "cron", "timeZone", "deduplicationId"] as const;
+const HUB_OPTIONS = ["headers", "due", "cron", "timeZone", "key"] as const;
 
 const PUBLISHERS: Record<string, Publisher> = {
   WebSocket: {
@@ -84,14 +83,14 @@ const PUBLISHERS: Record<string, Publisher> = {
     options: HUB_OPTIONS,
     publish({ hub }, topic, payload, options) {
       const headers = Object.entries(options.headers ?? {}).map(([name, value]) => [`ollie-header-${name}`, value]);
-      if (options.deduplicationId !== undefined) headers.push(["idempotency-key", options.deduplicationId]);
+      if (options.key !== undefined) headers.push(["idempotency-key", options.key]);
       return request(`${hub}/pub/${topic}?${formatQuery(options)}`, "POST", Object.fromEntries(headers), payload);
     },
   },
   "a batch": {
     options: HUB_OPTIONS,
-    publish({ hub }, topic, payload, { timeZone: tz, deduplicationId: deduplication_id, ...options }) {
-      const line = JSON.stringify({ topic, payload, tz, deduplication_id, ...options });
+    publish({ hub }, topic, payload, { timeZone: tz, key, ...options }) {
+      const line = JSON.stringify({ topic, payload, tz, key, ...options });
       return request(`${hub}/pub`, "POST", { "content-type": "application/x-ndjson" }, line);
     },
   },
@@ -122,7 +121,7 @@ interface PublishRule {
   /** An allowed event that the client publishes first. */
   readonly earlier?: Pick<BatchEvent, "options"> & { readonly payload: string };
   readonly payload?: string;
-  readonly options?: PublishOptions;
+  readonly options?: RawPublishOptions;
   readonly outcome: Outcome;
   /** Whether unfinished jobs fill the retention rule of the topic. */
   readonly isRuleFull?: boolean;
@@ -188,7 +187,7 @@ const PUBLISH_RULES: Record<string, PublishRule> = {
   },
   "keys beyond the rate": {
     permissions: CHAT,
-    earlier: { payload: "x", options: { deduplicationId: "x".repeat(990) } },
+    earlier: { payload: "x", options: { key: "x".repeat(990) } },
     outcome: "overloaded",
     limits: { bytes: 1 },
   },

@@ -1,7 +1,7 @@
 /** `ServedHub.changeTokens`: what clients lose when the tokens change, also while some cannot be checked. */
 import assert from "node:assert/strict";
 import { Access, serveHub, type TokenVerifier } from "../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { EventStream } from "../hub/event_stream.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 

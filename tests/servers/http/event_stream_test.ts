@@ -1,12 +1,11 @@
 /** Event streams: when events are formatted and sent, and the heartbeats between them. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import type { Bus } from "../../../lib/core/bus/bus.ts";
+import { DirectoryBus, MemoryBus, RawEvent } from "../../../lib/backends/mod.ts";
+import type { RawBus } from "../../../lib/core/bus/bus.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
 import { ResponseCounters } from "../../../lib/servers/http/active_responses.ts";
 import { EventStream, type EventStreamOptions } from "../../../lib/servers/http/event_stream.ts";
 import { createCloudEventFormat, STREAM_FORMATS } from "../../../lib/servers/hub/routes/stream_format.ts";
-import { BusEvent, MemoryBus } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -24,7 +23,7 @@ function manualHeartbeats(): Disposable & { beat(): void } {
 }
 
 /** Opens a stream of all events on the topic `n`. */
-function open(bus: Bus, options: Partial<EventStreamOptions> = {}): EventStream {
+function open(bus: RawBus, options: Partial<EventStreamOptions> = {}): EventStream {
   return new EventStream({
     bus,
     filters: ["n"],
@@ -71,7 +70,7 @@ Deno.test("a stream has as many events as its limit says, also if each takes lon
   await using bus = new MemoryBus();
   const format = {
     ...STREAM_FORMATS.auto.sse,
-    event: (event: BusEvent) => {
+    event: (event: RawEvent) => {
       for (const end = performance.now() + 10; performance.now() < end;);
       return event.payload;
     },
@@ -102,7 +101,7 @@ Deno.test("before a stream ends, it sends the event that waits for its turn", as
 
 Deno.test("an event is formatted once for all streams", () => {
   for (const format of [STREAM_FORMATS.auto.sse, STREAM_FORMATS.auto.ndjson, createCloudEventFormat("ollie:0")]) {
-    const event = new BusEvent({ id: "1", time: "2026-12-01T08:00:00Z", topic: "n", payload: Uint8Array.of() });
+    const event = new RawEvent({ id: "1", time: "2026-12-01T08:00:00Z", topic: "n", payload: Uint8Array.of() });
     let looks = 0;
     Object.defineProperty(event, "payload", { get: () => Uint8Array.of(48 + ++looks % 10) });
     format.event(event, "1");

@@ -1,8 +1,7 @@
 /** A hub and clients that know only the basic protocol, with the ids of their applications. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { Access, Hub, HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
-import { type Bus, MemoryBus } from "../../../mod.ts";
+import { DirectoryBus, HubBus, MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { Access, Hub, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -15,7 +14,7 @@ const event = (type: string, id: string) => ({ type, id, payload: 1 });
 const END = event("end", "");
 
 /** Serves a bus. */
-async function serve(bus: Bus = new MemoryBus()) {
+async function serve(bus: RawBus = new MemoryBus()) {
   const stack = new AsyncDisposableStack();
   stack.use(bus);
   const hub = stack.adopt(await serveHub(bus, { port: 0 }), (hub) => hub.close());

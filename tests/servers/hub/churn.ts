@@ -3,8 +3,7 @@
  * which events it must receive.
  */
 import assert from "node:assert/strict";
-import { compileFilter } from "../../../lib/core/filter/mod.ts";
-import type { Bus } from "../../../mod.ts";
+import { compileFilter, type RawBus } from "../../../lib/backends/mod.ts";
 import { within } from "../../support/deadline.ts";
 import type { Heard, RawWebSocket } from "./raw_websocket.ts";
 
@@ -33,10 +32,10 @@ function randomNumbers(seed: number): (limit: number) => number {
 export class ChurnPublisher {
   /** The topic of each number. */
   readonly topics: string[] = [];
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
   readonly #random: (limit: number) => number;
 
-  constructor(bus: Bus, seed: number) {
+  constructor(bus: RawBus, seed: number) {
     this.#bus = bus;
     this.#random = randomNumbers(seed);
   }

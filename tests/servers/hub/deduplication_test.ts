@@ -1,8 +1,8 @@
 /** Names that clients of a hub and of a 9P server give to events, so that the bus publishes each once. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { DirectoryBus, HubBus, NinepBus } from "../../../lib/backends/mod.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -15,7 +15,7 @@ Deno.test("a client of a hub cannot suppress the events of another by their dedu
   const ids = new Set<string>();
   for (const token of ["1", "2", undefined]) {
     await using client = new HubBus(url, { token });
-    for (let time = 0; time < 2; time++) ids.add((await client.publish("order", "17", { deduplicationId: "17" })).id);
+    for (let time = 0; time < 2; time++) ids.add((await client.publish("order", "17", { key: "17" })).id);
   }
   assert.equal(ids.size, 3);
   const headers = { authorization: "Bearer 1", "idempotency-key": "17" };
@@ -33,11 +33,11 @@ Deno.test("HTTP, a 9P server and ollie pub report a duplicate", async () => {
     await (await fetch(`${hub.url}${path}`, { method: "POST", headers, body })).json();
   const first = await post("/pub/order", { "idempotency-key": "17" }, "1");
   assert.deepEqual(Object.keys(first), ["id", "time"]);
-  const line = '{"topic":"order","payload":2,"deduplication_id":"17"}\n';
+  const line = '{"topic":"order","payload":2,"key":"17"}\n';
   const repeats = [
     await post("/pub/order", { "idempotency-key": "17" }, "2"),
     await post("/pub", { "content-type": "application/x-ndjson" }, line),
-    await ninepClient.publish("order", "2", { deduplicationId: "17" }),
+    await ninepClient.publish("order", "2", { key: "17" }),
   ];
   assert.deepEqual(repeats, Array(3).fill({ ...first, duplicate: true }));
   const { code, stderr } = await ollie(["pub", "--json", hub.url.replace("http", "ws")], { stdin: line + line });
@@ -55,8 +55,8 @@ Deno.test("a hub and a 9P server refuse a deduplication id of more than 1000 cha
   await using hubClient = new HubBus(hub.url.replace("http", "ws"));
   await using ninepClient = new NinepBus(ninep.addresses[0]);
   for (const client of [hubClient, ninepClient]) {
-    await client.publish("order", "17", { deduplicationId: "a".repeat(1000) });
-    const publishing = client.publish("order", "17", { deduplicationId: "a".repeat(1001) });
-    await assert.rejects(publishing, /deduplication_id"? (takes|is) a text of 1 to 1000 characters/);
+    await client.publish("order", "17", { key: "a".repeat(1000) });
+    const publishing = client.publish("order", "17", { key: "a".repeat(1001) });
+    await assert.rejects(publishing, /key"? (takes|is) a text of 1 to 1000 characters/);
   }
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { Hono } from "../../../lib/servers/http/hono.ts";
 import { createHubHandler, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { MemoryBus, openBus } from "../../../mod.ts";
+import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
 import { Running } from "../../support/ollie.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -37,14 +37,14 @@ Deno.test("a program serves a hub under a prefix with permission for its bus and
   await using program = new Running([Deno.execPath(), "run", config, ...permissions, `${directory.path}/main.ts`]);
   const host = `127.0.0.1:${await program.stdout.next() ?? assert.fail(String(await program.stderr.rest()))}`;
 
-  await using remote = await openBus(`ws://${host}/bus/`);
+  await using remote = await openRawBus(`ws://${host}/bus/`);
   await using colors = remote.subscribe("color");
   await colors.ready;
   assert.equal((await ask(`http://${host}/bus/pub/color`, { method: "POST", body: "red" }))[0], 201);
   assert.deepEqual(await takeTexts(colors, 1), ["red"]);
   assert.deepEqual(await ask(`http://${host}/bus/last/color`), [200, "red"]);
   assert.deepEqual(await remote.groups?.list(), []);
-  await using withoutSlash = await openBus(`ws://${host}/bus`);
+  await using withoutSlash = await openRawBus(`ws://${host}/bus`);
   assert.deepEqual(await withoutSlash.groups?.list(), []);
   assert.deepEqual(await ask(`http://${host}/pub/color`), [200, "my app"]);
   assert.equal((await ask(`http://${host}/busy/healthz`))[0], 404);

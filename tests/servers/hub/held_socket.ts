@@ -1,7 +1,7 @@
 /** A hub in memory, and a socket whose frames the test holds. */
 import { Hub } from "../../../lib/servers/hub/hub.ts";
 import type { HubOptions } from "../../../lib/servers/hub/options.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import type { Heard } from "./raw_websocket.ts";
 
 /** A socket that holds its frames, and reports them as buffered, until the test lets it send. */

@@ -1,10 +1,10 @@
 /** The hub alone: with sockets that the test controls, with a server, and on a bus that fails. */
 import assert from "node:assert/strict";
-import { AbstractBus } from "../../../lib/core/bus/mod.ts";
+import { AbstractBus, MemoryBus, type RawEvent, type RawSubscription } from "../../../lib/backends/mod.ts";
 import { QueuedEvent } from "../../../lib/core/bus/subscription/queued.ts";
 import { Hub } from "../../../lib/servers/hub/hub.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { BusError, type BusEvent, MemoryBus, type Subscription } from "../../../mod.ts";
+import { BusError } from "../../../mod.ts";
 import { captureConsole } from "../../support/console.ts";
 import { until, within } from "../../support/deadline.ts";
 import { measuredBy } from "../../support/garbage.ts";
@@ -196,13 +196,13 @@ Deno.test("a closed hub closes new connections", async () => {
 class FailingBus extends AbstractBus {
   readonly inner = new MemoryBus();
   refusal: Error | undefined;
-  subscriptions: Subscription[] = [];
+  subscriptions: RawSubscription[] = [];
 
   override publish(topic: string, payload: Uint8Array | string) {
     return this.refusal === undefined ? this.inner.publish(topic, payload) : Promise.reject(this.refusal);
   }
 
-  protected override subscribeTo(filters: readonly string[]): Subscription {
+  protected override subscribeTo(filters: readonly string[]): RawSubscription {
     const subscription = this.inner.subscribe(filters);
     this.subscriptions.push(subscription);
     return subscription;
@@ -294,7 +294,7 @@ Deno.test("an event that cannot be encoded is dropped, and the next one is deliv
   hub.addConnection(socket);
   socket.subscribe(">");
   // A backend that breaks the contract stands for an unknown bug of the hub.
-  const broken = { id: "1", time: "", topic: "n", payload: { length: 1 } } as unknown as BusEvent;
+  const broken = { id: "1", time: "", topic: "n", payload: { length: 1 } } as unknown as RawEvent;
   const subscription = bus.subscriptions[0] as unknown as { deliver(event: QueuedEvent): void };
   await bus.publish("n", "before");
   subscription.deliver(new QueuedEvent(broken));

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { isPortableJson } from "../../../lib/platform/encoding/json.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import type { Bus } from "../../../mod.ts";
+import type { RawBus } from "../../../lib/backends/mod.ts";
 import { within } from "../../support/deadline.ts";
 import { OPCODE, RawWebSocket } from "./raw_websocket.ts";
 
@@ -31,9 +31,9 @@ export const jsonValue: fc.Arbitrary<unknown> = fc.oneof(
  * @param source the bus of the publishers' hub
  * @param target the bus of the subscribers' hub, with the same events
  */
-export async function checkJsonPayloads(source: Bus, target: Bus): Promise<void> {
+export async function checkJsonPayloads(source: RawBus, target: RawBus): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const connectClients = async (bus: Bus) => {
+  const connectClients = async (bus: RawBus) => {
     const { url } = stack.adopt(await serveHub(bus, { port: 0 }), (hub) => hub.close());
     const raw = stack.use(await RawWebSocket.connect(Number(new URL(url).port)));
     return { raw, spoke: stack.use(new Spoke(url.replace("http", "ws"))) };

@@ -1,5 +1,5 @@
 /** A hub in the process of the test. It saves the 0.4 s of processor time that `ollie hub` takes to start. */
-import { openBus } from "../../../lib/backends/open.ts";
+import { openRawBus } from "../../../lib/backends/open_raw.ts";
 import { serveHub, type ServeHubOptions } from "../../../lib/servers/hub/mod.ts";
 import { ObservedHub } from "./observed_hub.ts";
 import { transportOption } from "./transport.ts";
@@ -16,7 +16,7 @@ export class LocalHub extends ObservedHub implements AsyncDisposable {
   /** Opens the bus at an address, and serves it on a free port. */
   static async start(address = "mem:", options: ServeHubOptions = {}): Promise<LocalHub> {
     await using stack = new AsyncDisposableStack();
-    const bus = stack.use(await openBus(address));
+    const bus = stack.use(await openRawBus(address));
     const { url } = stack.use(await serveHub(bus, { port: 0, ...transportOption(), ...options }));
     return new LocalHub(url, stack.move());
   }

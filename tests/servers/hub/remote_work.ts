@@ -1,9 +1,7 @@
 /** Tests of what a server must carry between a worker or an operator and the groups of its directory. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import type { WorkGroups } from "../../../lib/core/bus/mod.ts";
+import { DirectoryBus, type RawBus, type RawJob, type RawWorkGroups } from "../../../lib/backends/mod.ts";
 import { isLost, JobCancelledError, MAX_OUTPUT_LENGTH } from "../../../lib/core/work/job.ts";
-import type { Bus, Job } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -14,15 +12,15 @@ export interface ServerKind {
   /** Its name in the names of the tests. */
   readonly name: string;
   /** Serves a bus at a free port. */
-  serve(bus: Bus): Promise<{ readonly port: number; close(): Promise<void> }>;
+  serve(bus: RawBus): Promise<{ readonly port: number; close(): Promise<void> }>;
   /** Returns a client of the server at a port. */
-  connect(port: number): Bus & { readonly groups: WorkGroups };
+  connect(port: number): RawBus & { readonly groups: RawWorkGroups };
 }
 
 /** The parts of one test. */
 interface Setting {
   /** The client. */
-  readonly bus: Bus & { readonly groups: WorkGroups };
+  readonly bus: RawBus & { readonly groups: RawWorkGroups };
   /** The directory that the server serves. */
   readonly directory: DirectoryBus;
   /** The network between the client and the server. */
@@ -53,9 +51,9 @@ export function testRemoteWork(kind: ServerKind): void {
     const { id } = await bus.publish("a:b&c+d", payload, { headers });
     await using jobs = bus.work("g", ">", { worker: "w", backoffMs: [1, 1] });
     const answers = [
-      (job: Job) => job.release({ delayMs: 0, reason: "5 too early" }),
-      (job: Job) => job.retry({ reason: "exit status 1" }),
-      (job: Job) => job.ack(),
+      (job: RawJob) => job.release({ delayMs: 0, reason: "5 too early" }),
+      (job: RawJob) => job.retry({ reason: "exit status 1" }),
+      (job: RawJob) => job.ack(),
     ];
     for (const [index, answer] of answers.entries()) {
       const job = await takeJob(jobs);

@@ -1,8 +1,8 @@
 /** A restart of a hub repeats no event and omits none. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, HubBus } from "../../../lib/backends/mod.ts";
 import type { StartPosition } from "../../../lib/core/bus/position/position.ts";
-import { HubBus, type ServedHub, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { type ServedHub, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";

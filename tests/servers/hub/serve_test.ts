@@ -1,7 +1,8 @@
 /** serveHub, with which a program runs a hub. */
 import assert from "node:assert/strict";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { BusError, MemoryBus, openBus } from "../../../mod.ts";
+import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
+import { BusError } from "../../../mod.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { fetchStatus } from "../auth/access_requests.ts";
@@ -11,7 +12,7 @@ Deno.test("a served hub delivers events until it is closed, and leaves the bus o
   await using bus = new MemoryBus();
   const served = await serveHub(bus, { port: 0 });
   assert.match(served.url, /^http:\/\/127\.0\.0\.1:[1-9]\d*$/);
-  await using remote = await openBus(served.url.replace("http", "ws"));
+  await using remote = await openRawBus(served.url.replace("http", "ws"));
   await using colors = remote.subscribe("color");
   await colors.ready;
   await bus.publish("color", "red");
@@ -72,7 +73,7 @@ Deno.test("a second hub on a port fails, and the error names the remedy", async 
 
 Deno.test("serveHub rejects if it cannot subscribe to the bus", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openBus(`unix:${directory.path}/nothing`);
+  await using bus = await openRawBus(`unix:${directory.path}/nothing`);
   await assert.rejects(serveHub(bus, { port: 0 }), { name: "BusError", message: /^cannot connect to unix:/ });
 });
 

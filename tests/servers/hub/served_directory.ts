@@ -1,5 +1,5 @@
 /** A directory and a hub on it, in the process of the test. */
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { type ServedHub, serveHub, type ServeHubOptions } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { transportOption } from "./transport.ts";

@@ -1,6 +1,6 @@
 /** The identity of a hub's bus, and the `via` of events for clients that ask for it. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { listCapabilities } from "../../../lib/core/bus/capabilities.ts";
 import { generateIdentity } from "../../../lib/core/bus/identity.ts";
 import { Tokens } from "../../../lib/servers/hub/mod.ts";

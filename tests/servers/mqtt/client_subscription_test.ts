@@ -1,14 +1,14 @@
 /** A subscription sends retained messages, and then live ones. */
 import assert from "node:assert/strict";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
-import { type Bus, MemoryBus } from "../../../mod.ts";
+import { MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { DURABLE, PacketClient } from "./packet_client.ts";
 import { serveDirectory } from "./served_directory.ts";
 
 const RETAINED = { headers: { retain: "true" } };
 
 /** Calls a function whenever a search for retained events is about to begin. */
-function beforeSearch(bus: Bus, call: () => void): void {
+function beforeSearch(bus: RawBus, call: () => void): void {
   const subscribe = bus.subscribe.bind(bus);
   bus.subscribe = (filter, options) => {
     if (options?.from === "retained") call();

@@ -4,14 +4,14 @@ import { Buffer } from "node:buffer";
 import mqtt from "mqtt-packet";
 import { Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { open } from "./raw_client.ts";
 
 Deno.test("the will of a restricted client comes after all its messages", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openBus(directory.path);
+  await using bus = await openRawBus(directory.path);
   await using served = await serveMqtt(bus, { port: 0, tokens: await Tokens.parse("lamp lamp pub=state") });
   await using events = bus.subscribe("state");
   await events.ready;

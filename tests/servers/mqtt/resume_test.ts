@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { prune } from "../../../lib/backends/directory/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { DURABLE, PacketClient, secondsLater } from "./packet_client.ts";
 import { serveDirectory, serveMemory } from "./served_directory.ts";

@@ -1,9 +1,9 @@
 /** MQTT clients publish events to a bus, and receive events from it. */
 import assert from "node:assert/strict";
 import mqtt from "mqtt-packet";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../lib/backends/mod.ts";
 import { serveMqtt, Tokens } from "../../../lib/servers/mqtt/mod.ts";
-import { BusError, MemoryBus, reply } from "../../../mod.ts";
+import { BusError, reply } from "../../../mod.ts";
 import { nameAt } from "../../backends/directory/bus_files.ts";
 import { moveEvent, moveOversizedEvent } from "../../backends/directory/move_event.ts";
 import { within } from "../../support/deadline.ts";

@@ -1,10 +1,9 @@
 /** An MQTT server in the process of a test. */
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { type ServedMqtt, serveMqtt, type ServeMqttOptions } from "../../../lib/servers/mqtt/mod.ts";
-import { type Bus, MemoryBus } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
-type Served = ServedMqtt & { readonly bus: Bus; readonly port: string };
+type Served = ServedMqtt & { readonly bus: RawBus; readonly port: string };
 
 /** Serves a directory on a free port. */
 export async function serveDirectory(options: ServeMqttOptions = {}): Promise<Served & { readonly path: string }> {
@@ -18,7 +17,7 @@ export function serveMemory(options: ServeMqttOptions = {}): Promise<Served> {
   return serve(new MemoryBus(), options, new AsyncDisposableStack());
 }
 
-async function serve(bus: Bus, options: ServeMqttOptions, held: AsyncDisposableStack): Promise<Served> {
+async function serve(bus: RawBus, options: ServeMqttOptions, held: AsyncDisposableStack): Promise<Served> {
   held.use(bus);
   const served = held.use(await serveMqtt(bus, { port: 0, ...options }));
   return { ...served, bus, port: served.url.replace(/^.*:/, ""), [Symbol.asyncDispose]: () => held.disposeAsync() };

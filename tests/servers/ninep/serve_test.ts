@@ -1,7 +1,8 @@
 /** serveNinep, with which a program serves a bus. */
 import assert from "node:assert/strict";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
-import { BusError, MemoryBus, openBus } from "../../../mod.ts";
+import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
+import { BusError } from "../../../mod.ts";
 import { take } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
@@ -14,7 +15,7 @@ Deno.test("a bus is served at several addresses until the server closes", async 
   assert.match(serving.addresses[1], /^tcp:127\.0\.0\.1:[1-9]\d*$/);
   assert.equal((Deno.statSync(path).mode ?? 0) & 0o777, 0o600);
 
-  const [here, there] = await Promise.all(serving.addresses.map((address) => openBus(address)));
+  const [here, there] = await Promise.all(serving.addresses.map((address) => openRawBus(address)));
   const colors = here.subscribe("color");
   await colors.ready;
   await there.publish("color", Uint8Array.of(0, 255));
@@ -59,9 +60,9 @@ Deno.test("the server refuses connections beyond its limit, and logs that", asyn
     maxConnections: 1,
     log: (message) => log.push(message),
   });
-  await using first = await openBus(serving.addresses[0]);
+  await using first = await openRawBus(serving.addresses[0]);
   await first.publish("color", "red");
-  await using second = await openBus(serving.addresses[0]);
+  await using second = await openRawBus(serving.addresses[0]);
   await assert.rejects(second.publish("color", "green"), BusError);
   assert.deepEqual(log, ["refused a connection: there are 1 connections, the maximum"]);
 });

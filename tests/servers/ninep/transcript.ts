@@ -17,7 +17,7 @@
  * Twstat is not changed, and any other missing number is 0. The entries of an Rreaddir are `QID OFFSET TYPE NAME`.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
 import { connectToServer } from "../../../lib/protocols/ninep/address.ts";
 import { decodeMessage } from "../../../lib/protocols/ninep/codec.ts";
@@ -37,14 +37,13 @@ import {
 import { listen } from "../../../lib/servers/ninep/server/listen.ts";
 import { NinepServer, type NinepServerOptions } from "../../../lib/servers/ninep/server/server.ts";
 import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
-import { type Bus, MemoryBus } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { encodeMessage } from "./encode_message.ts";
 
 /** A server of a bus at a new socket. */
 export interface Served extends AsyncDisposable {
-  readonly bus: Bus;
+  readonly bus: RawBus;
   readonly server: NinepServer;
   readonly tree: EventTree;
   /** The path of the socket. */
@@ -55,7 +54,7 @@ export interface Served extends AsyncDisposable {
 
 /** Serves a bus at a unix socket: a new bus, or the given one. */
 export function serve(
-  kind: "mem" | "directory" | Bus = "mem",
+  kind: "mem" | "directory" | RawBus = "mem",
   options: NinepServerOptions = {},
 ): Served {
   const directory = temporaryDirectory();
@@ -300,7 +299,7 @@ const UNTOUCHED = {
 };
 
 /** Publishes an event. On a directory, also waits until its subscribers have it. */
-async function publishAndDeliver(bus: Bus, topic: string, payload: string): Promise<void> {
+async function publishAndDeliver(bus: RawBus, topic: string, payload: string): Promise<void> {
   await using live = bus instanceof DirectoryBus ? bus.subscribe(">") : undefined;
   await live?.ready;
   await bus.publish(topic, payload);

@@ -2,10 +2,11 @@
  * ntfy clients publish events to a bus, and receive events from it. The requests are from the documentation of ntfy.
  */
 import assert from "node:assert/strict";
-import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { HubBus, MemoryBus, NinepBus } from "../../../lib/backends/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { serveNtfy, Tokens } from "../../../lib/servers/ntfy/mod.ts";
-import { BusError, MemoryBus } from "../../../mod.ts";
+import { BusError } from "../../../mod.ts";
 import { nameAt } from "../../backends/directory/bus_files.ts";
 import { moveEvent, moveOversizedEvent } from "../../backends/directory/move_event.ts";
 import { within } from "../../support/deadline.ts";

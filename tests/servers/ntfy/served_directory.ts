@@ -1,14 +1,13 @@
 /** An ntfy server in the process of a test, and the messages that clients print. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { serveNtfy, type ServeNtfyOptions } from "../../../lib/servers/ntfy/mod.ts";
-import type { Bus } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Serves a directory on a free port. */
 export function serveDirectory(
   options: ServeNtfyOptions = {},
-): AsyncDisposable & { readonly bus: Bus; readonly path: string; readonly url: string } {
+): AsyncDisposable & { readonly bus: RawBus; readonly path: string; readonly url: string } {
   const held = new AsyncDisposableStack();
   const { path } = held.use(temporaryDirectory());
   const bus = held.use(new DirectoryBus(path));

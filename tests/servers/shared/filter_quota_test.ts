@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ActiveResponses } from "../../../lib/servers/http/active_responses.ts";
 import { FilterQuota } from "../../../lib/servers/shared/filter_quota.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { createOpenVisitor } from "../auth/open_visitor.ts";
 
 Deno.test("if all clients together have too many filters, those with the most lose their connections", () => {

@@ -7,7 +7,7 @@ const REFUSED = {
   "a payload": "ollie pub -d $text ./bus",
   "a topic": "ollie pub -d x ./bus $text",
   "a header": "ollie pub -d x --header name=$text ./bus",
-  "a key": "ollie pub -d x --id $text ./bus",
+  "a key": "ollie pub -d x --key $text ./bus",
   "a path": "ollie pub -d x ./$text",
   "a request": "ollie request --timeout 1 -d $text ./bus topic",
   "the command of a worker": "ollie work -g g --drain ./bus -- echo $text",

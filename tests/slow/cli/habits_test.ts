@@ -1,6 +1,6 @@
 /** The habits of other programs: each spelling either works, or gets an error that shows the right one. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../lib/core/event/limits.ts";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { OLLIE, ollie, Running, startServer, succeed } from "../../support/ollie.ts";
@@ -16,8 +16,8 @@ async function workplace(): Promise<TemporaryDirectory> {
   for (const [topic, payload] of [["color", "red"], ["size", "big\n"], ["color", "blue"], ["key.#", ""], ["a*", "x"]]) {
     await bus.publish(topic, payload);
   }
-  for (const [topic, deduplicationId] of [["backup", "yearly"], ["one", "both"], ["two", "both"]]) {
-    await bus.publish(topic, "", { cron: "0 3 29 2 *", timeZone: "UTC", deduplicationId });
+  for (const [topic, key] of [["backup", "yearly"], ["one", "both"], ["two", "both"]]) {
+    await bus.publish(topic, "", { cron: "0 3 29 2 *", timeZone: "UTC", key });
   }
   await using jobs = bus.work("paint", "color");
   await jobs.ready;

@@ -1,6 +1,6 @@
 /** In each output with lines, a payload cannot pass for a further event. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { ollie, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startServers } from "../../support/all_servers.ts";

@@ -1,7 +1,7 @@
 /** The mistakes of a new user. None of them exits with 0, creates a file, or shows a secret. */
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { ollie, type RunOptions, succeed } from "../../support/ollie.ts";
 import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -141,7 +141,7 @@ Deno.test("a client sends the query of a hub's address, and does not show it", a
     queries.push(new URL(url).search);
     return new Response(null, { status: 403 });
   });
-  await using bus = await openBus(`ws://127.0.0.1:${server.addr.port}/?key=SECRET`);
+  await using bus = await openRawBus(`ws://127.0.0.1:${server.addr.port}/?key=SECRET`);
   await assert.rejects(bus.publish("t", "x"), (error: Error) => !error.message.includes("SECRET"));
   assert.equal(queries[0], "?key=SECRET");
 });

@@ -38,7 +38,7 @@ for (const [how, spell] of Object.entries(SPELLINGS)) {
     const { code, stdout, stderr } = await shell(
       `set -e
       ollie pub -d red ${bus} color
-      ollie pub --id 1 --header a=b -d green dir:${bus} color
+      ollie pub --key 1 --header a=b -d green dir:${bus} color
       ollie sub --all --cursor ${cursor} -f text ${bus}
       ollie sub --all --cursor real/cursor -f text real/bus
       ollie work -g g --drain ${bus} -- sh -c 'cat; echo'

@@ -1,7 +1,6 @@
 /** Processes that are stopped, that get their signals together, and that outlive each other. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { openBus } from "../../../mod.ts";
+import { DirectoryBus, openRawBus } from "../../../lib/backends/mod.ts";
 import { isRunning, startWork } from "../../cli/commands/working.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie, shell, startListening, startServer, succeed } from "../../support/ollie.ts";
@@ -88,7 +87,7 @@ Deno.test("a cursor can be used again once its bus is closed", async () => {
   for (const [i, address] of [path, hub.address.replace("http", "ws"), ninep.address].entries()) {
     const texts = [];
     for (const acknowledges of [false, true, true]) {
-      const bus = await openBus(address);
+      const bus = await openRawBus(address);
       const { value: event } = await bus.subscribe("color", { cursor: `${path}.${i}`, ack: "manual" }).next();
       texts.push(event?.text());
       if (acknowledges) await event?.ack();

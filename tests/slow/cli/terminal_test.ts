@@ -1,6 +1,6 @@
 /** Ollie on a pseudo-terminal of script(1): the text of publishers cannot control it, and servers end with it. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startServer } from "../../support/ollie.ts";
 import { awaitPortRelease } from "../../support/ports.ts";

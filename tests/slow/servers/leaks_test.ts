@@ -1,6 +1,6 @@
 /** A client learns nothing of events that it may not read, and not where the bus of its server is. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { formatPublicError } from "../../../lib/platform/errors/public_error.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { OLLIE, ollie, Running, shell, succeed } from "../../support/ollie.ts";

@@ -1,7 +1,7 @@
 /** `serveHub` with a certificate. */
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
+import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { awaitPortRelease } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "../../support/certificate.ts";

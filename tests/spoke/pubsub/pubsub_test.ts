@@ -1,10 +1,10 @@
 /** `createPubSub` over a bus and over a Spoke. */
 import assert from "node:assert/strict";
 import { prune } from "../../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, MemoryBus } from "../../../lib/backends/mod.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { createPubSub, filter, map, pipe, Repeater } from "../../../lib/spoke/pubsub/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";
 import { until, within } from "../../support/deadline.ts";
 

@@ -1,6 +1,6 @@
 /** `ollie hub` while it, or the server of its bus, stops under load. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { waitAtMost } from "../../../lib/platform/async/timers.ts";
 import { writeAll } from "../../servers/hub/bytes_reader.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";

@@ -1,6 +1,6 @@
 /** Delayed events, while the processes that publish them race or are killed. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
 import { listNames, make } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";

@@ -1,6 +1,6 @@
 /** `ollie link` under load, while processes are killed and stopped. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { listNames, readPayloads } from "../../backends/directory/bus_files.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";

@@ -1,6 +1,6 @@
 /** A 9P server that is killed and restarted while events are published: no event is lost or repeated. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { listenAt } from "../../../lib/servers/ninep/server/listen.ts";
 import { listNames, readPayloads } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";

@@ -1,5 +1,5 @@
 /** `ollie prune` and `--retention` on tens of thousands of events. */
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { GapError } from "../../../mod.ts";
 import { listNames, make, nameAt, toEventKey } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";

@@ -1,6 +1,6 @@
 /** No event is lost or repeated under load, or when processes are killed or stopped. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { DirectoryPublisher } from "../../../lib/backends/directory/publish/publisher.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";

@@ -1,7 +1,7 @@
 /** Servers read their tokens and their certificates again while they serve, and survive SIGHUP. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { EventStream } from "../../servers/hub/event_stream.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
@@ -139,7 +139,7 @@ Deno.test("clients report that their token was revoked, and do not reconnect", a
   const state = spoke.state("color");
   await state.ready;
   const ended = new Promise((resolve) => state.addEventListener("error", ({ detail }) => resolve(detail.reason)));
-  await using bus = await openBus(address);
+  await using bus = await openRawBus(address);
   await bus.publish("color", "red");
   const subscription = bus.subscribe("color");
   await subscription.ready;

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { cpSync, globSync } from "node:fs";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { BUNDLE, getBundleArguments, IMPORT_MAP, ROOT } from "../../../tools/release/program.ts";
 import { TestRedis } from "../../integration/backends/redis/redis_server.ts";

@@ -1,6 +1,6 @@
 /** The pages of stored events that the dashboard reads from a hub. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { type EventPage, History } from "../../../lib/dashboard/events/history.ts";
 import { parseSearch } from "../../../lib/dashboard/events/search.ts";

@@ -1,7 +1,7 @@
 /** A `Spoke` under load, while its hub is killed. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { announced } from "../../spoke/announced.ts";
 import { until, within } from "../../support/deadline.ts";
@@ -101,7 +101,7 @@ Deno.test("a Spoke loses no event that it publishes when the hub is killed and r
   }
   publish(1);
   await within(spoke.close(), "the end");
-  await using bus = await openBus(directory.path);
+  await using bus = await openRawBus(directory.path);
   const stored = bus.subscribe("n", { from: "start", until: "now" });
   const numbers = await Array.fromAsync(stored, (event) => Number(event.text()));
   assert.deepEqual(numbers, Array.from({ length: published }, (_, i) => i));

@@ -1,6 +1,6 @@
 /** The state of a Spoke whose hub is killed. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { until, within } from "../../support/deadline.ts";

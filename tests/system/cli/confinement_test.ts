@@ -1,7 +1,7 @@
 /** Attacks of one local user on another, through the files of a bus. */
 import assert from "node:assert/strict";
 import { reserveCursorFile } from "../../../lib/core/bus/position/cursor_file.ts";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { Machine, type User } from "../../support/machine.ts";
 import { shell } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
@@ -166,7 +166,7 @@ Deno.test("a program of root refuses a bus that others can write", async () => {
   using directory = temporaryDirectory();
   Deno.chmodSync(directory.path, 0o770);
   for (const address of [directory.path, `${directory.path}/new`, `sqlite:${directory.path}/a.db`]) {
-    await using bus = await openBus(address);
+    await using bus = await openRawBus(address);
     await assert.rejects(bus.publish("a", "x"), /sudo -u/);
     await assert.rejects(bus.identity(), /sudo -u/);
   }

@@ -1,6 +1,6 @@
 /** Ollie as the first process of a container: the kernel drops signals that such a process has no listener for. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, Running, startServer } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";

@@ -12,7 +12,7 @@
  */
 import { formatName } from "../../../lib/backends/directory/name.ts";
 import { createIncreasingClock, systemClock } from "../../../lib/platform/time/clock.ts";
-import { openBus } from "../../../mod.ts";
+import { openRawBus } from "../../../lib/backends/mod.ts";
 import { readLines } from "../lines.ts";
 
 type Publish = (line: string) => Promise<string> | string;
@@ -24,7 +24,7 @@ const copied = new Set<string>();
 async function createPublisher(method: string, address: string, topic: string): Promise<Publish> {
   switch (method) {
     case "bus": {
-      const bus = await openBus(address);
+      const bus = await openRawBus(address);
       return async (line) => (await bus.publish(topic, line)).id;
     }
     case "post":

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Published, PublishOptions } from "../../../core/bus/bus.ts";
+import type { Published, RawPublishOptions } from "../../../core/bus/bus.ts";
 import type { QueueOptions } from "../../../core/bus/publish/batch.ts";
 import { isTimeSliceOver } from "../../../platform/async/event_loop.ts";
 import { equalsBytes } from "../../../platform/encoding/bytes.ts";
@@ -67,7 +67,7 @@ export class CompletePublisher extends DirectoryPublisher {
   }
 
   /**
-   * Begins to publish an event. With `time` and no `deduplicationId`, an event of the same time, topic and payload is
+   * Begins to publish an event. With `time` and no `key`, an event of the same time, topic and payload is
    * not written again.
    *
    * @throws {RefusedEventError} If the payload is too long, or an option is invalid.
@@ -108,7 +108,7 @@ export class CompletePublisher extends DirectoryPublisher {
     topic: string,
     payload: Uint8Array,
     originalTimeNs: bigint,
-    options: PublishOptions,
+    options: RawPublishOptions,
   ): Generator<string | undefined, string> {
     // The directory may have the event from elsewhere: `ollie pub --json` may have copied it before a link does, or the
     // reverse.
@@ -124,7 +124,7 @@ export class CompletePublisher extends DirectoryPublisher {
       while (spellings.some((name) => this.writer.isStaged(name))) yield undefined;
       if (isLikelyFree && !otherNames.some((name) => statEvent(this.bus.path, name))) yield name;
       const existingNames = spellings.filter((name) => statEvent(this.bus.path, name));
-      if (options.deduplicationId === undefined) {
+      if (options.key === undefined) {
         const duplicateName = existingNames.find((name) => this.#hasPayload(name, payload));
         if (duplicateName !== undefined) return duplicateName;
       }

@@ -13,7 +13,7 @@
  * @module
  */
 import type * as NodeFs from "node:fs";
-import type { Published, PublishOptions, PublishResult } from "../../../core/bus/bus.ts";
+import type { Published, PublishResult, RawPublishOptions } from "../../../core/bus/bus.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { BusError, toErrorCode, toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
@@ -45,7 +45,7 @@ const NAME_POLL_INTERVAL_MS = 1;
 export const ABANDONED_FILE_AGE_MS = 2000;
 
 /** An event that is to be written. Its options have been checked. */
-export interface EventFile extends Pick<PublishOptions, "sync" | "via" | "headers"> {
+export interface EventFile extends Pick<RawPublishOptions, "sync" | "via" | "headers"> {
   readonly payload: Uint8Array;
   /**
    * Yields names until one is free, once the earlier events are staged. It yields `undefined` to wait for them or for
@@ -107,7 +107,7 @@ export interface BatchLedger {
 type Sidecar = "headers" | "via";
 
 /** Returns which sidecar files an event has, for its name. */
-export function findOrigin({ via, headers }: PublishOptions): Origin {
+export function findOrigin({ via, headers }: RawPublishOptions): Origin {
   return via !== undefined ? "linked" : headers !== undefined ? "headed" : "published";
 }
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
+import type { Published, Publisher, RawPublishOptions } from "../../../core/bus/bus.ts";
 import type { QueueOptions } from "../../../core/bus/publish/batch.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
@@ -19,7 +19,7 @@ import { type BatchLedger, type EventFile, EventWriter, findOrigin } from "./eve
 export interface DirectoryPublisherOptions {
   /** Returns the time. If it repeats itself, the next event is dated a nanosecond later. `@default {systemClock}` */
   readonly clock?: Clock;
-  /** The default of {@linkcode PublishOptions.sync}. `@default {true}` */
+  /** The default of {@linkcode RawPublishOptions.sync}. `@default {true}` */
   readonly sync?: boolean;
   /** Receives each new event once it is in `events/`, in order. `stored` settles with its acknowledgement. */
   readonly onRenamed?: (event: EventParts, stored: Promise<unknown>) => void;
@@ -55,11 +55,11 @@ export class DirectoryPublisher implements Publisher {
    * @throws {BusError} If the event cannot be written. Then no part of it is left. This error can also mean that the
    * event was published but may not survive a power cut. The message says so.
    */
-  async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  async publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     return await this.#track(this.startPublish(topic, payload, options));
   }
 
-  enqueue(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  enqueue(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     return this.#track(this.startPublish(topic, payload, { ...options, isChained: true }));
   }
 
@@ -88,7 +88,7 @@ export class DirectoryPublisher implements Publisher {
   }
 
   /** Yields names with the current time. */
-  protected *generateNames(topic: string, options: PublishOptions): Generator<string, never> {
+  protected *generateNames(topic: string, options: RawPublishOptions): Generator<string, never> {
     for (;;) yield formatName(this.#nextTimeNs(), topic, findOrigin(options));
   }
 

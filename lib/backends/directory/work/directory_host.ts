@@ -12,8 +12,8 @@
  *
  * @module
  */
-import type { SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawSubscribeOptions, RawSubscription } from "../../../core/bus/bus.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
 import { WriteRetrier } from "../../store/work/job_client.ts";
 import { TableHost } from "../../store/work/table_host.ts";
@@ -38,9 +38,9 @@ export interface GroupBus extends Pick<GroupHost, "publish"> {
   isStalled(): boolean;
   /** Brings the index of {@linkcode getFollower} up to date, and returns it. */
   update(): Promise<EventIndex | undefined>;
-  read(name: string): BusEvent | "gone" | "none";
+  read(name: string): RawEvent | "gone" | "none";
   /** Subscribes to events whose payloads are not needed. */
-  subscribe(filters: readonly string[], options: SubscribeOptions): Subscription;
+  subscribe(filters: readonly string[], options: RawSubscribeOptions): RawSubscription;
 }
 
 /** The host of one directory's groups. */
@@ -127,7 +127,7 @@ export class DirectoryHost extends TableHost implements GroupHost {
     return ids.filter((id) => isEventName(id) && statEvent(this.#path, id) !== undefined);
   }
 
-  read(_group: string, id: string): BusEvent | undefined {
+  read(_group: string, id: string): RawEvent | undefined {
     const event = this.#bus.read(id);
     return typeof event === "string" ? undefined : event;
   }

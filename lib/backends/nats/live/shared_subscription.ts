@@ -6,7 +6,7 @@
 import { Interest, type InterestEntry } from "../../../core/bus/subscription/interest.ts";
 import { LiveSource } from "../../../core/bus/subscription/live_source.ts";
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { FilterTree } from "../../../core/filter/filter.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { createIncreasingClock, systemClock } from "../../../platform/time/clock.ts";
@@ -26,7 +26,7 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
   readonly #interest: SubjectInterest;
   readonly #clock = createIncreasingClock(systemClock);
   /** The events since the connection was lost, until the gap before them is reported. */
-  #bufferedEvents: BusEvent[] | undefined;
+  #bufferedEvents: RawEvent[] | undefined;
   #bufferedBytes = 0;
 
   /** @param onEnd called once when this subscription has ended */

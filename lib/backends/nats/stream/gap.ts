@@ -5,7 +5,7 @@
  */
 import type { Entry, Page } from "../../../core/bus/subscription/log.ts";
 import { GapError } from "../../../core/event/errors.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { formatTime } from "../../../platform/time/clock.ts";
 import { createOffset, formatEventId, type Offset, parseEventId } from "../event_id.ts";
 import { toEventOffset } from "../message.ts";
@@ -40,10 +40,10 @@ export interface SequenceJump {
  */
 export function insertGap(
   stream: Stream,
-  arrivals: readonly (BusEvent | GapError)[],
+  arrivals: readonly (RawEvent | GapError)[],
   jumps: readonly SequenceJump[],
   { first, firstTime: time }: StreamState,
-): readonly (BusEvent | GapError)[] {
+): readonly (RawEvent | GapError)[] {
   const last = jumps.findLast(({ after }) => after < first - 1);
   if (last === undefined) return arrivals;
   const [{ at, after }] = jumps;
@@ -59,7 +59,7 @@ export function findLastRemoved({ first, last, purges }: StreamState): number {
 interface ReadResult {
   /** The subjects of the reader. */
   readonly subjects: readonly string[];
-  readonly arrivals: readonly (BusEvent | GapError)[];
+  readonly arrivals: readonly (RawEvent | GapError)[];
   /** The sequence up to which the stream has no other events for the reader; by default, that of the last arrival. */
   readonly scannedSequence?: number;
   /** The purges of the stream after the read; `undefined` if the read cannot have missed an event. */
@@ -90,7 +90,7 @@ export function toPage(stream: Stream, offset: Offset, result: ReadResult): Page
 }
 
 /** Whether a purge includes an event. After a power cut, a new event can have the sequence of a purged one. */
-function isPurged({ prefix }: Stream, event: BusEvent, ranges: readonly PurgedRange[]): boolean {
+function isPurged({ prefix }: Stream, event: RawEvent, ranges: readonly PurgedRange[]): boolean {
   return ranges.some(({ subject, until, storedAt }) => {
     const offset = toEventOffset(event);
     return offset.sequence <= until && BigInt(offset.storedAt ?? 0) <= BigInt(storedAt) &&

@@ -4,7 +4,7 @@
  * @module
  */
 import type { LogQuery } from "../../../core/bus/subscription/log.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
 import { parseEventId } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
@@ -76,7 +76,7 @@ export async function findLatest(
  *
  * @returns the event, or none; `undefined` if the server does not answer, or does not permit the request
  */
-async function fetchLastEvent(stream: Stream, topic: string): Promise<BusEvent[] | undefined> {
+async function fetchLastEvent(stream: Stream, topic: string): Promise<RawEvent[] | undefined> {
   try {
     const event = await fetchStoredEvent(stream, { last_by_subj: topicToSubject(stream.prefix, topic) });
     return event === undefined ? [] : [event];

@@ -10,7 +10,7 @@
 import type { Log, LogQuery, LogStart, Page } from "../../../core/bus/subscription/log.ts";
 import type { Tails } from "../../../core/bus/subscription/tail.ts";
 import type { GapError } from "../../../core/event/errors.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { formatEpochMs, parseEpochMs } from "../../../platform/time/clock.ts";
 import {
   createOffset,
@@ -110,7 +110,7 @@ export class NatsLog implements Log<Offset> {
     const last = await this.#findEnd(end.passed);
     if (after.passed >= last) return;
     const since = typeof from === "object" && "since" in from ? from.since : "";
-    const isInRange = (event: BusEvent) => event.time >= since || parseSequence(event) > this.#lastStored;
+    const isInRange = (event: RawEvent) => event.time >= since || parseSequence(event) > this.#lastStored;
     const subjects = this.#options.listSubjects();
     const replay = new StreamReplay(this.#stream, subjects, { after: after.passed }, { signal });
     // If no event has come since, any removed ones had other topics.
@@ -207,7 +207,7 @@ export class NatsLog implements Log<Offset> {
     // An event of a replaced stream is older than all stored ones.
     if (end !== undefined && (end.streamId !== this.#stream.id || end.sequence <= state.first)) return state.first - 1;
     const last = await this.#findEnd(Math.min(state.last, (end?.sequence ?? Infinity) - 1));
-    const isCounted = ({ topic, time }: BusEvent) => matches(topic) && (before === undefined || time < before);
+    const isCounted = ({ topic, time }: RawEvent) => matches(topic) && (before === undefined || time < before);
     for (let window = Math.max(INITIAL_WINDOW_SIZE, count);; window *= WINDOW_GROWTH) {
       const after = Math.max(state.first - 1, last - window);
       const coversWholeStream = after === state.first - 1;
@@ -254,7 +254,7 @@ export class NatsLog implements Log<Offset> {
   async #findSequenceBefore(
     from: ConsumerStart,
     last: number,
-    predicate: (event: BusEvent) => boolean,
+    predicate: (event: RawEvent) => boolean,
   ): Promise<number> {
     for await (const events of this.#replayHeaders(from).readEvents(last)) {
       const first = events.find(predicate);
@@ -277,6 +277,6 @@ export class NatsLog implements Log<Offset> {
   }
 }
 
-function parseSequence({ id }: BusEvent): number {
+function parseSequence({ id }: RawEvent): number {
   return parseEventId(id).sequence;
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { GapError } from "../../../core/event/errors.ts";
-import { BusEvent } from "../../../core/event/event.ts";
+import { RawEvent } from "../../../core/event/event.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import { parseEventId } from "../event_id.ts";
@@ -30,7 +30,7 @@ const STALL_TIMEOUT_MS = 2500;
 /** Some stored events. */
 export interface Batch {
   /** The events in order, and gap errors in place of removed events. */
-  readonly arrivals: readonly (BusEvent | GapError)[];
+  readonly arrivals: readonly (RawEvent | GapError)[];
   /** The sequence up to which all matching events have been read. */
   readonly last: number;
   /** Whether there were no more events to read at the time. */
@@ -107,9 +107,9 @@ export class StreamReplay implements Disposable {
   }
 
   /** Reads events as {@linkcode readBatches} does, for a reader that ignores gaps. */
-  async *readEvents(until = Infinity): AsyncGenerator<BusEvent[]> {
+  async *readEvents(until = Infinity): AsyncGenerator<RawEvent[]> {
     for await (const { arrivals } of this.readBatches(until)) {
-      yield arrivals.filter((event) => event instanceof BusEvent);
+      yield arrivals.filter((event) => event instanceof RawEvent);
     }
   }
 

@@ -5,7 +5,7 @@
  * @see https://docs.nats.io/nats-concepts/jetstream/streams
  * @module
  */
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
@@ -119,7 +119,7 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
 
   const { last } = await stream.fetchState();
   const matches = compileFilters(filters);
-  async function* readEvents(headersOnly: boolean): AsyncGenerator<BusEvent> {
+  async function* readEvents(headersOnly: boolean): AsyncGenerator<RawEvent> {
     const replay = new StreamReplay(stream, stream.toFilterSubjects(filters), { after: 0 }, { headersOnly });
     let done = 0;
     for await (const events of replay.readEvents(last)) {
@@ -142,7 +142,7 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
   const pruned = { ...purgedCopies };
   // After a purge, a consumer of NATS 2.9 forgets all unacknowledged jobs, also those whose events stay.
   const deletesEach = !dryRun && groups.length > 0 && stream.connection.isVersion29;
-  const lastEvents = new Map<string, BusEvent>();
+  const lastEvents = new Map<string, RawEvent>();
   for await (const event of readEvents(false)) {
     const size = measureStoredEvent(event);
     if (remaining.events <= keep && remaining.bytes <= maxBytes && parseEpochMs(event.time) >= cutoffTime) break;
@@ -181,7 +181,7 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
  */
 async function recordPurge(
   stream: Stream,
-  lastEvents: ReadonlyMap<string, BusEvent>,
+  lastEvents: ReadonlyMap<string, RawEvent>,
   signal?: AbortSignal,
 ): Promise<void> {
   // This removes nothing. A user who may not purge must fail before the record hides any events.

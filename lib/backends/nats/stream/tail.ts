@@ -7,7 +7,7 @@
  */
 import type { Page } from "../../../core/bus/subscription/log.ts";
 import type { TailListener } from "../../../core/bus/subscription/tail.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import type { Offset } from "../event_id.ts";
@@ -114,7 +114,7 @@ class ConsumerLostError extends Error {}
 
 /** The messages that a consumer has received. */
 interface ReceivedBatch {
-  readonly events: BusEvent[];
+  readonly events: RawEvent[];
   /** The positions among the events where the stream may have removed some. */
   readonly jumps: SequenceJump[];
   /** The sequence up to which the server has searched. */

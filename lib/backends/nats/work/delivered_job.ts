@@ -6,9 +6,9 @@
  *
  * @module
  */
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import type { JobAnswer, JobOwner } from "../../../core/work/job.ts";
-import type { JobStatus, WorkOptions } from "../../../core/work/work.ts";
+import type { JobStatus, RawWorkOptions } from "../../../core/work/work.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { GroupConsumer } from "./group_consumer.ts";
@@ -28,7 +28,7 @@ export interface GroupContext {
 /** A message from the consumer, and the state of its job. */
 export interface Delivery {
   /** The event. */
-  readonly event: BusEvent;
+  readonly event: RawEvent;
   /** The event's sequence in the stream. */
   readonly sequence: number;
   /** The subject for the answer to the delivery. */
@@ -43,7 +43,7 @@ export interface Delivery {
 
 /** The parts of a worker that its jobs need. */
 export interface WorkerState {
-  readonly options: WorkOptions;
+  readonly options: RawWorkOptions;
   /** The jobs that the worker is handling. */
   readonly activeJobs: Set<DeliveredJob>;
 }

@@ -6,7 +6,7 @@
  */
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { checkGroupFilters } from "../../../core/work/rules.ts";
-import type { WorkOptions } from "../../../core/work/work.ts";
+import type { RawWorkOptions } from "../../../core/work/work.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
@@ -104,7 +104,7 @@ export class GroupConsumer {
     stream: Stream,
     group: string,
     filters: readonly string[] | undefined,
-    { from = "start", graceMs = 0 }: Pick<WorkOptions, "from" | "graceMs">,
+    { from = "start", graceMs = 0 }: Pick<RawWorkOptions, "from" | "graceMs">,
   ): Promise<GroupConsumer> {
     const info = await fetchConsumerInfo(stream, group) ?? await createConsumer(stream, group, filters ?? [">"], from);
     const consumer = GroupConsumer.from(stream, info);

@@ -9,10 +9,10 @@
  *
  * @module
  */
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import type { JobAnswer } from "../../../core/work/job.ts";
 import { computeNextAttemptDelay, formatFiniteJson, toExpiredLeaseOutcome } from "../../../core/work/rules.ts";
-import type { OpenJobState, WorkOptions } from "../../../core/work/work.ts";
+import type { OpenJobState, RawWorkOptions } from "../../../core/work/work.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { parseEventId } from "../event_id.ts";
@@ -56,7 +56,7 @@ export interface RecordedLease {
   readonly since: number;
   readonly expires: number;
   /** The options of the worker that took the job. */
-  readonly options: Pick<WorkOptions, "retries" | "backoffMs" | "graceMs" | "worker" | "address">;
+  readonly options: Pick<RawWorkOptions, "retries" | "backoffMs" | "graceMs" | "worker" | "address">;
   /** Why the attempt before this one has failed. */
   readonly lastReason?: string;
   /** Whether the holder of the lease has answered `done`. JetStream may not have the acknowledgement yet. */
@@ -216,7 +216,7 @@ export class JobRecords {
   }
 
   /** Reads the messages of a group. */
-  async #readEvents(group: string, headersOnly: boolean): Promise<BusEvent[]> {
+  async #readEvents(group: string, headersOnly: boolean): Promise<RawEvent[]> {
     const records = await this.#sideStream.open(false);
     if (records === undefined) return [];
     const replay = new StreamReplay(records.stream, [this.#formatSubject(group, "*")], "latest", { headersOnly });
@@ -227,7 +227,7 @@ export class JobRecords {
    * Reads a record. Returns `undefined` if it is for an earlier stream of the bus, which was replaced, or if another
    * program has written something else.
    */
-  #parseRecord(event: BusEvent): JobRecord | undefined {
+  #parseRecord(event: RawEvent): JobRecord | undefined {
     return tryOrUndefined(() => {
       const record: JobRecord = event.json();
       return parseEventId(record.id).streamId === this.#busStream.id ? record : undefined;

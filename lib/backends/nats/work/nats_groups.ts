@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type BusEvent, compareByTime } from "../../../core/event/event.ts";
+import { compareByTime, type RawEvent } from "../../../core/event/event.ts";
 import { RECENT_STATES } from "../../../core/work/format.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../../core/work/job.ts";
 import { createGroupInUseError, createMissingGroupError, toLeaseStatus } from "../../../core/work/rules.ts";
@@ -15,8 +15,8 @@ import {
   type JobState,
   type JobStatus,
   OPEN_JOB_STATES,
+  type RawWorkGroups,
   type WorkerStatus,
-  type WorkGroups,
 } from "../../../core/work/work.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
@@ -64,7 +64,7 @@ interface DeliveredJobs {
 }
 
 /** The groups of one bus. */
-export class NatsGroups implements WorkGroups {
+export class NatsGroups implements RawWorkGroups {
   readonly #connect: () => Promise<GroupSource>;
 
   constructor(connect: () => Promise<GroupSource>) {
@@ -350,7 +350,7 @@ async function measureBacklog(group: Group): Promise<{ count: number; time?: str
   return { count, time };
 }
 
-function toWaitingJob({ id, time, topic }: BusEvent): JobStatus {
+function toWaitingJob({ id, time, topic }: RawEvent): JobStatus {
   return { id, time, topic, state: "waiting", failures: 0 };
 }
 
@@ -361,7 +361,7 @@ function findSequence({ consumer: { stream } }: Group, id: string): number | und
   return streamId === stream.id && sequence > 0 ? sequence : undefined;
 }
 
-async function readEvent(group: Group, id: string): Promise<BusEvent | undefined> {
+async function readEvent(group: Group, id: string): Promise<RawEvent | undefined> {
   const seq = findSequence(group, id);
   return seq === undefined ? undefined : await fetchStoredEvent(group.consumer.stream, { seq });
 }

@@ -6,9 +6,9 @@
  */
 import { isExpired } from "../../../core/event/headers.ts";
 import { enforcePayloadLimit } from "../../../core/event/payload.ts";
-import { Job, type JobAnswer } from "../../../core/work/job.ts";
+import { type JobAnswer, RawJob } from "../../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../../core/work/rules.ts";
-import { computeJobBackoffMs, type Jobs, type WorkOptions, type WorkRequest } from "../../../core/work/work.ts";
+import { computeJobBackoffMs, type Jobs, type RawWorkOptions, type WorkRequest } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
 import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -71,7 +71,7 @@ export function startNatsWorker(connect: () => Promise<GroupSource>, request: Wo
  *
  * @throws {BusError} If NATS cannot honour one of them.
  */
-function checkOptions(group: string, options: WorkOptions): void {
+function checkOptions(group: string, options: RawWorkOptions): void {
   const createOptionError = (option: string, reason: string) =>
     new BusError(
       "unsupported",
@@ -108,7 +108,7 @@ interface PullRequest {
 
 /** A worker that has joined its group. */
 class NatsWorker implements ConnectionListener, WorkerState {
-  readonly options: WorkOptions;
+  readonly options: RawWorkOptions;
   readonly activeJobs = new Set<DeliveredJob>();
   /**
    * When the worker last ran its timer, in milliseconds since 1970. The server has sent each new delivery after that.
@@ -128,7 +128,12 @@ class NatsWorker implements ConnectionListener, WorkerState {
   #isInterrupted: boolean;
   #renewalTimer: Timer;
 
-  constructor(jobs: WorkerJobs, context: GroupContext, recordedSequences: ReadonlySet<number>, options: WorkOptions) {
+  constructor(
+    jobs: WorkerJobs,
+    context: GroupContext,
+    recordedSequences: ReadonlySet<number>,
+    options: RawWorkOptions,
+  ) {
     const { connection } = context.consumer.stream;
     this.options = { worker: `process ${Deno.pid}`, ...options };
     this.#jobs = jobs;
@@ -382,7 +387,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     if (job.mustStopBy(Date.now())) return this.wakeup.notify();
     this.activeJobs.add(job);
     const event = enforcePayloadLimit(context.consumer.stream.connection.address, delivery.event);
-    if (!(event instanceof Error || isExpired(event))) return this.#jobs.deliver(new Job(event, job));
+    if (!(event instanceof Error || isExpired(event))) return this.#jobs.deliver(new RawJob(event, job));
     // Another attempt would fail, too. An expired job is not dead, since that would keep all later events.
     const answer: JobAnswer = event instanceof Error ? { type: "fail", reason: event.message } : { type: "done" };
     job.answer(answer).catch((error) => this.#fail(delivery, error));

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { JobStatus, WorkerStatus, WorkOptions } from "../../../core/work/work.ts";
+import type { JobStatus, RawWorkOptions, WorkerStatus } from "../../../core/work/work.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import { errors, type Subscription } from "../library.ts";
 import type { DeliveredJob } from "./delivered_job.ts";
@@ -22,7 +22,7 @@ type Report = { readonly key: string } & ({ readonly worker: WorkerHead } | { re
 export function serveWorkerStatus(
   consumer: GroupConsumer,
   jobs: ReadonlySet<DeliveredJob>,
-  { worker: name = "", proxy, address }: WorkOptions,
+  { worker: name = "", proxy, address }: RawWorkOptions,
 ): Subscription {
   const { nats } = consumer.stream.connection;
   const key = crypto.randomUUID();

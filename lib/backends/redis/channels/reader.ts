@@ -7,7 +7,7 @@
 import { Interest, type InterestEntry } from "../../../core/bus/subscription/interest.ts";
 import { LiveSource } from "../../../core/bus/subscription/live_source.ts";
 import { UnreadableEventError } from "../../../core/event/errors.ts";
-import { BusEvent, createFallbackId } from "../../../core/event/event.ts";
+import { createFallbackId, RawEvent } from "../../../core/event/event.ts";
 import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../core/event/topic.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
@@ -101,7 +101,7 @@ export class ChannelReader extends LiveSource {
     const event = { id: createFallbackId(time), time, topic };
     const problem = findChannelProblem(name, topic);
     if (problem === undefined) {
-      return this.deliver(new BusEvent({ ...event, payload: decodeChannelMessage(toUint8Array(message)) }));
+      return this.deliver(new RawEvent({ ...event, payload: decodeChannelMessage(toUint8Array(message)) }));
     }
     const reason =
       `cannot read a message of the channel ${JSON.stringify(channel)} at ${this.#server.address.redacted}: ` +

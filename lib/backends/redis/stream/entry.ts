@@ -8,9 +8,9 @@
  *
  * @module
  */
-import type { PublishOptions } from "../../../core/bus/bus.ts";
+import type { RawPublishOptions } from "../../../core/bus/bus.ts";
 import { parseVia } from "../../../core/bus/identity.ts";
-import { BusEvent, type EventHeaders, type EventKey } from "../../../core/event/event.ts";
+import { type EventHeaders, type EventKey, RawEvent } from "../../../core/event/event.ts";
 import { isHeaders } from "../../../core/event/headers.ts";
 import { equalsBytes } from "../../../platform/encoding/bytes.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
@@ -19,7 +19,7 @@ import { type Reply, replyToArray, replyToText, toUint8Array } from "../reply.ts
 import { idToTime, parseIdBytes } from "./id.ts";
 
 /** Returns the fields of an entry besides the topic and the payload: alternating names and values. */
-export function encodeOptionalFields({ headers, via, time }: PublishOptions): string[] {
+export function encodeOptionalFields({ headers, via, time }: RawPublishOptions): string[] {
   const fields: string[] = [];
   if (headers !== undefined) fields.push("headers", JSON.stringify(headers));
   if (via !== undefined) fields.push("via", via.join(" "));
@@ -32,7 +32,7 @@ export interface StreamEntry {
   /** The entry's id. */
   readonly offset: string;
   /** The event; `undefined` if the entry has no topic, so that it is not an event. */
-  readonly content: BusEvent | undefined;
+  readonly content: RawEvent | undefined;
   /** Size of the entry's fields in bytes, without their names. */
   readonly bytes: number;
 }
@@ -85,7 +85,7 @@ function parseEntry({ id, time }: EventKey, fields: readonly Reply[]): StreamEnt
         originalTime = normalizeTime(decodeBoundedText(value));
     }
   }
-  const event = topic === "" ? undefined : new BusEvent({ id, time, topic, payload, originalTime, via, headers });
+  const event = topic === "" ? undefined : new RawEvent({ id, time, topic, payload, originalTime, via, headers });
   return { offset: id, content: event, bytes };
 }
 

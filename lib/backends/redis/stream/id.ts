@@ -101,7 +101,7 @@ export function parseIdBytes(bytes: Uint8Array): EventKey | undefined {
 /**
  * Returns the id that an event of a time has, or would have.
  *
- * @param time a time in the format of `BusEvent.time`
+ * @param time a time in the format of `RawEvent.time`
  */
 export function timeToId(time: string): string {
   const [, milliseconds = "", nanoseconds = ""] = /^(.*\.\d{3})(\d{6})Z$/.exec(time) ?? [];

@@ -157,16 +157,14 @@ export class RedisPublisher {
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
   publish(topic: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
-    const { deduplicationId, deduplicationWindow = "minutes", producer } = options;
+    const { key, deduplicationWindow = "minutes", producer } = options;
     checkRetryAge(topic, producer, PRODUCER_WINDOW_SECONDS * 1000 - PUBLISH_TIMEOUT_MS);
     const event = this.unacknowledged.add(payload, options.isChained);
     // No topic has a space or is empty, so the names are unambiguous.
-    const key = deduplicationId
-      ? [`${topic} ${deduplicationId}`, DEDUPLICATION_WINDOW_SECONDS[deduplicationWindow]]
-      : ["", ""];
+    const receipt = key ? [`${topic} ${key}`, DEDUPLICATION_WINDOW_SECONDS[deduplicationWindow]] : ["", ""];
     const slot = producer ? [` ${producer.id} ${producer.sequence % PRODUCER_WINDOW}`, producer.sequence] : ["", ""];
     const fields = encodeOptionalFields(options);
-    const command = [topic, payload, ...key, ...slot, fields.length, ...fields];
+    const command = [topic, payload, ...receipt, ...slot, fields.length, ...fields];
     if (this.#options.channels) {
       // The stream has the bytes themselves.
       command.push(

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BusEvent, EventHead } from "../../../core/event/event.ts";
+import type { EventHead, RawEvent } from "../../../core/event/event.ts";
 import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
@@ -112,9 +112,9 @@ export interface GroupHost {
    *
    * @throws {BusError} If the event cannot be read.
    */
-  read(group: string, id: string): BusEvent | undefined;
-  /** Publishes an event, once for each `deduplicationId`. */
-  publish(topic: string, payload: string, options: { readonly deduplicationId: string }): Promise<unknown>;
+  read(group: string, id: string): RawEvent | undefined;
+  /** Publishes an event, once for each `key`. */
+  publish(topic: string, payload: string, options: { readonly key: string }): Promise<unknown>;
 
   /** Takes a lock for the workers of this process. */
   lockProcess(): ProcessLock;

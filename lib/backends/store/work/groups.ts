@@ -16,8 +16,8 @@ import {
   type JobState,
   type JobStatus,
   OPEN_JOB_STATES,
+  type RawWorkGroups,
   type WorkerStatus,
-  type WorkGroups,
 } from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
@@ -73,7 +73,7 @@ type AttemptRow = Pick<Attempt, "number" | "worker" | "status" | "skipped"> & {
 };
 
 /** The groups of one bus. */
-export class StoredGroups implements WorkGroups {
+export class StoredGroups implements RawWorkGroups {
   readonly #host: GroupHost;
 
   constructor(host: GroupHost) {

@@ -107,7 +107,7 @@ export class JobClient {
     while (this.sql.get("SELECT 1 FROM outbox") !== undefined) {
       // The end of a job must be synced before an event announces it.
       const events = await this.change((store) => store.takeAnnouncements());
-      for (const { id, topic, payload } of events) await this.#host.publish(topic, payload, { deduplicationId: id });
+      for (const { id, topic, payload } of events) await this.#host.publish(topic, payload, { key: id });
       await this.change((store) => store.removeAnnouncements(events.map(({ id }) => id)));
     }
   }

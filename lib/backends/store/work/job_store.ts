@@ -50,7 +50,7 @@ import {
   type JobState,
   type JobStatus,
   MAX_WORKER_NAME_LENGTH,
-  type WorkOptions,
+  type RawWorkOptions,
   type WorkOrder,
 } from "../../../core/work/work.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -158,7 +158,7 @@ type GroupRow = Pick<Group, "name" | "position" | "done" | "expired" | "clock"> 
 
 /** The options of a worker that are stored, since they still apply after its process has died. */
 export type StoredWorkerOptions = Pick<
-  WorkOptions,
+  RawWorkOptions,
   "retries" | "backoffMs" | "graceMs" | "worker" | "sync" | "proxy" | "address"
 >;
 

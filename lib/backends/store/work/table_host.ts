@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
+import type { RawSubscribeOptions, RawSubscription } from "../../../core/bus/bus.ts";
 import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
 import { createFile, createLockFile, inheritPermissions } from "../../../platform/files/writer.ts";
 import { isDiskFull, tryOrUndefined } from "../../../platform/runtime/errors.ts";
@@ -41,7 +41,7 @@ export abstract class TableHost {
   /** Queries the table. Returns `undefined` if there is none at the moment. */
   protected abstract queryTable<Result>(query: (table: EventTable) => Result): Result | undefined;
   /** Subscribes to events whose payloads are not needed. */
-  protected abstract subscribe(filters: readonly string[], options: SubscribeOptions): Subscription;
+  protected abstract subscribe(filters: readonly string[], options: RawSubscribeOptions): RawSubscription;
   /** Returns the directory that has `workers/`. Checks that neither is a link. */
   protected abstract checkLockDirectory(): string;
 

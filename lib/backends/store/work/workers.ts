@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { hasPassed, isExpired } from "../../../core/event/headers.ts";
-import { Job, type JobAnswer, JobCancelledError } from "../../../core/work/job.ts";
-import type { Jobs, WorkOptions } from "../../../core/work/work.ts";
+import { type JobAnswer, JobCancelledError, RawJob } from "../../../core/work/job.ts";
+import type { Jobs, RawWorkOptions } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { runForAll } from "../../../platform/async/fair_share.ts";
@@ -91,7 +91,7 @@ export class Workers {
    * @param filters the group's events; `undefined` keeps the filters of an existing group, and selects all events for a
    *   new one
    */
-  work(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+  work(name: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     const group = this.#groups.get(name) ??
       { name, workers: new Set(), ended: new AbortController(), wakeup: new Wakeup() };
     this.#groups.set(name, group);
@@ -111,7 +111,7 @@ export class Workers {
     await Promise.all(Array.from(this.#activeWorkers, ({ jobs }) => jobs.return()));
   }
 
-  async #join(worker: Worker, filters: readonly string[] | undefined, options: WorkOptions): Promise<void> {
+  async #join(worker: Worker, filters: readonly string[] | undefined, options: RawWorkOptions): Promise<void> {
     const { group } = worker;
     try {
       const { client, lock } = await (this.#resources ??= this.#acquireResources());
@@ -340,7 +340,7 @@ export class Workers {
     }
     // The job may be older than the headers of its event. It is not handed out, and must not be claimed again.
     if (isExpired(event)) client.change((store) => store.markExpired(row), false).catch((error) => jobs.fail(error));
-    const job = new Job(event, {
+    const job = new RawJob(event, {
       group: group.name,
       attempt: row.failures + 1,
       signal: running.stop.signal,
@@ -353,7 +353,7 @@ export class Workers {
   }
 
   /** Returns the event of a job, or the answer if it cannot be read. */
-  #readEvent({ name, id, expires }: JobRow): BusEvent | JobAnswer {
+  #readEvent({ name, id, expires }: JobRow): RawEvent | JobAnswer {
     // The job has expired since the claim, so prune may have removed its event. The next claim ends the job.
     if (hasPassed(expires)) return { type: "release" };
     try {
@@ -370,7 +370,7 @@ export class Workers {
 }
 
 /** Separates the options of a worker from those of its group. */
-function splitOptions(options: WorkOptions): Pick<JoinRequest, "order" | "settings" | "options"> {
+function splitOptions(options: RawWorkOptions): Pick<JoinRequest, "order" | "settings" | "options"> {
   const { order, rate, limit, announce, history, retries, backoffMs, graceMs, worker, sync, proxy, address } = options;
   return {
     order,

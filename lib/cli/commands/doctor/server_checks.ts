@@ -6,7 +6,7 @@
 import { parseHubAddress } from "../../../backends/hub/address.ts";
 import { explainRequestFailure } from "../../../backends/hub/connect_error.ts";
 import { type HubResponse, sendHubRequest } from "../../../backends/hub/http_request.ts";
-import type { Bus } from "../../../core/bus/bus.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import { selectProxy } from "../../../platform/network/proxy.ts";
 import { awaitResponse, isTimeout } from "../../../platform/network/response_timeout.ts";
@@ -25,7 +25,7 @@ interface HubAccess {
 }
 
 /** Checks any server. */
-export async function checkServer(address: string, pendingBus: Promise<Bus>): Promise<readonly Finding[]> {
+export async function checkServer(address: string, pendingBus: Promise<RawBus>): Promise<readonly Finding[]> {
   return [await checkIdentity(address, pendingBus, "start the server, or correct the address")];
 }
 
@@ -34,7 +34,7 @@ export async function checkServer(address: string, pendingBus: Promise<Bus>): Pr
  *
  * @param ca additional certificates to trust, in PEM format
  */
-export async function checkHub(address: string, pendingBus: Promise<Bus>, ca?: string): Promise<readonly Finding[]> {
+export async function checkHub(address: string, pendingBus: Promise<RawBus>, ca?: string): Promise<readonly Finding[]> {
   const parsed = parseHubAddress(address, undefined, ca);
   const proxy = selectProxy(new URL(parsed.url));
   const proxySuffix = proxy === undefined ? "" : ` through ${proxy.name}`;
@@ -83,7 +83,7 @@ function parseAccess(text: string): HubAccess | undefined {
 }
 
 /** Pings a bus, and asks for its identity. */
-async function checkIdentity(address: string, pendingBus: Promise<Bus>, remedy: string): Promise<Finding> {
+async function checkIdentity(address: string, pendingBus: Promise<RawBus>, remedy: string): Promise<Finding> {
   try {
     await using bus = await pendingBus;
     await awaitResponse(bus.ping());

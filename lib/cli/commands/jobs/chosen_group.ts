@@ -4,7 +4,7 @@
  * @module
  */
 import { RECENT_STATES } from "../../../core/work/format.ts";
-import { type JobDetails, type JobState, listGroupNames, type WorkGroups } from "../../../core/work/work.ts";
+import { type JobDetails, type JobState, listGroupNames, type RawWorkGroups } from "../../../core/work/work.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { formatList } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";
@@ -22,7 +22,7 @@ const MISSING_JOB_REASON = "a group forgets finished jobs beyond its --history, 
  * @throws {UsageError} If the user may mean several groups.
  */
 export async function chooseGroup(
-  groups: WorkGroups,
+  groups: RawWorkGroups,
   address: string,
   action: string,
   ids: readonly string[],
@@ -51,13 +51,13 @@ export async function chooseGroup(
 /** One group, whose jobs the user looks up. */
 export class ChosenGroup {
   /** The work groups of the bus. */
-  readonly groups: WorkGroups;
+  readonly groups: RawWorkGroups;
   /** Name of the group. */
   readonly name: string;
   /** The command that lists the group's jobs, for messages. */
   readonly listCommand: string;
 
-  constructor(groups: WorkGroups, name: string, address: string) {
+  constructor(groups: RawWorkGroups, name: string, address: string) {
     this.groups = groups;
     this.name = name;
     this.listCommand = `ollie jobs list -g ${name} ${address}`;

@@ -7,7 +7,7 @@ import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
 import { formatAttemptResult, hasEnded, lacksAttempts } from "../../../core/work/format.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
-import { type Attempt, JOB_STATES, type JobState, type WorkGroups } from "../../../core/work/work.ts";
+import { type Attempt, JOB_STATES, type JobState, type RawWorkGroups } from "../../../core/work/work.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { toPrintable, toSingleLine } from "../../../platform/encoding/printable.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -216,7 +216,11 @@ async function printJobs(group: ChosenGroup, ids: readonly string[], json: boole
   return printedCount === ids.length ? 0 : 1;
 }
 
-async function changeGroup(groups: WorkGroups, action: "pause" | "resume" | "delete", name: string): Promise<number> {
+async function changeGroup(
+  groups: RawWorkGroups,
+  action: "pause" | "resume" | "delete",
+  name: string,
+): Promise<number> {
   await groups[action](name);
   await printResult(`${action}d the group ${name}\n`);
   return 0;

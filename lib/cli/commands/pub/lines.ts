@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus, Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
+import type { Published, Publisher, RawBus, RawPublishOptions } from "../../../core/bus/bus.ts";
 import { publishEach, publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
 import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import { adaptTextMark, type EventHeaders } from "../../../core/event/event.ts";
@@ -20,7 +20,7 @@ interface LineOptions {
   readonly values: { readonly lines: boolean; readonly verbose: boolean };
   readonly topic: string;
   readonly headers: EventHeaders | undefined;
-  readonly getTiming: (() => PublishOptions) | undefined;
+  readonly getTiming: (() => RawPublishOptions) | undefined;
 }
 
 /**
@@ -31,7 +31,7 @@ interface LineOptions {
  */
 export async function publishLines(
   options: LineOptions,
-  { publisher, bus }: { readonly publisher: Publisher; readonly bus?: Bus },
+  { publisher, bus }: { readonly publisher: Publisher; readonly bus?: RawBus },
   report: (published: Published, payload: Uint8Array | string) => Promise<void>,
 ): Promise<void> {
   const parse = await createLineParser(options, bus);
@@ -94,7 +94,7 @@ function describeOtherLines(failedLine: number, error: Error): string {
 /** Returns the function that turns a line into an event. */
 async function createLineParser(
   { values, topic, headers, getTiming }: LineOptions,
-  bus: Bus | undefined,
+  bus: RawBus | undefined,
 ): Promise<(line: Uint8Array) => SeriesEvent> {
   if (values.lines) return (payload) => ({ topic, payload, headers, ...getTiming?.() });
   // Ping to get the capabilities. Ignore a failure, which publishing the first line reports.

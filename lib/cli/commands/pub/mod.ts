@@ -6,7 +6,7 @@
  */
 import { DirectoryPublisher } from "../../../backends/directory/publish/publisher.ts";
 import { parseDatabasePath } from "../../../core/bus/address.ts";
-import type { Bus, Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
+import type { Published, Publisher, RawBus, RawPublishOptions } from "../../../core/bus/bus.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import type { RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
@@ -46,14 +46,14 @@ const options = {
   ...HELP_OPTION,
 
   header: { ...HEADER_OPTION, heading: "Headers and delivery" },
-  id: { value: "KEY", help: "set an idempotency key: a repeat with the same TOPIC and KEY in two minutes is ignored" },
+  key: { value: "KEY", help: "set an idempotency key: a repeat with the same TOPIC and KEY in two minutes is ignored" },
   ttl: { value: "DURATION", help: "set a time to live (TTL), after which the event is no longer delivered" },
   retain: { short: "r", help: "keep the event as the current value of its topic, like a retained message of MQTT" },
   priority: { value: "N", help: "set the priority of its job, from -100 to 100, where higher runs first (default: 0)" },
   ...NO_SYNC_OPTION,
 
   in: {
-    heading: "Delayed and recurring events (--id KEY replaces the one with that KEY)",
+    heading: "Delayed and recurring events (--key KEY replaces the one with that KEY)",
     value: "DURATION",
     help: "publish after a delay, such as 10m or 2h",
   },
@@ -96,10 +96,10 @@ If $TRACEPARENT (OpenTelemetry) is set, the event gets it as the header tracepar
     ["tail -f access.log | ollie pub -l /tmp/a web.access", "publish each line as it is written"],
     ["ollie pub --header content-type=image/png /tmp/a photo < photo.png", "add the type of the payload"],
     ["ollie pub --retain -d 21.5 /tmp/a home.kitchen", "publish a state that MQTT clients get when they subscribe"],
-    ["ollie pub --id order-17 /tmp/a order < order.json", "publish once, even if you retry the command"],
+    ["ollie pub --key order-17 /tmp/a order < order.json", "publish once, even if you retry the command"],
     ["ollie pub --in 10m -d 'tea is ready' /tmp/a reminder", "publish in ten minutes"],
-    ["ollie pub --in 1m --id dog -d down /tmp/a alarm", "raise an alarm unless this runs again within a minute"],
-    ["ollie pub --cron '0 3 * * *' --id nightly -d all /tmp/a backup", "publish at 3:00 each day"],
+    ["ollie pub --in 1m --key dog -d down /tmp/a alarm", "raise an alarm unless this runs again within a minute"],
+    ["ollie pub --cron '0 3 * * *' --key nightly -d all /tmp/a backup", "publish at 3:00 each day"],
     ["ollie events -f json /tmp/a | ollie pub --json /tmp/b", "copy all events, with their times"],
     ["ollie pub -v /tmp/a order < order.json", "publish a file, and print its id"],
   ],
@@ -117,14 +117,14 @@ interface CommandLine {
   /** Whether each line of standard input is an event, as with `--lines` and `--json`. */
   readonly readsLines: boolean;
   /** Returns when an event that is published now is due and expires. `undefined` without such options. */
-  readonly getTiming: (() => PublishOptions) | undefined;
+  readonly getTiming: (() => RawPublishOptions) | undefined;
 }
 
 /** The opened destination of the events. */
 interface Target {
   readonly publisher: Publisher;
   /** The publisher as a whole bus. Missing where a smaller publisher writes to the files directly. */
-  readonly bus?: Bus;
+  readonly bus?: RawBus;
   /** The permissions that the process needs from now on. */
   readonly permissions: readonly PermissionKind[];
 }
@@ -169,7 +169,7 @@ async function parseCommandLine(args: readonly string[]): Promise<CommandLine> {
 
 /** Refuses options that contradict each other. */
 function checkConflicts(values: Values, operands: readonly string[]): void {
-  const { topic, data, lines, json, id, header, retain, in: delay, at, cron, tz } = values;
+  const { topic, data, lines, json, key, header, retain, in: delay, at, cron, tz } = values;
   if (cron !== undefined && !cron.includes(" ") && operands.length > 2) {
     throw new UsageError("--cron takes one argument; put the expression in quotes, as in --cron '0 3 * * *'");
   }
@@ -178,8 +178,8 @@ function checkConflicts(values: Values, operands: readonly string[]): void {
     throw new UsageError(`--data and ${other} do not go together: ${other} reads standard input`);
   }
   if (lines && json) throw new UsageError("--lines and --json do not go together: a line is a payload or an event");
-  if (id === "") throw new UsageError("--id needs a text that names the event");
-  if (id !== undefined && (lines || json)) throw new UsageError("--id names one event, but each line is an event");
+  if (key === "") throw new UsageError("--key needs a text that names the event");
+  if (key !== undefined && (lines || json)) throw new UsageError("--key names one event, but each line is an event");
   if (delay !== undefined && at !== undefined) {
     throw new UsageError("--in and --at do not go together: an event is due once");
   }
@@ -259,7 +259,7 @@ async function openTarget({ address, backendFlags, values, readsLines, getTiming
   if (resolved.path === undefined) return { publisher: resolved.bus, bus: resolved.bus, permissions };
 
   // In a directory, a plain event is only a file. Keys, schedules and the lines of --json need more code.
-  const isPlain = values.id === undefined && getTiming === undefined && !values.json;
+  const isPlain = values.key === undefined && getTiming === undefined && !values.json;
   if (isPlain) return { publisher: new DirectoryPublisher(resolved.path, { sync }), permissions };
   const { CompletePublisher } = await loadCompletePublisher();
   return { publisher: new CompletePublisher(resolved.path, { sync }), permissions };
@@ -271,7 +271,7 @@ async function openTarget({ address, backendFlags, values, readsLines, getTiming
 async function publishOne(commandLine: CommandLine, { publisher }: Target, report: Reporter): Promise<void> {
   const { values, topic, headers, getTiming } = commandLine;
   const payload = values.data ?? await readInput();
-  const published = await publisher.publish(topic, payload, { headers, deduplicationId: values.id, ...getTiming?.() });
+  const published = await publisher.publish(topic, payload, { headers, key: values.key, ...getTiming?.() });
   await report(published, payload);
 }
 

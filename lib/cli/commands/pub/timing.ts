@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { PublishOptions } from "../../../core/bus/bus.ts";
+import type { RawPublishOptions } from "../../../core/bus/bus.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
@@ -25,7 +25,7 @@ import { logLine } from "../../output/failure.ts";
 export async function parseTiming(
   topic: string,
   { in: delay, at, cron, tz, ttl }: { readonly [_ in "in" | "at" | "cron" | "tz" | "ttl"]?: string },
-): Promise<() => PublishOptions> {
+): Promise<() => RawPublishOptions> {
   const ttlMs = ttl === undefined ? undefined : parseDuration(ttl, "--ttl");
   try {
     const recurrence = resolveRecurrence(topic, { cron, timeZone: tz });

@@ -5,10 +5,10 @@
  * @module
  */
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
-import type { Bus } from "../../../core/bus/bus.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
 import type { EventParts } from "../../../core/event/event.ts";
-import { isAnswer, type Job, type JobAction } from "../../../core/work/job.ts";
+import { isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts";
 import { createReplier, type JobResult, JobWorkers } from "../../../core/work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
 import { sleep } from "../../../platform/async/timers.ts";
@@ -64,14 +64,14 @@ const warn = throttleLog((message) => logLine("ollie work", message, { level: "w
  * @returns the number of jobs that have died, if it has drained its group
  * @throws {BusError} If the worker cannot continue.
  */
-async function relayJobs(bus: Bus, { settings, port }: StartWorkerMessage): Promise<number | undefined> {
+async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): Promise<number | undefined> {
   const { group, filters, options, concurrency, drains, sendsReplies } = settings;
   // Each job needs the identity. Fail early only for a directory, since the failure of a server may be transient.
   if (bus instanceof DirectoryBus) await bus.identity();
   const countDeadJobs = drains ? await beginDrain(bus, group) : undefined;
   const stopping = new AbortController();
   /** The jobs that the main thread has, by name. */
-  const pending = new Map<string, { readonly job: Job; resolve(result: JobResult): void }>();
+  const pending = new Map<string, { readonly job: RawJob; resolve(result: JobResult): void }>();
   let takenCount = 0;
   port.onmessage = ({ data }: MessageEvent<WorkerMessage>) => {
     if (data === "stop") stopping.abort();
@@ -80,7 +80,7 @@ async function relayJobs(bus: Bus, { settings, port }: StartWorkerMessage): Prom
   };
 
   /** Lets the main thread handle a job. */
-  async function relayJob(job: Job): Promise<JobResult> {
+  async function relayJob(job: RawJob): Promise<JobResult> {
     const name = `${++takenCount}`;
     const { id, time, topic, attempt, headers, signal } = job;
     let key;
@@ -146,7 +146,7 @@ type CountDeadJobs = () => Promise<number | undefined>;
  *
  * @throws {BusError} If the bus does not list its groups.
  */
-async function beginDrain({ groups }: Bus, group: string): Promise<CountDeadJobs> {
+async function beginDrain({ groups }: RawBus, group: string): Promise<CountDeadJobs> {
   if (groups === undefined) throw new BusError("unsupported", `cannot use --drain: ${NO_WORK_GROUPS}`);
   const countJobs = async () => (await groups.list()).find(({ name }) => name === group)?.jobs;
   // The key includes the time, since an operator may retry a job, which then dies again.
@@ -168,7 +168,7 @@ function postReport(port: MessagePort, message: WorkerReport, ...transferred: Tr
 }
 
 /** Runs a worker, and reports its end. */
-async function serveWorker(bus: Bus, worker: StartWorkerMessage): Promise<void> {
+async function serveWorker(bus: RawBus, worker: StartWorkerMessage): Promise<void> {
   try {
     postReport(worker.port, { type: "ended", died: await relayJobs(bus, worker) });
   } catch (error) {

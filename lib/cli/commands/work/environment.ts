@@ -7,7 +7,7 @@ import { findBackend, locateBus } from "../../../backends/registry.ts";
 import { CA_VARIABLE } from "../../../core/bus/ca_option.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
-import type { Job } from "../../../core/work/job.ts";
+import type { RawJob } from "../../../core/work/job.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { toCString } from "../../../platform/runtime/libc.ts";
 import type { BackendFlags } from "../../options/args.ts";
@@ -47,7 +47,7 @@ function toAbsolutePath(path: string): string {
 }
 
 /** Returns the environment of one job's command: the shared variables and those of the job. */
-export function buildJobEnvironment(shared: readonly EnvironmentEntry[], job: Job): EnvironmentEntry[] {
+export function buildJobEnvironment(shared: readonly EnvironmentEntry[], job: RawJob): EnvironmentEntry[] {
   const trace = parseTraceparent(job.headers?.traceparent);
   const jobVariables = {
     // A script may have put any characters into the topic, and no variable can hold a NUL.

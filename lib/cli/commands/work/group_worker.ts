@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Job, type JobAction } from "../../../core/work/job.ts";
+import { type JobAction, RawJob } from "../../../core/work/job.ts";
 import type { JobResult } from "../../../core/work/job_worker.ts";
 import { CommandError } from "../../errors.ts";
 import type { ReceivedJob, StartWorkerMessage, WorkerExit, WorkerMessage, WorkerReport } from "./bus_thread.ts";
@@ -20,7 +20,7 @@ export interface WorkerOptions {
   /** Called once the group exists. */
   onReady(): void;
   /** Handles a job. `key` identifies it among those of all buses and groups. */
-  handle(job: Job, key: string): Promise<JobResult>;
+  handle(job: RawJob, key: string): Promise<JobResult>;
 }
 
 /**
@@ -41,7 +41,7 @@ export async function runWorker(
   async function answerJob({ name, key, attempt, event }: ReceivedJob, signal: AbortSignal): Promise<void> {
     let result: JobResult = { answer: { type: "release" } };
     const sendAction = (action: JobAction, value?: unknown) => Promise.resolve(send({ name, action, value }));
-    const job = new Job(event, {
+    const job = new RawJob(event, {
       group,
       attempt,
       signal,

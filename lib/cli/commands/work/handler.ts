@@ -5,7 +5,7 @@
  * @module
  */
 import { parseWorkOptions } from "../../../core/work/fields.ts";
-import { checkGroupName, DEFAULT_JOB_HISTORY, type WorkOptions } from "../../../core/work/work.ts";
+import { checkGroupName, DEFAULT_JOB_HISTORY, type RawWorkOptions } from "../../../core/work/work.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { UsageError } from "../../errors.ts";
 import type { OptionTable, OptionValues } from "../../options/command.ts";
@@ -61,7 +61,7 @@ export interface Handler {
   /** Maximum number of jobs at a time. */
   readonly concurrency: number;
   /** Options of the worker. */
-  readonly options: Omit<WorkOptions, "signal">;
+  readonly options: Omit<RawWorkOptions, "signal">;
   /** Whether the worker stops when its group has no work left. */
   readonly drains?: boolean;
   /** The program and its arguments. */

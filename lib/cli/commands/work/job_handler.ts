@@ -15,7 +15,7 @@
  */
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
-import type { Job, JobOutcome } from "../../../core/work/job.ts";
+import type { JobOutcome, RawJob } from "../../../core/work/job.ts";
 import type { JobResult } from "../../../core/work/job_worker.ts";
 import { computeJobBackoffMs } from "../../../core/work/work.ts";
 import { sleep } from "../../../platform/async/timers.ts";
@@ -72,7 +72,7 @@ export class JobHandler {
    * @param key identifies the job among those of all buses and groups
    * @throws {CommandError} If the command cannot be started.
    */
-  async handle(job: Job, key: string): Promise<JobResult> {
+  async handle(job: RawJob, key: string): Promise<JobResult> {
     const { command: [program], options } = this.#handlerConfig;
     // The commands of other jobs may have taken all file descriptors. Each has three.
     const result = await retryWhileOutOfDescriptors(() => this.#run(job, key), () => {
@@ -107,7 +107,7 @@ export class JobHandler {
    * Runs the command for a job. Returns `undefined` if it has not started, since the job is aborted or an earlier
    * attempt still runs.
    */
-  async #run(job: Job, key: string): Promise<CommandResult | undefined> {
+  async #run(job: RawJob, key: string): Promise<CommandResult | undefined> {
     const { command, timeoutMs, sendsReplies } = this.#handlerConfig;
     const { children, attempts } = this.#context;
     const { signal } = job;
@@ -128,13 +128,13 @@ export class JobHandler {
     return stopped.aborted;
   }
 
-  #postpone(job: Job): JobOutcome {
+  #postpone(job: RawJob): JobOutcome {
     const reason = "a process of an earlier attempt still runs, and cannot be ended";
     this.#log(job, `must wait: ${reason}`);
     return { type: "release", delayMs: this.#nextDelay(job.id), reason };
   }
 
-  #toOutcome({ id }: Job, { status, endedBy, blockedStream, stderrTail, output }: CommandResult): JobOutcome {
+  #toOutcome({ id }: RawJob, { status, endedBy, blockedStream, stderrTail, output }: CommandResult): JobOutcome {
     const { timeoutMs = 0, deadOn, sendsReplies } = this.#handlerConfig;
     const withStderr = (summary: string) => ({ reason: stderrTail === "" ? summary : `${summary}\n${stderrTail}` });
     if (endedBy === "timeout") {
@@ -163,7 +163,7 @@ export class JobHandler {
     return computeJobBackoffMs(count, { ...this.#handlerConfig.options, retries: Infinity }) ?? 0;
   }
 
-  #log({ id, topic, attempt }: Job, outcome: string): void {
+  #log({ id, topic, attempt }: RawJob, outcome: string): void {
     const event = `${sanitizeTopic(topic)} ${toSingleLine(id)}`;
     logLine("ollie work", `${this.#handlerConfig.group}: attempt ${attempt} of ${event} ${outcome}`);
   }

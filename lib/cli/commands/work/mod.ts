@@ -7,7 +7,7 @@
  * @module
  */
 import { locateBus } from "../../../backends/registry.ts";
-import type { Job } from "../../../core/work/job.ts";
+import type { RawJob } from "../../../core/work/job.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { HELP_OPTION, parseArgs } from "../../options/args.ts";
@@ -101,7 +101,7 @@ export async function run(args: readonly string[]): Promise<number> {
   let runningJobs = 0;
   const runHandler: RunHandler = (handler, options) => {
     const jobHandler = new JobHandler(handler, { children, attempts, environment, stopped });
-    const handle = (job: Job, key: string) => {
+    const handle = (job: RawJob, key: string) => {
       runningJobs++;
       return jobHandler.handle(job, key).finally(() => runningJobs--);
     };

@@ -10,7 +10,7 @@
  */
 export type Position = string;
 
-/** Where a subscription begins, as {@linkcode SubscribeOptions.from} describes it. */
+/** Where a subscription begins, as {@linkcode RawSubscribeOptions.from} describes it. */
 export type StartPosition =
   | "now"
   | "start"

@@ -6,7 +6,15 @@
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
-import type { BatchEvent, BatchOptions, Bus, Published, Publisher, PublishOptions, PublishResult } from "../bus.ts";
+import type {
+  BatchEvent,
+  BatchOptions,
+  Published,
+  Publisher,
+  PublishResult,
+  RawBus,
+  RawPublishOptions,
+} from "../bus.ts";
 
 export type { BatchEvent, BatchOptions, PublishResult };
 
@@ -14,18 +22,18 @@ export type { BatchEvent, BatchOptions, PublishResult };
 export const MAX_BATCH_SIZE = 256;
 
 /** The options of an event, and how it was submitted. */
-export interface QueueOptions extends PublishOptions {
+export interface QueueOptions extends RawPublishOptions {
   /** Whether the event must fail if an earlier event with this flag fails while it waits. `@default {false}` */
   readonly isChained?: boolean;
 }
 
 /** An event of a series. */
-export interface SeriesEvent extends PublishOptions {
+export interface SeriesEvent extends RawPublishOptions {
   readonly topic: string;
   readonly payload: Uint8Array | string;
 }
 
-/** Implements {@linkcode Bus.publishBatch} for a backend whose writer collects single events by itself. */
+/** Implements {@linkcode RawBus.publishBatch} for a backend whose writer collects single events by itself. */
 export async function publishEach(
   publisher: Pick<Publisher, "publish" | "enqueue">,
   events: readonly BatchEvent[],
@@ -76,7 +84,7 @@ export function unwrapResult(result: PublishResult): Published {
  * @param events an iterable; if it throws, that counts as an error of the next event
  */
 export async function* publishInOrder(
-  publisher: Pick<Bus, "publishBatch">,
+  publisher: Pick<RawBus, "publishBatch">,
   events: Iterable<SeriesEvent>,
 ): AsyncGenerator<Published> {
   const batch: BatchEvent[] = [];

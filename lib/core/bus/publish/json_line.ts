@@ -14,7 +14,7 @@ import { type EventContent, type EventHeaders, jsonToPayload, markText } from ".
 import { addPriorityHeader, isHeaders, isPriority, PRIORITY_RANGE } from "../../event/headers.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
 import type { SeriesEvent } from "./batch.ts";
-import { decodeProducer, isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";
+import { decodeProducer, isIdempotencyKey, MAX_KEY_CHARACTERS } from "./options.ts";
 
 /** A line is not an event. The message says why. */
 export class EventLineError extends Error {
@@ -40,7 +40,7 @@ export function parseEventLine(line: string): SeriesEvent {
     throw new EventLineError(`this is not JSON, or too complex: ${FORMAT_HINT}`, { cause: errorMessage(error) });
   }
   const members = typeof parsed === "object" && parsed !== null ? parsed as Readonly<Record<string, unknown>> : {};
-  const { topic, via, headers, time, original_time = time, deduplication_id, due, ttl, cron, tz, priority } = members;
+  const { topic, via, headers, time, original_time = time, key, due, ttl, cron, tz, priority } = members;
   if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${FORMAT_HINT}`);
   if (via !== undefined && !isVia(via)) {
     throw new EventLineError(`via takes a list of identities of buses, ${MAX_HOPS} at most`);
@@ -48,8 +48,8 @@ export function parseEventLine(line: string): SeriesEvent {
   if (headers !== undefined && !isHeaders(headers)) {
     throw new EventLineError("headers takes an object with a text for each name in lower case");
   }
-  if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
-    throw new EventLineError(`deduplication_id takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
+  if (key !== undefined && !isIdempotencyKey(key)) {
+    throw new EventLineError(`key takes a text of 1 to ${MAX_KEY_CHARACTERS} characters`);
   }
   const producer = decodeProducer(members.producer, EventLineError);
   if (priority !== undefined && !isPriority(priority)) throw new EventLineError(`priority takes ${PRIORITY_RANGE}`);
@@ -61,7 +61,7 @@ export function parseEventLine(line: string): SeriesEvent {
     ...via === undefined ? {} : { via },
     ...content.headers === undefined ? {} : { headers: content.headers },
     ...original_time !== undefined && { time: parseMember(timeName, original_time, normalizeTime, TIME_EXPECTED) },
-    ...deduplication_id !== undefined && { deduplicationId: deduplication_id },
+    ...key !== undefined && { key },
     ...producer && { producer },
     ...due !== undefined && { due: parseMember("due", due, parseDue, "a time, or a length of time such as 10m") },
     ...ttl !== undefined && { ttlMs: parseMember("ttl", ttl, parseDuration, TTL_EXPECTED).milliseconds },

@@ -17,7 +17,7 @@ import {
 } from "../../event/headers.ts";
 import { validatePayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
-import type { ProducerSequence, PublishOptions } from "../bus.ts";
+import type { ProducerSequence, RawPublishOptions } from "../bus.ts";
 import type { Capabilities } from "../capabilities.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
 
@@ -30,7 +30,7 @@ import { isVia, MAX_HOPS } from "../identity.ts";
  *
  * @example
  * ```ts
- * import { checkPublish } from "@ollie/ollie/backend";
+ * import { checkPublish } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * const [payload, { headers }] = checkPublish("color", "red", { headers: { Lang: "en" } });
@@ -40,8 +40,8 @@ import { isVia, MAX_HOPS } from "../identity.ts";
 export function checkPublish(
   topic: string,
   payload: Uint8Array | string,
-  options: PublishOptions = {},
-): [payload: Uint8Array, options: PublishOptions] {
+  options: RawPublishOptions = {},
+): [payload: Uint8Array, options: RawPublishOptions] {
   checkTopic(topic);
   const bytes = validatePayload(topic, payload);
   return [bytes === payload ? new Uint8Array(bytes) : bytes, normalizePublishOptions(topic, options)];
@@ -55,9 +55,9 @@ export function checkPublish(
  * without a `due` that has passed, unless the event has a key and so replaces a schedule
  * @throws {RefusedEventError} If an option is invalid.
  */
-export function normalizePublishOptions(topic: string, options: PublishOptions): PublishOptions {
-  const { ttlMs, time, due, via, deduplicationId, producer } = options;
-  if (deduplicationId === "") refuseEvent(topic, "its idempotency key is empty; name the event, or leave out the key");
+export function normalizePublishOptions(topic: string, options: RawPublishOptions): RawPublishOptions {
+  const { ttlMs, time, due, via, key, producer } = options;
+  if (key === "") refuseEvent(topic, "its idempotency key is empty; name the event, or leave out the key");
   if (producer !== undefined && !isProducerSequence(producer)) refuseEvent(topic, PRODUCER_RULE);
   checkRetryAge(topic, producer, PRODUCER_MEMORY_MS);
   if (ttlMs !== undefined && !(typeof ttlMs === "number" && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) {
@@ -77,14 +77,14 @@ export function normalizePublishOptions(topic: string, options: PublishOptions):
     time: originalTime,
     due: resolveDueTime(topic, options),
   };
-  return deduplicationId === undefined ? resolveOverdue(checked) ?? checked : checked;
+  return key === undefined ? resolveOverdue(checked) ?? checked : checked;
 }
 
 /**
  * Returns the options with which an event is published at once, if its `due` has passed. They lack the key, which has
  * named a schedule.
  */
-export function resolveOverdue(options: PublishOptions, clock: Clock = systemClock): PublishOptions | undefined {
+export function resolveOverdue(options: RawPublishOptions, clock: Clock = systemClock): RawPublishOptions | undefined {
   if (options.due === undefined || options.due > formatTime(clock())) return undefined;
   const headers = deductLateness(options.headers, toEpochMs(clock()) - parseEpochMs(options.due));
   return {
@@ -92,7 +92,7 @@ export function resolveOverdue(options: PublishOptions, clock: Clock = systemClo
     headers,
     ttlMs: options.ttlMs && readTtlMs(headers),
     due: undefined,
-    deduplicationId: undefined,
+    key: undefined,
   };
 }
 
@@ -109,11 +109,11 @@ export function deductLateness(headers: EventHeaders | undefined, lateMs: number
 export const DEDUPLICATION_WINDOW_SECONDS = { minutes: 120, days: 4 * 24 * 60 * 60 } as const;
 
 /** Maximum characters of an idempotency key. A bus may keep the text for minutes, or as a header of the event. */
-export const MAX_DEDUPLICATION_CHARACTERS = 1000;
+export const MAX_KEY_CHARACTERS = 1000;
 
 /** Whether a value from another process is a valid idempotency key. */
-export function isDeduplicationId(value: unknown): value is string {
-  return typeof value === "string" && value !== "" && value.length <= MAX_DEDUPLICATION_CHARACTERS &&
+export function isIdempotencyKey(value: unknown): value is string {
+  return typeof value === "string" && value !== "" && value.length <= MAX_KEY_CHARACTERS &&
     value.isWellFormed();
 }
 
@@ -129,7 +129,7 @@ export function isScheduled({ due, cron }: { readonly due?: unknown; readonly cr
  * @returns the time in the form of `formatTime`; `undefined` without the option `due`
  * @throws {RefusedEventError} If `due` is not a time, or another option does not go with it.
  */
-function resolveDueTime(topic: string, { due, time }: PublishOptions): string | undefined {
+function resolveDueTime(topic: string, { due, time }: RawPublishOptions): string | undefined {
   if (due === undefined) return undefined;
   const createError = (reason: string) =>
     new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${reason}`, { code: "invalid" });
@@ -153,16 +153,16 @@ function resolveDueTime(topic: string, { due, time }: PublishOptions): string | 
  *
  * @example
  * ```ts
- * import { checkCapabilities, NO_CAPABILITIES } from "@ollie/ollie/backend";
+ * import { checkCapabilities, NO_CAPABILITIES } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * assert.throws(() => checkCapabilities("color", { sync: true }, NO_CAPABILITIES), { name: "RefusedEventError" });
  * ```
  */
-export function checkCapabilities(topic: string, options: PublishOptions, capabilities: Capabilities): void {
+export function checkCapabilities(topic: string, options: RawPublishOptions, capabilities: Capabilities): void {
   const refuse = (feature: string, remedy: string) =>
     refuseEvent(topic, `the bus has no ${feature}; ${remedy}`, "unsupported");
-  const { headers, via, time, due, cron, timeZone, deduplicationId, deduplicationWindow, sync } = options;
+  const { headers, via, time, due, cron, timeZone, key, deduplicationWindow, sync } = options;
   if (!capabilities.headers) {
     if (headers !== undefined) refuse("headers", "leave them out, or use a stream");
     if ((via ?? time) !== undefined) refuse('place for the "via" or the "time" of a copy', "use a stream");
@@ -173,7 +173,7 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
       refuse("recurring events", "use a directory or a database, or let cron run ollie pub");
     }
   }
-  if (!capabilities.deduplication && deduplicationId !== undefined && !isScheduled(options)) {
+  if (!capabilities.deduplication && key !== undefined && !isScheduled(options)) {
     refuse("deduplication", "leave out the key, or use a bus that stores events");
   }
   if (!capabilities.longDeduplication && deduplicationWindow === "days") {
@@ -195,10 +195,10 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
 }
 
 /** Returns options with as much deduplication as a bus has, for a publisher that prefers a duplicate to an error. */
-export function limitDeduplication(options: PublishOptions, capabilities: Capabilities): PublishOptions {
+export function limitDeduplication(options: RawPublishOptions, capabilities: Capabilities): RawPublishOptions {
   return {
     ...options,
-    deduplicationId: capabilities.deduplication || isScheduled(options) ? options.deduplicationId : undefined,
+    key: capabilities.deduplication || isScheduled(options) ? options.key : undefined,
     deduplicationWindow: capabilities.longDeduplication ? options.deduplicationWindow : undefined,
     producer: capabilities.producers ? options.producer : undefined,
   };
@@ -249,7 +249,7 @@ export function checkRetryAge(topic: string, producer: ProducerSequence | undefi
  */
 export function limitProducer(
   topic: string,
-  { producer, due }: PublishOptions,
+  { producer, due }: RawPublishOptions,
   { producers, replay }: Capabilities,
 ): ProducerSequence | undefined {
   if (producers) return producer;
@@ -258,7 +258,7 @@ export function limitProducer(
 
 /** Describes a valid {@linkcode ProducerSequence} in an error. */
 const PRODUCER_RULE =
-  `"producer" takes an "id" of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters, and the whole numbers "sequence" and ` +
+  `"producer" takes an "id" of 1 to ${MAX_KEY_CHARACTERS} characters, and the whole numbers "sequence" and ` +
   `"oldest", which is 0 to ${PRODUCER_WINDOW - 1} lower`;
 
 function isProducerSequence({ id, sequence, oldest }: ProducerSequence): boolean {
@@ -281,6 +281,6 @@ export function decodeProducer(member: unknown, Failure: new (message: string) =
   const { id, sequence, oldest, age_ms: ageMs } = Object(member);
   if (sequence === undefined) return undefined;
   const producer = { id, sequence, oldest, firstSentAt: typeof ageMs === "number" ? Date.now() - ageMs : undefined };
-  if (isDeduplicationId(id) && isProducerSequence(producer)) return producer;
+  if (isIdempotencyKey(id) && isProducerSequence(producer)) return producer;
   throw new Failure(PRODUCER_RULE);
 }

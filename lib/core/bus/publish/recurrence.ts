@@ -9,7 +9,7 @@ import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { type ErrorCode, RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { getNodeProcess } from "../../../platform/runtime/node.ts";
 import { getLocalTimeZone } from "../../../platform/time/parse.ts";
-import type { PublishOptions } from "../bus.ts";
+import type { RawPublishOptions } from "../bus.ts";
 import { generateDelayedId } from "../delayed.ts";
 
 /** When an event recurs. */
@@ -29,7 +29,7 @@ export interface Recurrence {
  */
 export function resolveRecurrence(
   topic: string,
-  { cron, timeZone, due, time }: PublishOptions,
+  { cron, timeZone, due, time }: RawPublishOptions,
 ): Recurrence | undefined {
   if (cron === undefined) {
     if (timeZone === undefined) return undefined;
@@ -68,18 +68,17 @@ export function createRecurrenceError(topic: string, reason: string, code: Error
 export function deriveScheduleId(
   topic: string,
   payload: Uint8Array,
-  { due, cron, timeZone, headers = {}, deduplicationId }: PublishOptions,
+  { due, cron, timeZone, headers = {}, key }: RawPublishOptions,
 ): string {
-  if (deduplicationId === undefined && due !== undefined) return generateDelayedId(due);
-  const key = deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), encodeBase64(payload)];
-  return hashScheduleKey(topic, key);
+  if (key === undefined && due !== undefined) return generateDelayedId(due);
+  return hashScheduleKey(topic, key ?? [cron, timeZone, Object.entries(headers).sort(), encodeBase64(payload)]);
 }
 
 /**
  * Returns the id of the schedule with a topic and a key. The topic always counts, so a client cannot replace a schedule
  * on a topic that its token does not allow.
  *
- * @param key a `deduplicationId`, or else the parts that identify a recurring event
+ * @param key the key of the publisher, or else the parts that identify a recurring event
  */
 export function hashScheduleKey(topic: string, key: string | readonly unknown[]): string {
   // The hash of Web Crypto is asynchronous, so an earlier schedule could overtake the one that replaces it.

@@ -12,8 +12,8 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { warn } from "../../../platform/runtime/errors.ts";
 import { MAX_TIMER_MS, parseEpochMs, type Timer } from "../../../platform/time/clock.ts";
 import { GapError, OversizedEventError, UnreadableEventError } from "../../event/errors.ts";
-import { BusEvent, type EventKey } from "../../event/event.ts";
-import type { SubscribeOptions, Subscription } from "../bus.ts";
+import { type EventKey, RawEvent } from "../../event/event.ts";
+import type { RawSubscribeOptions, RawSubscription } from "../bus.ts";
 import type { Cursor, CursorRecord } from "../position/cursor.ts";
 import type { CursorStore } from "../position/cursor_store.ts";
 import type { Position } from "../position/position.ts";
@@ -26,18 +26,18 @@ import { REJECT_ON_LOSS } from "./subscription.ts";
 const MAX_EVENTS_AFTER_UNREADABLE = 10_000;
 
 /** Options of a {@linkcode DurableSubscription}. */
-export interface DurableOptions extends SubscribeOptions {
+export interface DurableOptions extends RawSubscribeOptions {
   readonly cursor: string | CursorStore;
   /** Called when the subscription is cancelled, also by its bus. Events can be acknowledged until it resolves. */
   readonly drain?: () => Promise<unknown>;
 }
 
 /** An event that can be acknowledged. */
-class DurableEvent extends BusEvent {
+class DurableEvent extends RawEvent {
   readonly #subscription: DurableSubscription;
   #acknowledged: Promise<void> | undefined;
 
-  constructor(event: BusEvent, subscription: DurableSubscription) {
+  constructor(event: RawEvent, subscription: DurableSubscription) {
     super(event);
     this.#subscription = subscription;
   }
@@ -62,7 +62,7 @@ interface InFlightEntry {
 }
 
 /** A subscription with a cursor. */
-export class DurableSubscription implements Subscription {
+export class DurableSubscription implements RawSubscription {
   readonly ready: Promise<void>;
   readonly #closed = Promise.withResolvers<void>();
   /** Resolves when another subscription can open the cursor. */
@@ -71,12 +71,12 @@ export class DurableSubscription implements Subscription {
   readonly #onGap: (gap: GapError) => void;
   readonly #onUnreadable: (error: UnreadableEventError) => void;
   readonly #drain: DurableOptions["drain"];
-  readonly #opened: Promise<Subscription | undefined>;
+  readonly #opened: Promise<RawSubscription | undefined>;
   /** The cursor, until it is closed. */
   #cursor: Cursor | undefined;
   /** The last change of the cursor. It is saved after all changes before it. */
   #lastSave: void | Promise<void> = undefined;
-  #subscription: Subscription | undefined;
+  #subscription: RawSubscription | undefined;
   /** The events and gaps after the position of the cursor. */
   readonly #inFlight = new Queue<InFlightEntry>();
   /** The in-flight events that the subscriber has yet to acknowledge, by id. */
@@ -86,7 +86,7 @@ export class DurableSubscription implements Subscription {
   /** The number of the last returned event. */
   #lastEventNumber = 0;
   /** The events that the following calls of `next()` acknowledge, one each. */
-  readonly #toAcknowledge = new Queue<BusEvent>();
+  readonly #toAcknowledge = new Queue<RawEvent>();
   /** Resolves when the last call of `next()` has been answered. */
   #previousRead = Promise.resolve();
   #isCancelled = false;
@@ -99,10 +99,10 @@ export class DurableSubscription implements Subscription {
   readonly #endTime: string | undefined;
   #endTimer: Timer | undefined;
   /** Subscribes to the remaining stored events; set once the end time has come. */
-  #subscribeToRest: (() => Subscription) | undefined;
+  #subscribeToRest: (() => RawSubscription) | undefined;
 
   /** Opens the cursor, then subscribes. */
-  constructor(options: DurableOptions, subscribe: (options: SubscribeOptions) => Subscription) {
+  constructor(options: DurableOptions, subscribe: (options: RawSubscribeOptions) => RawSubscription) {
     this.#endTime = typeof options.until === "object" ? options.until.before : undefined;
     this.#isManualAck = options.ack === "manual";
     this.#onGap = options.onGap ?? warn;
@@ -122,7 +122,7 @@ export class DurableSubscription implements Subscription {
     return this.#subscription?.position;
   }
 
-  async next(): Promise<IteratorResult<BusEvent, undefined>> {
+  async next(): Promise<IteratorResult<RawEvent, undefined>> {
     // One call at a time: the position of the subscription belongs to the event that it returned last.
     const previousRead = this.#previousRead;
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -152,9 +152,9 @@ export class DurableSubscription implements Subscription {
   }
 
   /** Takes the next event that no earlier run has handled. Returns `undefined` if there are no more. */
-  async #take(): Promise<BusEvent | undefined> {
+  async #take(): Promise<RawEvent | undefined> {
     for (;;) {
-      let event: BusEvent | undefined;
+      let event: RawEvent | undefined;
       try {
         event = (await this.#subscription?.next())?.value;
       } catch (error) {
@@ -247,7 +247,7 @@ export class DurableSubscription implements Subscription {
     if (this.#hasEnded) await this.#closeIfAllHandled();
   }
 
-  async return(): Promise<IteratorResult<BusEvent, undefined>> {
+  async return(): Promise<IteratorResult<RawEvent, undefined>> {
     this.#isCancelled = true;
     this.#toAcknowledge.clear();
     // This also ends the wait for a bus that is unreachable.
@@ -297,7 +297,7 @@ export class DurableSubscription implements Subscription {
   }
 
   /** Replaces the live subscription by one to the remaining stored events when the end has come. */
-  #scheduleEnd(subscribeToRest: () => Subscription): void {
+  #scheduleEnd(subscribeToRest: () => RawSubscription): void {
     if (this.#isCancelled) return;
     if (this.#remainingMs > 0) {
       this.#endTimer = setTimeout(() => this.#scheduleEnd(subscribeToRest), Math.min(this.#remainingMs, MAX_TIMER_MS));
@@ -309,8 +309,8 @@ export class DurableSubscription implements Subscription {
 
   async #open(
     options: DurableOptions,
-    subscribe: (options: SubscribeOptions) => Subscription,
-  ): Promise<Subscription | undefined> {
+    subscribe: (options: RawSubscribeOptions) => RawSubscription,
+  ): Promise<RawSubscription | undefined> {
     const { from = "start", signal, until, includeExpired, onIdle } = options;
     checkStartPosition(from);
     const cursor = await openCursor(options.cursor);
@@ -354,7 +354,7 @@ export class DurableSubscription implements Subscription {
  * Refuses a start position that skips earlier events. A cursor records that all events up to a position have been
  * handled.
  */
-function checkStartPosition(from: NonNullable<SubscribeOptions["from"]>): void {
+function checkStartPosition(from: NonNullable<RawSubscribeOptions["from"]>): void {
   const isPerTopic = from === "latest" || from === "retained";
   const isLast = typeof from === "object" && "last" in from;
   if (!isPerTopic && !isLast) return;

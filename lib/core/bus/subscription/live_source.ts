@@ -7,10 +7,10 @@
 import { notifyInBatches } from "../../../platform/async/event_loop.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { GapError, type UnreadableEventError } from "../../event/errors.ts";
-import { type BusEvent, createFallbackId } from "../../event/event.ts";
+import { createFallbackId, type RawEvent } from "../../event/event.ts";
 import { enforcePayloadLimit } from "../../event/payload.ts";
 import { SharedReaders } from "../../filter/subscription_index.ts";
-import type { Selection, SubscribeOptions, Subscription } from "../bus.ts";
+import type { RawSubscribeOptions, RawSubscription, Selection } from "../bus.ts";
 import { type Backlog, QueuedEvent, QueuedSubscription } from "./queued.ts";
 
 /** A source of live events. A backend subscribes at its server to the filters of the readers. */
@@ -88,7 +88,7 @@ export abstract class LiveSource {
   }
 
   /** Delivers an event to the readers whose filters match. */
-  protected deliver(event: BusEvent): void {
+  protected deliver(event: RawEvent): void {
     const queued = new QueuedEvent(enforcePayloadLimit(this.#address, event));
     notifyInBatches(this.#readers.match(event.topic), (reader, timeSlice) => reader.deliver(queued, timeSlice));
   }
@@ -176,7 +176,7 @@ export class LiveSubscriptions<Connection> {
     this.#backend = backend;
   }
 
-  subscribe(filters: readonly string[], options: SubscribeOptions): Subscription {
+  subscribe(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     let source: LiveSource | undefined;
     const subscription = new QueuedSubscription(this.#backlog, options, () => {
       this.#subscriptions.delete(subscription);
@@ -190,7 +190,7 @@ export class LiveSubscriptions<Connection> {
     return subscription;
   }
 
-  readonly select = (options: SubscribeOptions = {}): Selection => {
+  readonly select = (options: RawSubscribeOptions = {}): Selection => {
     const selection = new LiveSelection(this.#backlog, options, () => {
       this.#subscriptions.delete(selection);
       selection.leave();

@@ -4,7 +4,7 @@
  * @module
  */
 import type { GapError } from "../../event/errors.ts";
-import type { BusEvent, EventKey } from "../../event/event.ts";
+import type { EventKey, RawEvent } from "../../event/event.ts";
 import type { Position, StartPosition } from "../position/position.ts";
 
 /** The events that one subscription wants. */
@@ -63,7 +63,7 @@ export interface Log<Offset> extends OffsetOrder<Offset> {
    * @returns `"gone"` if it was removed; `"none"` if it is not an event; `"later"` if another call may succeed
    * @throws {UnreadableEventError} If the event cannot be read.
    */
-  load?(reference: EventReference): BusEvent | "gone" | "none" | "later";
+  load?(reference: EventReference): RawEvent | "gone" | "none" | "later";
 }
 
 /** Where a subscription begins. */
@@ -105,7 +105,7 @@ export interface Entry<Offset> {
   /** The offset after the entry. */
   readonly offset: Offset;
   /** The entry's event or gap; `undefined` for data that another program has stored, and that is not an event. */
-  readonly content: BusEvent | EventReference | GapError | undefined;
+  readonly content: RawEvent | EventReference | GapError | undefined;
 }
 
 /** An event that `Log.load` reads, or its tombstone. Consecutive removed events are reported as one gap. */

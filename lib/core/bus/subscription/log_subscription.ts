@@ -9,10 +9,10 @@ import { Queue } from "../../../platform/async/queue.ts";
 import { runInWindow, WINDOW_EVENTS } from "../../../platform/async/semaphore.ts";
 import { INITIAL_RETRY_DELAY_MS, sleep } from "../../../platform/async/timers.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
-import { BusEvent } from "../../event/event.ts";
+import { RawEvent } from "../../event/event.ts";
 import { enforcePayloadLimit } from "../../event/payload.ts";
 import { compileFilters } from "../../filter/filter.ts";
-import type { SubscribeOptions, Subscription } from "../bus.ts";
+import type { RawSubscribeOptions, RawSubscription } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 import type { EventReference, Log, LogQuery, Page, Snapshot } from "./log.ts";
 import { type EventOrError, PullSubscription } from "./subscription.ts";
@@ -26,7 +26,7 @@ export interface LogSubscriptionOptions<Offset> {
   /** The filters, which have been checked. */
   readonly filters: readonly string[];
   /** The options of the subscriber. */
-  readonly options: SubscribeOptions;
+  readonly options: RawSubscribeOptions;
   /** Opens the log. If it returns no promise, the subscription begins before the caller can publish an event. */
   open(query: LogQuery): TailedLog<Offset> | Promise<TailedLog<Offset>>;
   /** Is called once when the subscription ends. */
@@ -38,7 +38,7 @@ export interface LogSubscriptionOptions<Offset> {
  *
  * @example
  * ```ts
- * import { type LogQuery, LogSubscriptions, type TailedLog } from "@ollie/ollie/backend";
+ * import { type LogQuery, LogSubscriptions, type TailedLog } from "@ollie/ollie/unstable/backend";
  *
  * async function printColors(open: (query: LogQuery) => TailedLog<number>): Promise<void> {
  *   const subscriptions = new LogSubscriptions();
@@ -56,7 +56,7 @@ export class LogSubscriptions {
   }
 
   /** Starts a subscription, which replays the log and then continues with live events. */
-  add<Offset>({ onEnd, ...request }: LogSubscriptionOptions<Offset>): Subscription {
+  add<Offset>({ onEnd, ...request }: LogSubscriptionOptions<Offset>): RawSubscription {
     const subscription = new LogSubscription(request, (query) => {
       this.#active.delete(subscription);
       onEnd?.(query);
@@ -233,7 +233,7 @@ class LogSubscription<Offset> extends PullSubscription {
     return this.#isComplete && this.#pause === undefined;
   }
 
-  protected take(): BusEvent | undefined {
+  protected take(): RawEvent | undefined {
     if (this.#stop.signal.aborted) return undefined;
     const delivery = this.#takeDelivery();
     if (this.#waitCondition?.isMet()) {
@@ -272,9 +272,9 @@ class LogSubscription<Offset> extends PullSubscription {
   #load({ before, content }: QueuedEntry<Offset | undefined>): EventOrError | "later" | undefined {
     if (content instanceof GapError) return content;
     // A tombstone after the end may stand for earlier events of its topic.
-    const isTombstone = !(content instanceof BusEvent) && content.isRemoved;
+    const isTombstone = !(content instanceof RawEvent) && content.isRemoved;
     if (!isTombstone && this.#query.before !== undefined && content.time >= this.#query.before) return undefined;
-    if (content instanceof BusEvent) return enforcePayloadLimit(this.#log?.name ?? "", content);
+    if (content instanceof RawEvent) return enforcePayloadLimit(this.#log?.name ?? "", content);
     let loaded;
     try {
       loaded = content.isRemoved ? "gone" : this.#log?.load?.(content);

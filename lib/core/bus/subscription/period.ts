@@ -5,7 +5,7 @@
  * @module
  */
 import { parseTime } from "../../../platform/time/parse.ts";
-import type { SubscribeOptions } from "../bus.ts";
+import type { RawSubscribeOptions } from "../bus.ts";
 import type { StartPosition } from "../position/position.ts";
 
 /** The options that say where a subscription begins. A request has one of them at most. */
@@ -14,7 +14,7 @@ const START_OPTIONS = ["after", "replay", "since"] as const;
 const TIME_HINT = "a length of time such as 10m, or a time";
 
 /** Where a subscription begins and ends. */
-type Period = Pick<SubscribeOptions, "from" | "until">;
+type Period = Pick<RawSubscribeOptions, "from" | "until">;
 
 /** The options of a request, as an interface has them. */
 export interface PeriodOptions {

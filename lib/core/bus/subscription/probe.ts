@@ -5,7 +5,7 @@
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import type { Bus, SubscribeOptions, Subscription } from "../bus.ts";
+import type { RawBus, RawSubscribeOptions, RawSubscription } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 import { REJECT_ON_LOSS } from "./subscription.ts";
 
@@ -25,12 +25,12 @@ export interface SubscriptionProbe {
  *   refusal may come only then
  */
 export async function trySubscribe(
-  bus: Bus,
+  bus: RawBus,
   filters: string | readonly string[],
-  options: SubscribeOptions = {},
+  options: RawSubscribeOptions = {},
 ): Promise<SubscriptionProbe> {
   // Node 22, in which this may be loaded, does not read `await using`.
-  let subscription: Subscription | undefined;
+  let subscription: RawSubscription | undefined;
   try {
     subscription = bus.subscribe(filters, { ...options, ...REJECT_ON_LOSS });
     await (options.until === "now" ? subscription.next() : subscription.ready);

@@ -7,7 +7,7 @@
 import { Queue } from "../../../platform/async/queue.ts";
 import { SlowConsumerError } from "../../../platform/errors/bus_error.ts";
 import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../../platform/runtime/memory_budget.ts";
-import { BusEvent } from "../../event/event.ts";
+import { RawEvent } from "../../event/event.ts";
 import {
   estimateQueuedBytes,
   EVENT_OVERHEAD_BYTES,
@@ -97,7 +97,7 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
   readonly #detach: () => void;
   #bytes = 0;
   #lastId = "";
-  #snapshot: Iterator<BusEvent, undefined> | undefined;
+  #snapshot: Iterator<RawEvent, undefined> | undefined;
 
   /** @param detach stops the delivery of events; it may be called more than once */
   constructor(backlog: Backlog, options: ReaderOptions, detach: () => void) {
@@ -116,7 +116,7 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
    *
    * @param snapshot stored events, which come before the live ones
    */
-  begin(snapshot?: readonly BusEvent[]): void {
+  begin(snapshot?: readonly RawEvent[]): void {
     this.#snapshot = snapshot?.values();
     this.markReady();
   }
@@ -167,7 +167,7 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
     this.#backlog.leave(this);
   }
 
-  protected take(): BusEvent | undefined {
+  protected take(): RawEvent | undefined {
     const stored = this.#snapshot?.next().value;
     if (stored !== undefined || this.isStoredOnly) return stored;
     const next = this.#queue.shift();
@@ -190,5 +190,5 @@ function detachPayload(event: QueuedEvent): QueuedEvent {
   if (content instanceof Error || content.payload.buffer.byteLength <= content.payload.length + EVENT_OVERHEAD_BYTES) {
     return event;
   }
-  return new QueuedEvent(new BusEvent({ ...content, payload: new Uint8Array(content.payload) }));
+  return new QueuedEvent(new RawEvent({ ...content, payload: new Uint8Array(content.payload) }));
 }

@@ -6,7 +6,7 @@
  */
 import { Queue } from "../../../platform/async/queue.ts";
 import type { GapError, UnreadableEventError } from "../../event/errors.ts";
-import type { BusEvent, EventKey } from "../../event/event.ts";
+import type { EventKey, RawEvent } from "../../event/event.ts";
 import type { Position } from "../position/position.ts";
 import { PullSubscription } from "./subscription.ts";
 
@@ -17,7 +17,7 @@ interface BufferedDelivery<Event> {
 }
 
 /** A queue of the events that a server has sent. */
-export abstract class RemoteSubscription<Event extends EventKey = BusEvent> extends PullSubscription<Event> {
+export abstract class RemoteSubscription<Event extends EventKey = RawEvent> extends PullSubscription<Event> {
   readonly #buffer = new Queue<BufferedDelivery<Event>>();
   /** Whether the server has sent the last event. */
   #isComplete = false;

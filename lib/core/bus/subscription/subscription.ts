@@ -9,13 +9,13 @@ import type { BusError } from "../../../platform/errors/bus_error.ts";
 import { warn } from "../../../platform/runtime/errors.ts";
 import { formatTime, MAX_TIMER_MS, parseEpochMs, systemClock, type Timer } from "../../../platform/time/clock.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
-import type { BusEvent, EventKey } from "../../event/event.ts";
+import type { EventKey, RawEvent } from "../../event/event.ts";
 import { isExpired } from "../../event/headers.ts";
-import type { SubscribeOptions } from "../bus.ts";
+import type { RawSubscribeOptions } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 
 /** An event, or the error that is reported in its place. */
-export type EventOrError = BusEvent | UnreadableEventError | GapError;
+export type EventOrError = RawEvent | UnreadableEventError | GapError;
 
 /** Approximate memory of a queued event besides its payload, in bytes. */
 export const EVENT_OVERHEAD_BYTES = 256;
@@ -35,7 +35,7 @@ interface PendingRead<Event> {
 }
 
 /** Options of a subscription that concern all backends. */
-export type ReaderOptions = Omit<SubscribeOptions, "from" | "resumable" | "cursor" | "ack">;
+export type ReaderOptions = Omit<RawSubscribeOptions, "from" | "resumable" | "cursor" | "ack">;
 
 /** Callbacks that make `next()` reject with each gap and each unreadable event. The next call continues after it. */
 export const REJECT_ON_LOSS: Readonly<Record<"onGap" | "onUnreadable", (error: BusError) => never>> = {
@@ -48,7 +48,7 @@ function rethrow(error: BusError): never {
 }
 
 /** A subscription that is read by pulling: it takes an event from the backend when a subscriber asks for one. */
-export abstract class PullSubscription<Event extends EventKey = BusEvent> {
+export abstract class PullSubscription<Event extends EventKey = RawEvent> {
   /** Whether the subscription has begun or failed to; `undefined` until then. */
   #startResult: "begun" | { readonly error: unknown } | undefined;
   /**
@@ -66,7 +66,7 @@ export abstract class PullSubscription<Event extends EventKey = BusEvent> {
   readonly #onIdle: (() => void) | undefined;
   readonly #signal: AbortSignal | undefined;
   readonly #onAbort: (() => void) | undefined;
-  readonly #until: SubscribeOptions["until"];
+  readonly #until: RawSubscribeOptions["until"];
   readonly #includeExpired: boolean | undefined;
   #untilTimer: Timer | undefined;
 

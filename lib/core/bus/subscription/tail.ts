@@ -10,7 +10,7 @@ import { runForAll } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import type { BudgetedQueue, SharedItem } from "../../../platform/runtime/memory_budget.ts";
 import { GapError } from "../../event/errors.ts";
-import { BusEvent } from "../../event/event.ts";
+import { RawEvent } from "../../event/event.ts";
 import { MAX_COMPARED_FILTERS, SharedReaders } from "../../filter/subscription_index.ts";
 import type { Entry, OffsetOrder, Page } from "./log.ts";
 import { Backlog } from "./queued.ts";
@@ -69,7 +69,7 @@ export interface TailSubscriber {
  *
  * @example
  * ```ts
- * import { Tails } from "@ollie/ollie/backend";
+ * import { Tails } from "@ollie/ollie/unstable/backend";
  *
  * // Follows an empty log that never grows.
  * const tails = new Tails<number>(async (listener, signal) => {
@@ -179,11 +179,11 @@ function toTailEntry<Offset>(
   offset: Offset,
   content: QueuedEntry<Offset>["content"],
 ): TailEntry<Offset> {
-  if (!(content instanceof BusEvent)) return { before, offset, content, bytes: EVENT_OVERHEAD_BYTES, queues: 0 };
+  if (!(content instanceof RawEvent)) return { before, offset, content, bytes: EVENT_OVERHEAD_BYTES, queues: 0 };
   // Copy a view; otherwise a subscriber that keeps it also keeps the whole chunk from the server in memory.
   const { payload } = content;
   const isView = payload.length < payload.buffer.byteLength;
-  const event = isView ? new BusEvent({ ...content, payload: new Uint8Array(payload) }) : content;
+  const event = isView ? new RawEvent({ ...content, payload: new Uint8Array(payload) }) : content;
   return { before, offset, content: event, bytes: estimateQueuedBytes(event), queues: 0 };
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { DelayedEvent } from "../../../core/bus/delayed.ts";
-import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../../core/bus/publish/options.ts";
+import { isIdempotencyKey, MAX_KEY_CHARACTERS } from "../../../core/bus/publish/options.ts";
 import { MAX_PRIORITY, parsePriority, PRIORITY_RANGE } from "../../../core/event/headers.ts";
 import { PAYLOAD_ENCODINGS } from "../../../core/event/json.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
@@ -171,8 +171,7 @@ export const BUS_ERRORS = {
   504: "The server of the bus has not answered in time.",
 };
 
-const KEY_EXPECTED =
-  `1 to ${MAX_DEDUPLICATION_CHARACTERS} characters; send a text that no other event of the topic has`;
+const KEY_EXPECTED = `1 to ${MAX_KEY_CHARACTERS} characters; send a text that no other event of the topic has`;
 
 const PRIORITY_DESCRIPTION = `Work groups run the highest priority first: ${PRIORITY_RANGE}. The default is 0. ` +
   "For more, a restricted token needs `priority=N`.";
@@ -218,7 +217,7 @@ export const PUBLISH = {
   }),
   headers: v.object({
     "Idempotency-Key": describeOptional(
-      v.pipe(v.string(), v.nonEmpty(KEY_EXPECTED), v.maxLength(MAX_DEDUPLICATION_CHARACTERS, KEY_EXPECTED)),
+      v.pipe(v.string(), v.nonEmpty(KEY_EXPECTED), v.maxLength(MAX_KEY_CHARACTERS, KEY_EXPECTED)),
       "A request that repeats a topic and key within two minutes publishes nothing, on a bus that remembers keys. " +
         "With `due` or `cron`, it replaces the waiting schedule, or adds another once that has fired.",
       "order-5",
@@ -246,7 +245,7 @@ export const BATCH_SIZE_FACTOR = 8;
 
 const IGNORED = describeOptional(v.unknown(), "Ignored, so that a line of a stream can be posted as it is.");
 
-/** A line of a batch. It is strict, since a misspelled `deduplication_id` would silently allow duplicates. */
+/** A line of a batch. It is strict, since a misspelled `key` would silently allow duplicates. */
 export const BATCH_LINE = v.pipe(
   v.strictObject({
     topic: EVENT_HEAD.topic,
@@ -254,8 +253,8 @@ export const BATCH_LINE = v.pipe(
     payload_text: describeOptional(v.string(), "The exact text of the payload. It overrides `payload`."),
     payload_base64: describeOptional(v.string(), "The bytes of the payload. They override both others."),
     headers: describeOptional(v.record(v.string(), v.string(), "an object of texts"), "The headers of the event."),
-    deduplication_id: describeOptional(
-      createParsedParameter({ expected: KEY_EXPECTED, parse: (id) => isDeduplicationId(id) ? id : undefined }),
+    key: describeOptional(
+      createParsedParameter({ expected: KEY_EXPECTED, parse: (id) => isIdempotencyKey(id) ? id : undefined }),
       "The `Idempotency-Key` of this event.",
     ),
     ...PUBLISH.query.entries,

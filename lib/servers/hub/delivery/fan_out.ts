@@ -6,11 +6,11 @@
  *
  * @module
  */
-import type { Selection, SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
+import type { RawSubscribeOptions, RawSubscription, Selection } from "../../../core/bus/bus.ts";
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { BatchEvent, BatchOptions, PublishResult } from "../../../core/bus/publish/batch.ts";
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { SubscriptionIndex } from "../../../core/filter/subscription_index.ts";
 import { isTimeSliceOver } from "../../../platform/async/event_loop.ts";
 import { FairQueue, getClient, LARGE_MESSAGE_BYTES } from "../../../platform/async/fair_share.ts";
@@ -55,7 +55,7 @@ export class FanOut {
   readonly recent: RecentEvents;
   readonly #context: HubContext;
   #index = new SubscriptionIndex<ClientSession>(MAX_CACHED_RECEIVERS);
-  #subscription: Subscription | undefined;
+  #subscription: RawSubscription | undefined;
   /** The subscription as a selection, if the hub reads only the events that match its clients' filters. */
   #selection: Selection | undefined;
   /** Whether the subscription has no event at hand. */
@@ -79,7 +79,7 @@ export class FanOut {
     this.recent = new RecentEvents(Math.min(MAX_RECENT_BYTES, context.limits.maxQueueBytes / 4));
   }
 
-  /** Whether the hub has received every event that the bus holds: {@linkcode Subscription.caughtUp}. */
+  /** Whether the hub has received every event that the bus holds: {@linkcode RawSubscription.caughtUp}. */
   get caughtUp(): boolean | undefined {
     return this.#subscription?.caughtUp;
   }
@@ -149,7 +149,7 @@ export class FanOut {
    * @returns the hub's subscription to the bus
    * @throws {BusError} If the subscription could not begin.
    */
-  async start(callbacks: Pick<SubscribeOptions, "onGap" | "onUnreadable">): Promise<Subscription> {
+  async start(callbacks: Pick<RawSubscribeOptions, "onGap" | "onUnreadable">): Promise<RawSubscription> {
     const { bus } = this.#context;
     // A closed session may cancel the filters of the last selection only later. That must not affect the new selection.
     this.#index = new SubscriptionIndex(MAX_CACHED_RECEIVERS);
@@ -166,7 +166,7 @@ export class FanOut {
    *
    * @throws {Error} When the subscription ends.
    */
-  async run(subscription: Subscription): Promise<never> {
+  async run(subscription: RawSubscription): Promise<never> {
     for (;;) {
       const next = subscription.next();
       const { caughtUp } = subscription;
@@ -195,7 +195,7 @@ export class FanOut {
   }
 
   /** Adds an event to those that are to be delivered. Returns its length in bytes; 0 if no client wants it. */
-  #bufferEvent(event: BusEvent): number {
+  #bufferEvent(event: RawEvent): number {
     const receivers = this.#index.match(event.topic);
     if (receivers.length === 0) return 0;
     const encoded = runGuarded(this.#context.options.log, () => this.#context.frameCache.event(event));
@@ -320,7 +320,7 @@ export class FanOut {
 
 /** One of the {@linkcode RecentEvents}. */
 export interface RecentEvent {
-  readonly event: BusEvent;
+  readonly event: RawEvent;
   /** The position after the event. */
   readonly position: Position;
   /** Number of events that the ring had received before this event. */
@@ -356,7 +356,7 @@ export class RecentEvents {
   }
 
   /** Adds an event with the position after it, and drops the oldest events beyond the limit. */
-  add(event: BusEvent, position: Position | undefined): void {
+  add(event: RawEvent, position: Position | undefined): void {
     // A log can move backwards, as after a failover. The chain must not become a cycle.
     if (position === undefined || position === this.head || this.#events.has(position)) return this.reset(position);
     this.#events.set(this.head, { event, position, index: this.count++ });

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
-import { type BusEvent, needsTextMark, removeTextMark, TEXT_MARK } from "../../../core/event/event.ts";
+import { needsTextMark, type RawEvent, removeTextMark, TEXT_MARK } from "../../../core/event/event.ts";
 import { computeRemainingMs, findExpiry, hasPassed, isRetained, RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
@@ -59,7 +59,7 @@ function addRemainingTime(envelope: string, expires: number | undefined): string
  *
  * @param members the details in the frame. A frame of the basic protocol has none, and is dropped without a notice
  */
-function addRefresh(frame: Frame, expires: number | undefined, event: BusEvent, members?: string): Frame {
+function addRefresh(frame: Frame, expires: number | undefined, event: RawEvent, members?: string): Frame {
   if (expires === undefined) return frame;
   if (members === undefined) return { ...frame, refresh: () => hasPassed(expires) ? undefined : frame };
   const headers = isRetained(event.headers) ? { [RETAIN_HEADER]: "true" } : undefined;
@@ -92,7 +92,7 @@ export type MetadataLevel = "none" | "position" | "via";
 /** An event with its frames. */
 class EncodedEvent {
   /** The event. */
-  readonly event: BusEvent;
+  readonly event: RawEvent;
   /** The event's frame without metadata. */
   readonly plain: Frame;
   /**
@@ -106,7 +106,7 @@ class EncodedEvent {
   /** The last frame with details. Clients that resume together ask for the same one. */
   #lastMetadataFrame: { readonly members: string; readonly frame: Frame } | undefined;
 
-  constructor(event: BusEvent) {
+  constructor(event: RawEvent) {
     this.event = event;
     this.#time = event.via === undefined ? event.time : undefined;
     this.#expires = findExpiry(event);
@@ -161,7 +161,7 @@ export class FrameCache {
   #lastEncoded: EncodedEvent | undefined;
 
   /** Returns an event with its frames. */
-  event(event: BusEvent): EncodedEvent {
+  event(event: RawEvent): EncodedEvent {
     if (this.#lastEncoded?.event !== event) this.#lastEncoded = new EncodedEvent(event);
     return this.#lastEncoded;
   }

@@ -6,8 +6,8 @@
  * @see https://github.com/cloudevents/spec
  * @module
  */
-import type { Bus } from "../../../core/bus/bus.ts";
-import { type BusEvent, type EventHeaders, isJsonMediaType, readPayload } from "../../../core/event/event.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
+import { type EventHeaders, isJsonMediaType, type RawEvent, readPayload } from "../../../core/event/event.ts";
 import { MAX_HEADER_CHARACTERS } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson, toSingleLineJson } from "../../../core/event/json.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
@@ -121,7 +121,7 @@ function serializeData(data: unknown, json: string | undefined, type = "applicat
  *
  * @throws {BusError} If the bus cannot report its identity.
  */
-export async function getCloudEventSource(bus: Bus): Promise<string> {
+export async function getCloudEventSource(bus: RawBus): Promise<string> {
   return `ollie:${await bus.identity()}`;
 }
 
@@ -132,7 +132,7 @@ export async function getCloudEventSource(bus: Bus): Promise<string> {
  * @param source the CloudEvent `source` for an event that has none of its own
  * @returns JSON on one line, without a newline
  */
-export function encodeCloudEvent({ id, time, topic, payload, headers = {} }: BusEvent, source: string): Uint8Array {
+export function encodeCloudEvent({ id, time, topic, payload, headers = {} }: RawEvent, source: string): Uint8Array {
   const type = sanitizeTopic(topic);
   const attributes: Record<string, string> = { specversion: "1.0", id, source, type, time };
   for (const [name, value] of Object.entries(headers)) {

@@ -8,7 +8,7 @@
  */
 import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from "../../../core/event/json.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
-import { isAnswer, type Job, type JobLease, type LeaseAction } from "../../../core/work/job.ts";
+import { isAnswer, type JobLease, type LeaseAction, type RawJob } from "../../../core/work/job.ts";
 import type { WorkRequest } from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
@@ -164,7 +164,7 @@ function jobNotFoundError(): HttpError {
 }
 
 /** Adds the lease token, attempt and topic of a job to a response. */
-function addJobHeaders(response: Response, { topic, attempt }: Job, token: string): Response {
+function addJobHeaders(response: Response, { topic, attempt }: RawJob, token: string): Response {
   response.headers.set("ollie-job", token);
   response.headers.set("ollie-attempt", String(attempt));
   response.headers.set("ollie-topic", encodeHeader(sanitizeTopic(topic)));
@@ -172,7 +172,7 @@ function addJobHeaders(response: Response, { topic, attempt }: Job, token: strin
 }
 
 /** Formats a job as an event on a line, with its token and its attempt. */
-function formatJobLine(job: Job, token: string, encoding: PayloadEncoding, format: "json" | "ndjson"): Response {
+function formatJobLine(job: RawJob, token: string, encoding: PayloadEncoding, format: "json" | "ndjson"): Response {
   const members = encodeTerminalSafeJson(`,"attempt":${job.attempt},"job":"${token}"}\n`);
   return createUncachedResponse(
     concatBytes([encodeEventJson(job, encoding).subarray(0, -1), members]),

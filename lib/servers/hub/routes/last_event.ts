@@ -6,9 +6,9 @@
  *
  * @module
  */
-import type { Bus } from "../../../core/bus/bus.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
 import { REJECT_ON_LOSS } from "../../../core/bus/subscription/subscription.ts";
-import { type BusEvent, type EventKey, isNewer } from "../../../core/event/event.ts";
+import { type EventKey, isNewer, type RawEvent } from "../../../core/event/event.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
@@ -51,7 +51,7 @@ export async function serveLastEvent(
   // The permissions may have changed meanwhile.
   await visitor.refresh();
   visitor.checkSubscribe(topic);
-  const mayReceive = ({ payload }: BusEvent) => visitor.mayReceive(topic, payload);
+  const mayReceive = ({ payload }: RawEvent) => visitor.mayReceive(topic, payload);
   const last = stored !== undefined && mayReceive(stored) ? stored : undefined;
   const isModified = last !== undefined && !matchesEtag(last, ifNoneMatch);
   const client = { request, visitor, address, kind: "poll", filters: [topic] } as const;
@@ -73,8 +73,8 @@ export async function serveLastEvent(
 }
 
 /** Finds the last event that is stored. */
-async function findLastEvent(bus: Bus, topic: string): Promise<BusEvent | undefined> {
-  let last: BusEvent | undefined;
+async function findLastEvent(bus: RawBus, topic: string): Promise<RawEvent | undefined> {
+  let last: RawEvent | undefined;
   for await (const event of bus.subscribe(topic, { from: "latest", until: "now", ...REJECT_ON_LOSS })) {
     if (last === undefined || isNewer(event, last)) last = event;
   }
@@ -86,7 +86,7 @@ async function findLastEvent(bus: Bus, topic: string): Promise<BusEvent | undefi
  *
  * @param source if given, the response is a CloudEvent with this source
  */
-export function createEventResponse(event: BusEvent, source?: string): Response {
+export function createEventResponse(event: RawEvent, source?: string): Response {
   const headers = { ...PAYLOAD_SECURITY_HEADERS, ...createCacheHeaders(event, source !== undefined) };
   if (source !== undefined) {
     return createSizedResponse(encodeCloudEvent(event, source), {

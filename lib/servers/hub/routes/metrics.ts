@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus } from "../../../core/bus/bus.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
 import type { GroupStatus } from "../../../core/work/work.ts";
 import { runForAll } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
@@ -138,7 +138,7 @@ const MAX_GROUPS = 1000;
  * not for each request.
  */
 export class GroupMetrics {
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
   readonly #log: (message: string) => void;
   #groups: readonly GroupStatus[] = [];
   #pendingRefresh: Promise<void> | undefined;
@@ -146,7 +146,7 @@ export class GroupMetrics {
   /** Whether the last attempt failed. Only the first failure is logged. */
   #hasFailed = false;
 
-  constructor(bus: Bus, log: (message: string) => void) {
+  constructor(bus: RawBus, log: (message: string) => void) {
     this.#bus = bus;
     this.#log = log;
   }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BatchEvent, PublishOptions } from "../../../core/bus/bus.ts";
+import type { BatchEvent, RawPublishOptions } from "../../../core/bus/bus.ts";
 import type { Capabilities } from "../../../core/bus/capabilities.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { limitDeduplication } from "../../../core/bus/publish/options.ts";
@@ -74,7 +74,7 @@ export async function readPublishRequest(
   const resolvedTopic = params?.topic ?? parseCloudEventTopic(headers["ce-type"]);
   const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
   const deduplication = deliveryId === undefined
-    ? { deduplicationId: idempotencyKey }
+    ? { key: idempotencyKey }
     : toDeduplicationOptions(resolvedTopic, deliveryId, due !== undefined);
   const recurrence = resolveRecurrence(resolvedTopic, { cron, timeZone: tz, due });
   if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
@@ -92,11 +92,11 @@ export async function readPublishRequest(
 }
 
 /** Returns the options with which a bus publishes a webhook once, however often its sender retries. */
-function toDeduplicationOptions(topic: string, deliveryId: string, isDelayed: boolean): PublishOptions {
+function toDeduplicationOptions(topic: string, deliveryId: string, isDelayed: boolean): RawPublishOptions {
   if (deliveryId.length > MAX_DELIVERY_ID_LENGTH) {
     throw new HttpError(400, `the delivery id has more than ${MAX_DELIVERY_ID_LENGTH} characters; send a shorter one`);
   }
-  if (!isDelayed) return { deduplicationId: deliveryId, deduplicationWindow: "days" };
+  if (!isDelayed) return { key: deliveryId, deduplicationWindow: "days" };
   // With a key, a retry would move the schedule, or add another once that has fired.
   return { producer: { id: `${topic} ${deliveryId}`, sequence: 0, oldest: 0 } };
 }

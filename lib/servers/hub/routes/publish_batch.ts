@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { BatchEvent, Bus, Published } from "../../../core/bus/bus.ts";
+import type { BatchEvent, Published, RawBus } from "../../../core/bus/bus.ts";
 import { MAX_BATCH_SIZE, type PublishResult } from "../../../core/bus/publish/batch.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { EventLineError, extractLineContent } from "../../../core/bus/publish/json_line.ts";
@@ -39,13 +39,13 @@ export interface BatchOptions extends ReadPublishOptions {
   /** Counts bytes as waiting for the bus while `publish` runs. Rejects if too many wait. */
   readonly withReservation: (bytes: number, publish: () => Promise<Response>) => Promise<Response>;
   /** Publishes the events that the visitor has admitted. */
-  readonly send: Bus["publishBatch"];
+  readonly send: RawBus["publishBatch"];
   /** Receives internal errors. */
   readonly log: (message: string) => void;
 }
 
 /** The options that a line inherits from its request. */
-type LineDefaults = Pick<BatchLine, "headers" | "deduplication_id" | "due" | "cron" | "tz" | "ttl" | "priority">;
+type LineDefaults = Pick<BatchLine, "headers" | "key" | "due" | "cron" | "tz" | "ttl" | "priority">;
 
 type BatchLine = v.InferOutput<typeof BATCH_LINE>;
 
@@ -67,10 +67,10 @@ export async function publishBatch(
   options: BatchOptions,
 ): Promise<Response> {
   const headers = toEventHeaders([...request.headers].filter(([name]) => name !== "content-type"));
-  const defaults = { ...query, headers, deduplication_id: key };
+  const defaults = { ...query, headers, key };
   const body = await readBatchBody(request, options);
   const lines = splitLines(body);
-  const inheritedBytes = measureEvent({ payload: "", options: { headers, deduplicationId: key } });
+  const inheritedBytes = measureEvent({ payload: "", options: { headers, key } });
   options.visitor.chargeRate(lines.length, body.length + lines.length * inheritedBytes);
   const bytes = body.length + lines.length * EVENT_OVERHEAD_BYTES;
   return await options.withReservation(bytes, () => publishLines(lines, defaults, options));
@@ -81,7 +81,7 @@ async function publishLines(
   defaults: LineDefaults,
   options: BatchOptions,
 ): Promise<Response> {
-  const { deduplication_id: key } = defaults;
+  const { key } = defaults;
   let worstFailure: HttpError | undefined;
   let answers = "";
   const toFailure = (error: Error) => toHttpError(error, options.log);
@@ -90,8 +90,8 @@ async function publishLines(
     const group: (BatchEvent | HttpError)[] = [];
     for (const line of lines.slice(start, start + batchSize)) {
       if (isTurnOver()) await waitForTurn();
-      const deduplication_id = key && `${key} line ${start + group.length + 1}`;
-      group.push(await readLine(line, { ...defaults, deduplication_id }, options).catch(toFailure));
+      const lineKey = key && `${key} line ${start + group.length + 1}`;
+      group.push(await readLine(line, { ...defaults, key: lineKey }, options).catch(toFailure));
     }
     const events = group.filter((event): event is BatchEvent => !(event instanceof HttpError));
     const results = (await publishGroup(events, options).catch((error) => events.map(() => toError(error)))).values();
@@ -146,7 +146,7 @@ function splitLines(body: Uint8Array): string[] {
 async function readLine(line: string, defaults: LineDefaults, options: BatchOptions): Promise<BatchEvent> {
   try {
     const members = parseMembers(line);
-    const { topic, deduplication_id: deduplicationId, due, cron, tz, ttl } = { ...defaults, ...members };
+    const { topic, key, due, cron, tz, ttl } = { ...defaults, ...members };
     checkTopic(topic);
     const declared = normalizeHeaders(topic, {
       ...addPriorityHeader(topic, defaults),
@@ -160,7 +160,7 @@ async function readLine(line: string, defaults: LineDefaults, options: BatchOpti
     if (payload.length > options.maxBytes) throw createTooLargeError(options.maxBytes);
     const recurrence = resolveRecurrence(topic, { cron, timeZone: tz, due });
     if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);
-    return { topic, payload, options: { headers, deduplicationId, ...recurrence, due, ttlMs: ttl } };
+    return { topic, payload, options: { headers, key, ...recurrence, due, ttlMs: ttl } };
   } catch (error) {
     if (!(error instanceof EventLineError || error instanceof SyntaxError)) throw error;
     throw new HttpError(400, `cannot read the line: ${error.message}`);
@@ -182,7 +182,7 @@ function formatIssue(issue: v.GenericIssue): string {
   if (name === null) return 'it is not an object; write {"topic": ..., "payload": ...}';
   if (issue.input === undefined) return `${name} is missing`;
   if (issue.expected === "never") {
-    return `${name} is unknown; the options are headers, deduplication_id, due, cron, tz, ttl, priority`;
+    return `${name} is unknown; the options are headers, key, due, cron, tz, ttl, priority`;
   }
   return `${name} takes ${issue.type === "string" ? "a text" : issue.message}`;
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Bus } from "../../../core/bus/bus.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
 import { unwrapResult } from "../../../core/bus/publish/batch.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
@@ -94,7 +94,7 @@ export class HubServer {
   readonly handle: Handler<TextSocket>;
   /** The path under which the routes are, without a last slash. */
   readonly prefix: string;
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
   readonly #options: HubHandlerOptions;
   readonly #proxies: readonly AddressRange[];
   readonly #sockets = new Set<TextSocket>();
@@ -110,7 +110,7 @@ export class HubServer {
   #onAllClosed: (() => void) | undefined;
 
   /** @throws {BusError} If one of `trustedProxies` is not an address. */
-  constructor(bus: Bus, originPolicy: OriginPolicy, handlerOptions: HubHandlerOptions) {
+  constructor(bus: RawBus, originPolicy: OriginPolicy, handlerOptions: HubHandlerOptions) {
     const options = guardCallbacks(handlerOptions);
     const { tokens, anonymous = false, trustedProxies = [], maxMessageBytes = 1024 * 1024, log } = options;
     const app = createApp<TextSocket>({ ...options, originPolicy, log });
@@ -287,7 +287,7 @@ export class HubServer {
     try {
       const visitor = await this.#authenticator.authenticatePublisher(request);
       const options = { ...this.#limits, capabilities: this.#bus.capabilities, visitor };
-      const send: Bus["publishBatch"] = (...batch) => this.hub.publishBatch(...batch);
+      const send: RawBus["publishBatch"] = (...batch) => this.hub.publishBatch(...batch);
       if (hasLines) {
         return await publishBatch(request, parseInput(), {
           ...options,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus, SubscribeOptions } from "../../../core/bus/bus.ts";
+import type { RawBus, RawSubscribeOptions } from "../../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../../core/bus/position/position.ts";
 import { parsePeriod } from "../../../core/bus/subscription/period.ts";
 import type { PayloadEncoding } from "../../../core/event/json.ts";
@@ -43,7 +43,7 @@ export interface RequestContext {
   /** The IP address of the client, if it is known. */
   readonly address: string | undefined;
   /** The bus that has the events. */
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** Decides what the client may do. */
   readonly visitor: Visitor;
   /** The responses that stay open. */
@@ -112,7 +112,7 @@ function isBounded({ until, waitMs, limit }: StreamRequest): boolean {
   return until !== undefined || waitMs !== undefined || limit !== Infinity;
 }
 
-async function resolveStreamFormat({ format, encoding }: StreamRequest, bus: Bus): Promise<StreamFormat> {
+async function resolveStreamFormat({ format, encoding }: StreamRequest, bus: RawBus): Promise<StreamFormat> {
   if (format === "cloudevents") return createCloudEventFormat(await getCloudEventSource(bus));
   return STREAM_FORMATS[encoding][format];
 }
@@ -202,7 +202,7 @@ export function negotiateFormat(
 }
 
 /** Refuses a stream that could have no event. */
-function checkPeriod(from: StartPosition | undefined, until: SubscribeOptions["until"]): void {
+function checkPeriod(from: StartPosition | undefined, until: RawSubscribeOptions["until"]): void {
   if (until === undefined) return;
   // Read the clock once, since it can go back.
   const now = formatTime(systemClock());

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from "../../../core/event/json.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
@@ -20,9 +20,9 @@ import { encodeCloudEvent } from "./cloud_event.ts";
  * and to format one of a megabyte takes 20 ms.
  */
 function memoizeLast<Text, Options extends readonly unknown[]>(
-  format: (event: BusEvent, ...options: Options) => Text,
-): (event: BusEvent, ...options: Options) => Text {
-  let last: { readonly event: BusEvent; readonly text: Text } | undefined;
+  format: (event: RawEvent, ...options: Options) => Text,
+): (event: RawEvent, ...options: Options) => Text {
+  let last: { readonly event: RawEvent; readonly text: Text } | undefined;
   return (event, ...options) => {
     if (last?.event !== event) last = { event, text: format(event, ...options) };
     return last.text;

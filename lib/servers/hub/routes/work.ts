@@ -5,7 +5,7 @@
  */
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { type LeaseAction, shortenReason } from "../../../core/work/job.ts";
-import { JOB_STATES, type JobDetails, type JobStatus, type WorkGroups } from "../../../core/work/work.ts";
+import { JOB_STATES, type JobDetails, type JobStatus, type RawWorkGroups } from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
@@ -250,7 +250,7 @@ async function changeGroup(context: GroupRequest, action: "pause" | "resume" | "
   return new Response(null, { status: 204 });
 }
 
-function requireGroups({ bus }: RequestContext): WorkGroups {
+function requireGroups({ bus }: RequestContext): RawWorkGroups {
   if (bus.groups !== undefined) return bus.groups;
   throw new BusError(
     "unsupported",

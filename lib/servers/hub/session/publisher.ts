@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { PublishOptions } from "../../../core/bus/bus.ts";
+import type { RawPublishOptions } from "../../../core/bus/bus.ts";
 import {
   type BatchEvent,
   createSkippedError,
@@ -40,7 +40,7 @@ const MAX_BATCH_BYTES = 64 * 1024;
 
 /** An event of a client. */
 export interface QueuedEvent extends BatchEvent {
-  readonly options: PublishOptions;
+  readonly options: RawPublishOptions;
   /** The reference that the answer repeats. Without it, the client gets no answer. */
   readonly ref: unknown;
   /** The member of the envelope that chains the event to an earlier one. */

@@ -10,7 +10,7 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { FilterTree } from "../../../core/filter/filter.ts";
 import { getClient, isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../../platform/async/fair_share.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
@@ -44,7 +44,7 @@ export class Replay {
   /** The position after all that the client has been sent. That of the subscription may include an event in flight. */
   #position: Position | undefined;
   /** The call of `next()` whose result has yet to be handled. */
-  #pendingRead: Promise<IteratorResult<BusEvent, undefined>> | undefined;
+  #pendingRead: Promise<IteratorResult<RawEvent, undefined>> | undefined;
   /** Ends the wait for that call, so that the loop tries to join again. */
   #idle: PromiseWithResolvers<"idle"> | undefined;
   readonly #wake = () => this.#idle?.resolve("idle");
@@ -184,7 +184,7 @@ export class Replay {
    * Reads the next event. Returns `"idle"` in its place if the replay may be able to join without one: the subscription
    * has run out of events, or the fan-out has caught up. The next call then goes on waiting for the same event.
    */
-  #readUnlessIdle(subscription: ResumableSubscription): Promise<IteratorResult<BusEvent, undefined> | "idle"> {
+  #readUnlessIdle(subscription: ResumableSubscription): Promise<IteratorResult<RawEvent, undefined> | "idle"> {
     this.#idle = Promise.withResolvers();
     if (this.#pendingRead !== undefined && this.#fanOut.isBehind) this.#fanOut.onceCaughtUp(this.#wake);
     this.#pendingRead ??= subscription.next();
@@ -217,7 +217,7 @@ export class Replay {
     this.#confirmed.resolve();
   }
 
-  #send(event: BusEvent, position: Position | undefined): void {
+  #send(event: RawEvent, position: Position | undefined): void {
     // Live events that the hub has buffered come first, so that the client has them if it resumes after this one.
     this.#context.scheduler.distribute();
     const isForClient = this.#session.mayReceive(event) && this.#isNew(event.id);
@@ -230,11 +230,11 @@ export class Replay {
   }
 
   /** Whether only cancelled or revoked filters match an event. The subscription to the bus still has these. */
-  #isCancelled(event: Pick<BusEvent, "topic">): boolean {
+  #isCancelled(event: Pick<RawEvent, "topic">): boolean {
     return this.filters.size < this.request.filters.length && !this.#matches(event);
   }
 
-  #matches({ topic }: Pick<BusEvent, "topic">): boolean {
+  #matches({ topic }: Pick<RawEvent, "topic">): boolean {
     if (this.#filterTree === undefined) {
       this.#filterTree = new FilterTree();
       for (const filter of this.filters) this.#filterTree.add(filter, filter);

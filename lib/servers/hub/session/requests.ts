@@ -431,7 +431,7 @@ export class ClientRequests implements FilterOwner {
     const topic = typeAndIdToTopic(envelope);
     checkTopic(topic);
     const content = adaptTextMark(decodeEnvelopeContent(envelope), this.#context.bus.capabilities);
-    const { ref, via, due, cron, tz, deduplication_id: deduplicationId } = envelope;
+    const { ref, via, due, cron, tz, key } = envelope;
     const time = envelope.time === undefined ? undefined : normalizeTime(envelope.time);
     const numbered = limitProducer(topic, envelope, this.#context.bus.capabilities);
     const producer = numbered && selectStripe(numbered);
@@ -443,7 +443,7 @@ export class ClientRequests implements FilterOwner {
       topic,
       // A slice would keep its whole frame in memory.
       payload: typeof content.payload === "string" ? copyString(content.payload) : content.payload,
-      options: { via, headers, time, deduplicationId, producer, due, cron, timeZone: tz, ttlMs },
+      options: { via, headers, time, key, producer, due, cron, timeZone: tz, ttlMs },
       follows: envelope.follows,
       ref,
       bytes: bytes + HEADER_OVERHEAD_BYTES * Object.keys(envelope.headers ?? {}).length,

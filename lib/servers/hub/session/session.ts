@@ -5,9 +5,9 @@
  */
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { GapError, UnreadableEventError } from "../../../core/event/errors.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { isExpired } from "../../../core/event/headers.ts";
-import type { Job } from "../../../core/work/job.ts";
+import type { RawJob } from "../../../core/work/job.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import type { ErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -167,7 +167,7 @@ export class ClientSession implements HubConnection {
   }
 
   /** Sends an event of a replay. The replay awaits {@linkcode waitForCapacity}, so its events need no other limit. */
-  deliverStored(event: BusEvent, position: Position | undefined, ref: unknown): void {
+  deliverStored(event: RawEvent, position: Position | undefined, ref: unknown): void {
     if (this.#isOpen) {
       this.#push(this.#countFrame(this.#context.frameCache.event(event).frame(this.metadataLevel, position, ref)));
     }
@@ -200,7 +200,7 @@ export class ClientSession implements HubConnection {
   /**
    * Sends a job, under the name by which the client answers it. The caller awaits {@linkcode waitForCapacity} first.
    */
-  deliverJob(name: string, job: Job): void {
+  deliverJob(name: string, job: RawJob): void {
     const text = this.#context.frameCache.event(job).formatNested("via");
     const { group, attempt } = job;
     const frame = createFrame(formatHubMessageWithJson("__job", { group, job: name, attempt }, ["event", text]));

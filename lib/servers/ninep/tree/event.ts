@@ -4,12 +4,12 @@
  *
  * @module
  */
-import type { Bus } from "../../../core/bus/bus.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
 import type { EventCatalog } from "../../../core/bus/catalog.ts";
 import type { Position } from "../../../core/bus/position/position.ts";
 import { REJECT_ON_LOSS } from "../../../core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../../core/event/errors.ts";
-import type { BusEvent, EventHead } from "../../../core/event/event.ts";
+import type { EventHead, RawEvent } from "../../../core/event/event.ts";
 import { findExpiry } from "../../../core/event/headers.ts";
 import { isTurnOver, waitForLongTurn, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -33,26 +33,26 @@ export const LARGE_PAYLOAD_BYTES = 128 * 1024;
 const MAX_PINNED_EVENTS = 16;
 
 /** The long events in memory, with the number of fids that wait for each. */
-const pinnedEvents = new Map<BusEvent, number>();
+const pinnedEvents = new Map<RawEvent, number>();
 
 /** The format of the events in a file. */
 export interface EventFormat {
   /** Formats an event, with a newline at the end. `position` is given if the client has asked for it. */
-  formatRecord(event: BusEvent, request: EventRequest, position: Position | undefined): Uint8Array;
+  formatRecord(event: RawEvent, request: EventRequest, position: Position | undefined): Uint8Array;
   /** Throws if the format has no answer to a request. */
   checkRequest(request: EventRequest): void;
 }
 
 /** A bus, and the state that its readers share. */
 export interface EventSource {
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** Counts the events. */
   readonly counters: Counters;
 }
 
 /** The events that one fid reads. */
 export class FidEventStream implements OpenFile {
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
   readonly #format: EventFormat;
   readonly #counters: Counters;
   readonly #reads: RecordReads;
@@ -195,7 +195,7 @@ export class FidEventStream implements OpenFile {
   /**
    * Formats a long event in a later turn. If it cannot be read again, the next subscription resumes `before` it.
    */
-  #toRecordLater(subscription: ResumableSubscription, event: BusEvent, before: Position | undefined) {
+  #toRecordLater(subscription: ResumableSubscription, event: RawEvent, before: Position | undefined) {
     return yieldBeforeFormatting(event, this.#bus, () => subscription === this.#subscription)
       .then((loaded) => this.#toRecord(subscription, loaded), (error) => this.#failRead(subscription, error, before));
   }
@@ -234,7 +234,7 @@ export class FidEventStream implements OpenFile {
   }
 
   /** Returns the record of an event; an empty one after the last event, and none for a replaced subscription. */
-  #toRecord(subscription: ResumableSubscription, event: BusEvent | undefined): Uint8Array | undefined {
+  #toRecord(subscription: ResumableSubscription, event: RawEvent | undefined): Uint8Array | undefined {
     if (subscription !== this.#subscription) return undefined;
     if (event === undefined) {
       this.#resumeAt = subscription.position;
@@ -253,7 +253,7 @@ export class FidEventStream implements OpenFile {
  * Waits for a turn to format a long event, and returns the event. Thousands of fids may each wait with an event
  * of 10 MiB, so most of them do not keep it in memory.
  */
-function yieldBeforeFormatting(event: BusEvent, { catalog }: Bus, isWanted: () => boolean): Promise<BusEvent> {
+function yieldBeforeFormatting(event: RawEvent, { catalog }: RawBus, isWanted: () => boolean): Promise<RawEvent> {
   if (catalog !== undefined && pinnedEvents.size >= MAX_PINNED_EVENTS && !pinnedEvents.has(event)) {
     const { id, time, topic } = event;
     return reloadAfterYield({ id, time, topic }, catalog, isWanted);
@@ -268,7 +268,7 @@ function yieldBeforeFormatting(event: BusEvent, { catalog }: Bus, isWanted: () =
 }
 
 /** Reads an event again. The subscription has returned it already, so the client would miss it if that failed. */
-function reloadAfterYield(head: EventHead, catalog: EventCatalog, isWanted: () => boolean): Promise<BusEvent> {
+function reloadAfterYield(head: EventHead, catalog: EventCatalog, isWanted: () => boolean): Promise<RawEvent> {
   return retryWhileOutOfDescriptors(async () => {
     await waitForLongTurn();
     const event = await catalog.read(head);

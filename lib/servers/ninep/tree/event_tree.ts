@@ -17,12 +17,12 @@
  *
  * @module
  */
-import type { Bus } from "../../../core/bus/bus.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import type { EventCatalog } from "../../../core/bus/catalog.ts";
 import type { BatchEvent, PublishResult } from "../../../core/bus/publish/batch.ts";
 import { isScheduled } from "../../../core/bus/publish/options.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { computeRemainingMs, findExpiry } from "../../../core/event/headers.ts";
 import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json.ts";
 import { formatEventText } from "../../../core/event/text.ts";
@@ -90,8 +90,8 @@ const JSON_FORMAT: EventFormat = {
  * Formats an event once for all fids that read it, which saves time and memory. This works where a bus delivers the
  * same object to all subscribers, as `mem:` does.
  */
-function memoizeFormatter(record: (event: BusEvent) => Uint8Array): (event: BusEvent) => Uint8Array {
-  const records = new WeakMap<BusEvent, Uint8Array>();
+function memoizeFormatter(record: (event: RawEvent) => Uint8Array): (event: RawEvent) => Uint8Array {
+  const records = new WeakMap<RawEvent, Uint8Array>();
   return (event) => {
     let cached = records.get(event);
     if (cached === undefined) records.set(event, cached = concatBytes([record(event), NEWLINE]));
@@ -124,12 +124,12 @@ function createReadOnlyEntry(open: File["open"]): FileEntry {
 export class EventTree {
   /** The root directory of the tree. */
   readonly root: Directory & { readonly entries: StaticEntries };
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
   /** Counts of subscriptions and events. */
   readonly counters: Counters = { subscriptions: 0, published: 0, delivered: 0 };
   readonly #latest: LatestEvents;
 
-  constructor(bus: Bus, options: EventTreeOptions = {}) {
+  constructor(bus: RawBus, options: EventTreeOptions = {}) {
     this.#bus = bus;
     const partialLineMemory = new MemoryBudget(PARTIAL_LINE_BUDGET_BYTES);
     const stored = new SubscribedCatalog(bus);
@@ -190,7 +190,7 @@ export class EventTree {
   }
 
   /** Returns the bus as a publisher whose events `topics/` shows at once. */
-  #wrapPublisher(): Pick<Bus, "publishBatch"> {
+  #wrapPublisher(): Pick<RawBus, "publishBatch"> {
     const record = ({ topic, payload, options }: BatchEvent, result: PublishResult): PublishResult => {
       const bytes = typeof payload === "string" ? measureUtf8(payload) : payload.length;
       // The result may be that of an event that is published later, or of an earlier one with another payload.

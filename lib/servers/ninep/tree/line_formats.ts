@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Bus } from "../../../core/bus/bus.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
 import type { Capabilities } from "../../../core/bus/capabilities.ts";
 import type { SeriesEvent } from "../../../core/bus/publish/batch.ts";
 import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
@@ -55,7 +55,7 @@ function checkTopicStart(bytes: Uint8Array): void {
 }
 
 /** Returns the format of `pub.json` for a bus. */
-export function createJsonLines(bus: Pick<Bus, "capabilities">): LineFormat {
+export function createJsonLines(bus: Pick<RawBus, "capabilities">): LineFormat {
   const parse = (line: Uint8Array) => checkEvent(parseJsonLine(line, bus.capabilities));
   return { parse, createStartCheck: () => createJsonStartCheck(parse) };
 }

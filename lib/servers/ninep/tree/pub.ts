@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bus, Published } from "../../../core/bus/bus.ts";
+import type { Published, RawBus } from "../../../core/bus/bus.ts";
 import { publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
 import { isTurnOver, waitForLongTurn, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { Queue } from "../../../platform/async/queue.ts";
@@ -49,7 +49,7 @@ function splitLines(first: Uint8Array, others: Uint8Array): Iterable<Uint8Array>
 
 /** The publisher of one fid. */
 export class LinePublisher implements OpenFile {
-  readonly #bus: Pick<Bus, "publishBatch">;
+  readonly #bus: Pick<RawBus, "publishBatch">;
   readonly #format: LineFormat;
   readonly #counters: Counters;
   readonly #reads: RecordReads | undefined;
@@ -66,7 +66,7 @@ export class LinePublisher implements OpenFile {
    * @param memory limits the bytes of all lines without a newline
    */
   constructor(
-    bus: Pick<Bus, "publishBatch">,
+    bus: Pick<RawBus, "publishBatch">,
     format: LineFormat,
     mode: OpenMode,
     counters: Counters,

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { Bus, SubscribeOptions } from "../../../core/bus/bus.ts";
+import type { RawBus, RawSubscribeOptions } from "../../../core/bus/bus.ts";
 import type { CatalogEntry, EventCatalog } from "../../../core/bus/catalog.ts";
 import { trySubscribe } from "../../../core/bus/subscription/probe.ts";
-import type { BusEvent, EventHead } from "../../../core/event/event.ts";
+import type { EventHead, RawEvent } from "../../../core/event/event.ts";
 import { encodeTopic } from "../../../core/event/topic.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
@@ -18,9 +18,9 @@ const SECOND_LENGTH = "2026-12-07T12:34:56".length;
 
 /** Lists and finds events by subscribing. A bus that keeps no events has an empty catalog. */
 export class SubscribedCatalog implements EventCatalog {
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
 
-  constructor(bus: Bus) {
+  constructor(bus: RawBus) {
     this.#bus = bus;
   }
 
@@ -49,7 +49,7 @@ export class SubscribedCatalog implements EventCatalog {
     return event?.time === time ? toCatalogEntry(event) : undefined;
   }
 
-  async read({ id, time, topic }: EventHead): Promise<BusEvent | undefined> {
+  async read({ id, time, topic }: EventHead): Promise<RawEvent | undefined> {
     const event = await this.#findFirstEvent(time, (event) => event.time > time || event.id === id, topic);
     return event?.id === id ? event : undefined;
   }
@@ -57,9 +57,9 @@ export class SubscribedCatalog implements EventCatalog {
   /** Returns the first event since a time that fulfils a condition. */
   async #findFirstEvent(
     since: string,
-    predicate: (event: BusEvent) => boolean,
+    predicate: (event: RawEvent) => boolean,
     filter?: string,
-  ): Promise<BusEvent | undefined> {
+  ): Promise<RawEvent | undefined> {
     for await (const event of this.replayEvents({ from: { since }, until: "now" }, filter)) {
       if (predicate(event)) return event;
     }
@@ -67,9 +67,9 @@ export class SubscribedCatalog implements EventCatalog {
 
   /** Subscribes to stored events. Leaves out those that cannot be read. */
   async *replayEvents(
-    options: Pick<SubscribeOptions, "from" | "until">,
+    options: Pick<RawSubscribeOptions, "from" | "until">,
     filter = ">",
-  ): AsyncGenerator<BusEvent, undefined> {
+  ): AsyncGenerator<RawEvent, undefined> {
     try {
       yield* this.#bus.subscribe(filter, { ...options, onGap() {}, onUnreadable() {} });
     } catch (error) {
@@ -80,7 +80,7 @@ export class SubscribedCatalog implements EventCatalog {
   }
 }
 
-function toCatalogEntry(event: BusEvent): CatalogEntry {
+function toCatalogEntry(event: RawEvent): CatalogEntry {
   const { id, time, topic, payload } = event;
   return { id, time, topic, name: toFileName(event), bytes: payload.length };
 }
@@ -89,7 +89,7 @@ function toCatalogEntry(event: BusEvent): CatalogEntry {
  * Returns the id of an event if it begins with the time, as that of a directory does. Other ids need the time and topic
  * before them.
  */
-function toFileName({ id, time, topic }: BusEvent): string {
+function toFileName({ id, time, topic }: RawEvent): string {
   if (id.startsWith(time.slice(0, SECOND_LENGTH)) && id.includes("_") && !id.includes("/")) return id;
   return `${time}_${encodeTopic(topic)}_${encodeTopic(id)}`;
 }

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { Bus, Subscription } from "../../../core/bus/bus.ts";
+import type { RawBus, RawSubscription } from "../../../core/bus/bus.ts";
 import type { CatalogEntry, EventCatalog } from "../../../core/bus/catalog.ts";
-import { type BusEvent, type EventHead, isNewer } from "../../../core/event/event.ts";
+import { type EventHead, isNewer, type RawEvent } from "../../../core/event/event.ts";
 import { findExpiry, hasPassed } from "../../../core/event/headers.ts";
 import { encodeTopic } from "../../../core/event/topic.ts";
 import { runForAll } from "../../../platform/async/fair_share.ts";
@@ -62,17 +62,17 @@ type EventSummary = EventHead & { readonly bytes: number };
  * the events for a while, and updates them.
  */
 export class LatestEvents {
-  readonly #bus: Bus;
+  readonly #bus: RawBus;
   readonly #stored: SubscribedCatalog;
   readonly #entries = new Map<string, CatalogEntry>();
   #loading: Promise<void> | undefined;
-  #liveSubscription: Subscription | undefined;
+  #liveSubscription: RawSubscription | undefined;
   #cacheTimer: Timer | undefined;
   /** When the first of the cached events expires, in milliseconds since 1970. */
   #firstExpiry = Infinity;
 
   /** @param stored the stored events of the bus */
-  constructor(bus: Bus, stored: SubscribedCatalog) {
+  constructor(bus: RawBus, stored: SubscribedCatalog) {
     this.#bus = bus;
     this.#stored = stored;
   }
@@ -103,7 +103,7 @@ export class LatestEvents {
   async #load(): Promise<void> {
     this.#entries.clear();
     this.#firstExpiry = Infinity;
-    let live: Subscription | undefined;
+    let live: RawSubscription | undefined;
     try {
       live = this.#liveSubscription = this.#bus.subscribe(">", { onGap() {}, onUnreadable() {}, includeExpired: true });
       await live.ready;
@@ -116,7 +116,7 @@ export class LatestEvents {
     }
   }
 
-  async #follow(live: Subscription): Promise<void> {
+  async #follow(live: RawSubscription): Promise<void> {
     try {
       for await (const event of live) if (live === this.#liveSubscription) this.#recordEvent(event);
     } catch {
@@ -125,7 +125,7 @@ export class LatestEvents {
     if (live === this.#liveSubscription) this.invalidate();
   }
 
-  #recordEvent(event: BusEvent): void {
+  #recordEvent(event: RawEvent): void {
     const { id, time, topic, payload } = event;
     this.#firstExpiry = Math.min(this.#firstExpiry, findExpiry(event) ?? Infinity);
     this.#updateEntry({ id, time, topic, bytes: payload.length });

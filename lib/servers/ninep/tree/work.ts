@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { Bus } from "../../../core/bus/bus.ts";
-import type { BusEvent } from "../../../core/event/event.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
+import type { RawEvent } from "../../../core/event/event.ts";
 import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json.ts";
 import { formatEventText } from "../../../core/event/text.ts";
 import { isAnswer, type JobAction } from "../../../core/work/job.ts";
@@ -39,7 +39,7 @@ const toJson: JobFormat = (event, attempt, { base64 }) => {
  * Returns the directory `work`. It has a file for each name that a group can have. A group is created when its file is
  * first used.
  */
-export function createWorkDirectory(bus: Bus, stat: Stat): Directory {
+export function createWorkDirectory(bus: RawBus, stat: Stat): Directory {
   const { mtime: seconds } = stat;
   const toGroupStat = (name: string) =>
     createStat({ name, permissions: 0o666, path: hashQidPath(`work/${name}`), seconds });
@@ -61,7 +61,7 @@ export function createWorkDirectory(bus: Bus, stat: Stat): Directory {
   };
 }
 
-function createGroupFile(bus: Bus, group: string, format: JobFormat, stat: Stat): File {
+function createGroupFile(bus: RawBus, group: string, format: JobFormat, stat: Stat): File {
   return {
     stat,
     open({ write, memory, isCloned }) {
@@ -72,11 +72,11 @@ function createGroupFile(bus: Bus, group: string, format: JobFormat, stat: Stat)
 }
 
 /** Formats the event of a job, with a newline at the end. `attempt` is the number of the attempt. */
-type JobFormat = (event: BusEvent, attempt: number, request: WorkFileRequest) => Uint8Array;
+type JobFormat = (event: RawEvent, attempt: number, request: WorkFileRequest) => Uint8Array;
 
 /** Options of a {@linkcode WorkerFile}. */
 interface WorkerFileOptions {
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** Name of the group. */
   readonly group: string;
   /** The format of the jobs. */

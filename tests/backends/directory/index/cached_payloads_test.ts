@@ -1,6 +1,7 @@
 /** The index caches small payloads. The files stay the truth, and their permissions hold. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { assumeConfinement } from "../../../support/confinement.ts";
 import { storedTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { EventIndex } from "../../../../lib/backends/directory/index/event_index.ts";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { captureConsole } from "../../../support/console.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { AS_OTHERS, ollie } from "../../../support/ollie.ts";
@@ -109,7 +109,7 @@ Deno.test("a subscriber goes on when the index is removed while it runs", async 
 Deno.test("headers, keys, schedules and finished jobs outlast the index", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const options = { headers: { a: "b" }, deduplicationId: "k" };
+  const options = { headers: { a: "b" }, key: "k" };
   {
     await using bus = new DirectoryBus(path, { sync: false });
     await bus.publish("n", "done", options);

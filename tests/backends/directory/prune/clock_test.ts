@@ -1,6 +1,7 @@
 /** Prune after a clock was ahead. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune, type PruneLimits } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune, type PruneLimits } from "../../../../lib/backends/directory/mod.ts";
 import { formatName, parseNameTime } from "../../../../lib/backends/directory/name.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt } from "../bus_files.ts";

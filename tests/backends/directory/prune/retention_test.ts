@@ -1,6 +1,6 @@
 /** Retention: a server prunes its directory while it runs. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { startRetention } from "../../../../lib/backends/directory/prune/retention.ts";
 import { until } from "../../../support/deadline.ts";
 import { startListening } from "../../../support/ollie.ts";

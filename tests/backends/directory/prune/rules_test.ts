@@ -1,9 +1,9 @@
 /** Rules by topic: the events that they select, and the subscribers that get a gap error. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune, type PrunePolicy, startRetention } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, openRawBus, type RawBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
+import { prune, type PrunePolicy, startRetention } from "../../../../lib/backends/directory/mod.ts";
 import { parseNameTime } from "../../../../lib/backends/directory/name.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { type Bus, openBus, type SubscribeOptions } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -68,7 +68,7 @@ Deno.test("a subscriber that resumes gets a gap error only when its topics were 
   make(path, NAMES);
   const cursor = await cursorAtStart(path);
   await prune(path, SENSORS);
-  const table: [SubscribeOptions, alerts: string[], sensors: string[]][] = [
+  const table: [RawSubscribeOptions, alerts: string[], sensors: string[]][] = [
     [{ cursor }, [NAMES[0], NAMES[4]], [`gap ${NAMES[3]}`, NAMES[5]]],
     [{ from: { after: NAMES[0] } }, [NAMES[4]], [`gap ${NAMES[3]}`, NAMES[5]]],
     [{ from: { after: NAMES[3] } }, [NAMES[4]], [NAMES[5]]],
@@ -87,7 +87,7 @@ for (const through of ["the directory", "a hub"]) {
     make(path, NAMES);
     await using own = new DirectoryBus(path);
     await using hub = await serveHub(own, { port: 0, dashboard: false });
-    await using bus: Bus = await openBus(through === "a hub" ? hub.url.replace("http", "ws") : path);
+    await using bus: RawBus = await openRawBus(through === "a hub" ? hub.url.replace("http", "ws") : path);
     const gaps: string[] = [];
     await using live = bus.subscribe("alerts.>", { onGap: () => gaps.push("live") });
     await live.ready;

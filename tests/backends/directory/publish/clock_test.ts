@@ -1,6 +1,6 @@
 /** A clock that is set back while no subscriber and no worker runs. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 

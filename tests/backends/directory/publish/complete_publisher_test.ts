@@ -1,6 +1,6 @@
 /** Copies of events in a directory, and events that are published once. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { generateIdentity } from "../../../../lib/core/bus/identity.ts";
 import { RefusedEventError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
@@ -126,7 +126,7 @@ Deno.test("an event with a deduplication id is published once in two minutes", a
   using directory = temporaryDirectory();
   let now = 1_777_777_777_000_000_000n;
   await using bus = new DirectoryBus(directory.path, { clock: () => now });
-  const publish = (payload: string, deduplicationId: string) => bus.publish("n", payload, { deduplicationId });
+  const publish = (payload: string, key: string) => bus.publish("n", payload, { key });
   const first = await publish("1", "a/2026_\n\ud800é");
   now += 119_000_000_000n;
   assert.deepEqual(await publish("2", "a/2026_\n\ud800é"), { ...first, duplicate: true });
@@ -140,7 +140,7 @@ Deno.test("concurrent calls with one deduplication id publish one event", async 
   using directory = temporaryDirectory();
   const buses = Array.from({ length: 4 }, () => new DirectoryBus(directory.path));
   const calls = Array.from({ length: 40 }, (_, i) => {
-    return buses[i % 4].publish("n", `${i}`, { deduplicationId: `${i % 2}` });
+    return buses[i % 4].publish("n", `${i}`, { key: `${i % 2}` });
   });
   const ids = new Set((await Promise.all(calls)).map(({ id }) => id));
   assert.deepEqual([...ids].sort(), listNames(directory.path));

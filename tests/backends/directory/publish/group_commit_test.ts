@@ -1,6 +1,6 @@
 /** Events that are published at the same time. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { publishInOrder } from "../../../../lib/core/bus/publish/batch.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { take } from "../../../support/reading.ts";
@@ -83,7 +83,7 @@ Deno.test("close waits for the events that are being written", async () => {
   using directory = temporaryDirectory();
   const bus = new DirectoryBus(directory.path);
   for (const text of numbers(150)) bus.publish("n", text);
-  bus.publish("n", "150", { deduplicationId: "last" });
+  bus.publish("n", "150", { key: "last" });
   await bus.close();
   assert.deepEqual(readPayloads(directory.path), numbers(151));
 });

@@ -1,8 +1,9 @@
 /** Headers of events in a directory: the files in `headers/`. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, type RawEvent } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { generateIdentity } from "../../../../lib/core/bus/identity.ts";
-import { type BusEvent, RefusedEventError } from "../../../../mod.ts";
+import { RefusedEventError } from "../../../../mod.ts";
 import { REJECT_ON_LOSS, take } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames } from "../bus_files.ts";
@@ -10,7 +11,7 @@ import { listNames } from "../bus_files.ts";
 const headers = { "content-type": "text/plain; charset=utf-8", traceparent: "00-ä" };
 
 /** Reads all stored events with a bus of its own, which has cached none. */
-async function storedEvents(path: string, count: number): Promise<BusEvent[]> {
+async function storedEvents(path: string, count: number): Promise<RawEvent[]> {
   await using bus = new DirectoryBus(path);
   await using events = bus.subscribe(">", { from: "start" });
   return await take(events, count);

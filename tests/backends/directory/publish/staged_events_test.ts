@@ -1,8 +1,8 @@
 /** Events that the ledger of a directory has accepted, but that are not in `events/` yet. */
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import type { PublishOptions } from "../../../../mod.ts";
+import { DirectoryBus, type RawPublishOptions } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { runSql } from "../../sqlite/database.ts";
@@ -11,11 +11,11 @@ import { listNames, MOMENT, readPayloads } from "../bus_files.ts";
 /** Publishes a batch with a plain event between two keys, as a process that is killed before its renames. */
 async function stageEvents(path: string): Promise<void> {
   await using bus = new DirectoryBus(path);
-  await bus.publish("n", "0", { deduplicationId: "0" });
+  await bus.publish("n", "0", { key: "0" });
   const { renameSync } = Deno;
   Deno.renameSync = () => assert.fail("killed");
   const results = await bus.publishBatch([..."123"].map((payload) => {
-    return { topic: "n", payload, options: { deduplicationId: payload === "2" ? undefined : payload } };
+    return { topic: "n", payload, options: { key: payload === "2" ? undefined : payload } };
   }));
   Deno.renameSync = renameSync;
   assert.deepEqual(results.map((result) => Object(result).code), Array(3).fill("unknown-outcome"));
@@ -24,7 +24,7 @@ async function stageEvents(path: string): Promise<void> {
 
 for (
   const [finisher, finish] of Object.entries<(bus: DirectoryBus, path: string) => Promise<unknown>>({
-    "a retry": async (bus) => assert((await bus.publish("n", "again", { deduplicationId: "3" })).duplicate),
+    "a retry": async (bus) => assert((await bus.publish("n", "again", { key: "3" })).duplicate),
     "a tick": async (bus) => await bus.later.publishDue?.(),
     "a subscriber": async (bus) => await takeTexts(bus.subscribe("n", { from: "start" }), 4),
     "prune": (_, path) => prune(path, {}),
@@ -53,8 +53,8 @@ function refuseRenames(): Disposable {
 }
 
 for (
-  const [kind, options] of Object.entries<PublishOptions>({
-    "a key": { deduplicationId: "k" },
+  const [kind, options] of Object.entries<RawPublishOptions>({
+    "a key": { key: "k" },
     "a producer": { producer: { id: "p", sequence: 1, oldest: 1 } },
   })
 ) {
@@ -92,7 +92,7 @@ Deno.test("a file that another publisher writes under the name of a removed even
   using directory = temporaryDirectory();
   const { path } = directory;
   await using first = new DirectoryBus(path);
-  const { id } = await first.publish("n", "1", { deduplicationId: "k" });
+  const { id } = await first.publish("n", "1", { key: "k" });
   Deno.renameSync(`${path}/events/${id}`, `${path}/tmp/${id}`);
   using file = Deno.openSync(`${path}/tmp/${id}`, { write: true });
   file.utimeSync(1, 1);
@@ -106,7 +106,7 @@ Deno.test("a forged list of staged files replaces no event, and moves no file fr
   using directory = temporaryDirectory();
   const { path } = directory;
   await using bus = new DirectoryBus(path);
-  const { id } = await bus.publish("n", "real", { deduplicationId: "k" });
+  const { id } = await bus.publish("n", "real", { key: "k" });
   for (const file of [`tmp/${id}`, "secret"]) {
     Deno.writeTextFileSync(`${path}/${file}`, "forged");
     Deno.utimeSync(`${path}/${file}`, 1, 1);
@@ -116,7 +116,7 @@ Deno.test("a forged list of staged files replaces no event, and moves no file fr
     `${path}/work/groups.db`,
     rows.map((row) => `INSERT INTO staged VALUES (NULL, 1, '${row}');`).join(""),
   );
-  await bus.publish("n", "next", { deduplicationId: "next" });
+  await bus.publish("n", "next", { key: "next" });
   assert.deepEqual([readPayloads(path), exists(`${path}/secret`)], [["real", "next"], true]);
 });
 
@@ -127,7 +127,7 @@ Deno.test("a plain event is published although the ledger fails for the other ev
   Deno.writeTextFileSync(`${path}/work/groups.db`, "x".repeat(4096));
   await using bus = new DirectoryBus(path);
   const [keyed, plain] = await bus.publishBatch([
-    { topic: "n", payload: "keyed", options: { deduplicationId: "k" } },
+    { topic: "n", payload: "keyed", options: { key: "k" } },
     { topic: "n", payload: "plain" },
   ]);
   assert.match(String(keyed), /not a database.*restore .*work from a backup/);

@@ -1,7 +1,7 @@
 /** The controls of a whole group: cancel, pause, limits and the events of ends. Two buses stand for two processes. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { type Job, JobCancelledError, type Jobs, MemoryBus } from "../../../../mod.ts";
+import { DirectoryBus, type Jobs, MemoryBus, type RawJob } from "../../../../lib/backends/mod.ts";
+import { JobCancelledError } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -14,7 +14,7 @@ function twoBuses(): AsyncDisposable & { readonly bus: DirectoryBus; readonly ot
 }
 
 /** Asks for a job, and returns once the group has had its chance to give one. */
-async function ask(bus: DirectoryBus, jobs: Jobs): Promise<{ readonly job: Promise<Job> }> {
+async function ask(bus: DirectoryBus, jobs: Jobs): Promise<{ readonly job: Promise<RawJob> }> {
   await jobs.ready;
   const job = takeJob(jobs);
   // This change shares its transaction with the request, or follows it.

@@ -1,6 +1,7 @@
 /** The number of filters that a work group takes. */
 import assert from "node:assert/strict";
-import { BusError, MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
+import { BusError } from "../../../../mod.ts";
 
 const filters = Array.from({ length: 101 }, (_, i) => `image.${i}`);
 

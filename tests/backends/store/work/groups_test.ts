@@ -1,7 +1,7 @@
 /** Work groups while operators list, retry and drop jobs. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { BusError, MemoryBus } from "../../../../mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
+import { BusError } from "../../../../mod.ts";
 import { takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 

@@ -3,10 +3,10 @@
  * locked it. It writes a line when it has handled the event. Its arguments are the bus, the group, a directory for the
  * locks, and the longest time that a job takes, in milliseconds.
  */
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 
 const [address, group, locks, longestMs] = Deno.args;
-const bus = await openBus(address);
+const bus = await openRawBus(address);
 const jobs = bus.work(group, "job.*", { retries: 1000, backoffMs: [1, 20] });
 for await (const job of jobs) {
   const lock = Deno.openSync(`${locks}/${job.text()}`, { create: true, write: true });

@@ -1,6 +1,6 @@
 /** The history of a group in a directory: finished jobs, their attempts and their output. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

@@ -1,7 +1,8 @@
 /**
  * Workers that are killed and stopped while they share jobs.
  */
-import { BusError, type GroupStatus, openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
+import { BusError, type GroupStatus } from "../../../../mod.ts";
 import { readLines } from "../../../../tools/bench/lines.ts";
 
 /** Number and length of the faults. */
@@ -52,7 +53,7 @@ export async function killWorkers(
   const { workers, jobs, killEvery, stopForMs, longestMs } = faults;
   const locks = `${directory}/locks`;
   Deno.mkdirSync(locks);
-  await using bus = await openBus(address);
+  await using bus = await openRawBus(address);
   const { groups } = bus;
   if (groups === undefined) throw new BusError("unsupported", `${address} has no work groups`);
   for (let job = 0; job < jobs; job++) await bus.publish("job.x", `${job}`);

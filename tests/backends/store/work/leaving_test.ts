@@ -1,7 +1,7 @@
 /** Workers that join and leave a group in a directory at unfavourable moments. */
 import assert from "node:assert/strict";
 import { lutimesSync } from "node:fs";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

@@ -1,6 +1,6 @@
 /** Other users of a directory's work groups, who may write to their files or replace them. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { assumeConfinement } from "../../../support/confinement.ts";
 import { until } from "../../../support/deadline.ts";
 import { takeJob } from "../../../support/reading.ts";

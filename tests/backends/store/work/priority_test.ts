@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { takeJob } from "../../../../lib/conformance/support/reading.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { ServedDirectory } from "../../../servers/hub/served_directory.ts";
 import { ollie } from "../../../support/ollie.ts";
 

@@ -1,6 +1,7 @@
 /** Prune on a directory that has work groups. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { captureConsole } from "../../../support/console.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { databasePath } from "./database.ts";

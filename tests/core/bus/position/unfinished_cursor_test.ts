@@ -3,16 +3,16 @@
  * directory meanwhile. The names of these files come before the events that the subscribers have handled.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../../../lib/servers/ninep/mod.ts";
-import type { Bus } from "../../../../mod.ts";
+import { DirectoryBus, HubBus, NinepBus, type RawBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Opens a bus by which a subscriber reads a directory. */
-const openings: Readonly<Record<string, (bus: DirectoryBus, stack: AsyncDisposableStack) => Promise<Bus>>> = {
+const openings: Readonly<Record<string, (bus: DirectoryBus, stack: AsyncDisposableStack) => Promise<RawBus>>> = {
   "a directory": (bus) => Promise.resolve(bus),
   "a 9P server": async (bus, stack) => {
     const { addresses: [address] } = stack.use(await serveNinep(bus, { listen: "tcp:127.0.0.1:0" }));

@@ -1,17 +1,16 @@
 /** Subscriptions with a cursor, and events that a subscription cannot return. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import {
+  DirectoryBus,
+  MemoryBus,
+  RawEvent,
+  type RawSubscribeOptions,
+  type RawSubscription,
+} from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { DurableSubscription } from "../../../../lib/core/bus/subscription/durable.ts";
 import { PullSubscription } from "../../../../lib/core/bus/subscription/subscription.ts";
-import {
-  BusError,
-  BusEvent,
-  type CursorStore,
-  MemoryBus,
-  type SubscribeOptions,
-  type Subscription,
-  UnreadableEventError,
-} from "../../../../mod.ts";
+import { BusError, type CursorStore, UnreadableEventError } from "../../../../mod.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { within } from "../../../support/deadline.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
@@ -63,9 +62,9 @@ for (const kind of ["file", "store"] as const) {
   Deno.test(`a cursor in a ${kind} delivers an unacknowledged event again, even if a later one was acknowledged`, async () => {
     await using scene_ = await scene("1", "2", "3", "4");
     const { bus, cursors: { [kind]: cursor } } = scene_;
-    const acknowledge = async (subscription: Subscription, payloads: string) => {
+    const acknowledge = async (subscription: RawSubscription, payloads: string) => {
       const events = await take(subscription, 4);
-      const wanted = (event: BusEvent) => payloads.includes(event.text());
+      const wanted = (event: RawEvent) => payloads.includes(event.text());
       await Promise.all(events.filter(wanted).reverse().map((event) => event.ack()));
       await subscription.return();
     };
@@ -166,10 +165,10 @@ Deno.test("several calls of next() with a cursor return the events in order and 
 
 /** A subscription to a list of events, whose ids are rising numbers. A position is such an id. */
 class ListSubscription extends PullSubscription {
-  readonly #rest: BusEvent[];
+  readonly #rest: RawEvent[];
   #position: string;
 
-  constructor(events: readonly BusEvent[], options: SubscribeOptions) {
+  constructor(events: readonly RawEvent[], options: RawSubscribeOptions) {
     super(options);
     const { from } = options;
     this.#position = typeof from === "object" && "after" in from ? from.after : "0";
@@ -181,7 +180,7 @@ class ListSubscription extends PullSubscription {
     return this.#position;
   }
 
-  protected override take(): BusEvent | undefined {
+  protected override take(): RawEvent | undefined {
     const event = this.#rest.pop();
     this.#position = event?.id ?? this.#position;
     if (event?.topic === "unreadable") throw new UnreadableEventError(event.id, { event });
@@ -192,12 +191,12 @@ class ListSubscription extends PullSubscription {
 }
 
 /** Returns an event for a {@linkcode ListSubscription}. */
-function numbered(number: number, topic = "n"): BusEvent {
-  return new BusEvent({ id: `${number}`, time: "2026-05-08T12:34:56.000000000Z", topic, payload: new Uint8Array() });
+function numbered(number: number, topic = "n"): RawEvent {
+  return new RawEvent({ id: `${number}`, time: "2026-05-08T12:34:56.000000000Z", topic, payload: new Uint8Array() });
 }
 
 /** Reads a list with a cursor, and acknowledges the events except some. Returns their ids, and the reported errors. */
-async function readList(cursor: string | CursorStore, events: readonly BusEvent[], left: readonly string[] = []) {
+async function readList(cursor: string | CursorStore, events: readonly RawEvent[], left: readonly string[] = []) {
   const found: string[] = [];
   const onUnreadable = ({ message }: Error) => found.push(`unreadable ${message}`);
   const options = { cursor, ack: "manual", until: "now", onUnreadable } as const;
@@ -245,7 +244,7 @@ Deno.test("a subscription with a cursor can be cancelled while its bus cannot be
 
 Deno.test("a subscription that cannot begin its cursor is cancelled", async () => {
   await using bus = new MemoryBus();
-  let inner: Subscription | undefined;
+  let inner: RawSubscription | undefined;
   const subscription = new DurableSubscription({ cursor: new TextStore(), from: "now" }, (options) => {
     return inner = bus.subscribe("n", options);
   });

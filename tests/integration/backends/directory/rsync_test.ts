@@ -1,6 +1,6 @@
 /** rsync copies `events/` before `headers/`, into a bus that is in use. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { shell } from "../../../support/ollie.ts";
 import { awaitReady, REJECT_ON_LOSS, take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

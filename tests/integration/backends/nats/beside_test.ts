@@ -1,7 +1,8 @@
 /** A NATS bus in a program that also uses nats.js itself. Each reconnects with its own transport. */
 import { connect, type NatsConnection, wsconnect } from "@nats-io/transport-node";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { GapError, type Subscription } from "../../../../mod.ts";
+import type { RawSubscription } from "../../../../lib/backends/mod.ts";
+import { GapError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { freePort } from "../../../support/ports.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
@@ -31,7 +32,7 @@ const WAYS: readonly Way[] = [
 ];
 
 /** Subscribes on a new bus. */
-async function subscribed(bus: NatsBus): Promise<Subscription> {
+async function subscribed(bus: NatsBus): Promise<RawSubscription> {
   const events = bus.subscribe(">", REJECT_ON_LOSS);
   await events.ready;
   return events;

@@ -1,13 +1,13 @@
 /** The race between a client that cancels delayed events and the server that publishes them. */
 import assert from "node:assert/strict";
-import type { Bus } from "../../../../mod.ts";
+import type { RawBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { storedTexts } from "../../../support/reading.ts";
 
 const EVENTS = 300;
 
 /** Publishes events that are due at a time, and returns their ids by payload. */
-async function delay(bus: Bus, due: string): Promise<Map<string, string>> {
+async function delay(bus: RawBus, due: string): Promise<Map<string, string>> {
   const events = Array.from({ length: EVENTS }, (_, number) => String(number).padStart(3, "0"));
   const published = await Promise.all(events.map((text) => bus.publish("n", text, { due })));
   return new Map(events.map((text, at) => [text, published[at].id]));
@@ -18,7 +18,7 @@ async function delay(bus: Bus, due: string): Promise<Map<string, string>> {
  *
  * @param open opens the bus
  */
-export async function cancelWhenDue(open: () => Bus): Promise<void> {
+export async function cancelWhenDue(open: () => RawBus): Promise<void> {
   await using one = open();
   const due = Date.now() + 500;
   const events = await delay(one, new Date(due).toISOString());

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { toMsgHdrs } from "../../../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { BusEvent, type PublishOptions, RefusedEventError } from "../../../../mod.ts";
+import { RawEvent, type RawPublishOptions } from "../../../../lib/backends/mod.ts";
+import { RefusedEventError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -54,13 +55,13 @@ for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {
   test("a copy has its own time, and that of its original", async (bus) => {
     const events = bus.subscribe(">", REJECT_ON_LOSS);
     await events.ready;
-    const deduplicationId = bus.capabilities.deduplication ? "x" : undefined;
-    const copy: PublishOptions = { time: "2020-01-01T00:00:00Z", deduplicationId };
+    const key = bus.capabilities.deduplication ? "x" : undefined;
+    const copy: RawPublishOptions = { time: "2020-01-01T00:00:00Z", key };
     const { time } = await bus.publish("a", "1", copy);
     const [event] = await take(events, 1);
     assert.deepEqual([event.time, event.originalTime], [time, "2020-01-01T00:00:00.000000000Z"]);
     assert(Math.abs(Date.parse(time) - Date.now()) < 60_000);
-    assert.equal(new BusEvent(event).originalTime, event.originalTime);
+    assert.equal(new RawEvent(event).originalTime, event.originalTime);
   });
 
   test("headers and times that cannot be sent are refused", async (bus) => {
@@ -90,11 +91,11 @@ Deno.test("an event that is published twice with one name is stored once, and bo
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), STREAM);
   await using other = new NatsBus(server.url(), STREAM);
-  const deduplicationId = "order 1/é";
-  const first = await bus.publish("a", "1", { deduplicationId });
+  const key = "order 1/é";
+  const first = await bus.publish("a", "1", { key });
   await bus.publish("a", "2");
-  assert.deepEqual(await bus.publish("a", "3", { deduplicationId }), { ...first, duplicate: true });
-  assert.deepEqual(await other.publish("a", "4", { deduplicationId }), { ...first, duplicate: true });
+  assert.deepEqual(await bus.publish("a", "3", { key }), { ...first, duplicate: true });
+  assert.deepEqual(await other.publish("a", "4", { key }), { ...first, duplicate: true });
   const events = await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start", until: "now" }), Infinity);
   assert.deepEqual(events.map((event) => event.text()), ["1", "2"]);
   assert.deepEqual([events[0].id, events[0].time], [first.id, first.time]);

@@ -95,8 +95,7 @@ Deno.test("NATS does not repeat a delayed event after a purge and a restart", as
 Deno.test("of the schedules with one key that are added together on NATS, the last one waits", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), STREAM);
-  const schedule = (payload: string, options: object) =>
-    bus.publish("n", payload, { ...options, deduplicationId: "k" });
+  const schedule = (payload: string, options: object) => bus.publish("n", payload, { ...options, key: "k" });
   await schedule("moved", soon(60_000));
   const results = await Promise.all([
     schedule("now", soon(-1)),
@@ -132,7 +131,7 @@ Deno.test("recurring events on NATS keep their keys when the caller reuses its o
   await using bus = new NatsBus(server.url(), STREAM);
   await bus.publish("connect", "");
   const options = { cron: "0 0 1 1 *", timeZone: "UTC" };
-  await Promise.all(["a", "b"].map((key) => bus.publish("n", "", Object.assign(options, { deduplicationId: key }))));
+  await Promise.all(["a", "b"].map((key) => bus.publish("n", "", Object.assign(options, { key }))));
   assert.equal((await bus.later?.list())?.length, 2);
 });
 
@@ -149,18 +148,18 @@ Deno.test("NATS does not store a retry after its window, or after its due time",
 Deno.test("a retry of an overdue event on NATS removes the schedule that its first attempt has left", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), STREAM);
-  await bus.publish("n", "replaced", { due: FAR, deduplicationId: "k" });
+  await bus.publish("n", "replaced", { due: FAR, key: "k" });
   const producer = { id: "p", sequence: 0, oldest: 0 };
   // Without the key, this does what an attempt does that ends once its event is stored.
   await bus.publish("n", "overdue", { producer });
-  await bus.publish("n", "overdue", { producer, due: "2020-01-01T00:00:00Z", deduplicationId: "k" });
+  await bus.publish("n", "overdue", { producer, due: "2020-01-01T00:00:00Z", key: "k" });
   assert.deepEqual([await storedTexts(bus), await bus.later?.list()], [["overdue"], []]);
 });
 
 Deno.test("a recurring event on NATS is replaced, published, listed and cancelled by its key", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), STREAM);
-  const options = { timeZone: "Europe/Berlin", deduplicationId: "key" };
+  const options = { timeZone: "Europe/Berlin", key: "key" };
   await bus.publish("n", "old", { ...options, cron: "0 3 29 feb *", headers: { retain: "true" } });
   const { id } = await bus.publish("n", "new", { ...options, cron: "* * * * * 1-7" });
   await using events = bus.subscribe("n", { from: "start" });

@@ -1,6 +1,6 @@
 /** `ollie link` from and to NATS: a stream receives each event once, even if processes are killed. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { readPayloads } from "../../../backends/directory/bus_files.ts";
 import { until, within } from "../../../support/deadline.ts";

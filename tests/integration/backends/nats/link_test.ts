@@ -1,9 +1,9 @@
 /** Links to a stream and from it. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, HubBus, NinepBus } from "../../../../lib/backends/mod.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../../../lib/servers/ninep/mod.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
 import { link } from "../../../../mod.ts";
 import { REJECT_ON_LOSS, take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

@@ -2,8 +2,8 @@
 import { headers, jetstreamManager } from "../../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import type { NatsOptions } from "../../../../lib/backends/nats/options.ts";
-import { OversizedEventError } from "../../../../lib/core/bus/mod.ts";
-import { BusError, type BusEvent, FilterError, SlowConsumerError, TopicError } from "../../../../mod.ts";
+import { OversizedEventError, type RawEvent } from "../../../../lib/backends/mod.ts";
+import { BusError, FilterError, SlowConsumerError, TopicError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -170,7 +170,7 @@ testOnNats("a slow reader receives the queued events, then an error, and does no
     await bus.publish("a", new Uint8Array(1000));
     await take(fast, 1);
   }
-  const events: BusEvent[] = [];
+  const events: RawEvent[] = [];
   await assert.rejects(async () => {
     for await (const event of slow) events.push(event);
   }, (error) => error instanceof SlowConsumerError && error.message.includes(events.at(-1)?.id ?? "?"));
@@ -326,7 +326,7 @@ testOnNats("a stream stores a long key or producer as a hash, and recognizes it"
   const nats = await server.connect();
   const { streams } = await jetstreamManager(nats);
   const [a, b] = ["a", "b"].map((end) => end.padStart(1000, "0"));
-  const options = [a, b].flatMap((id) => [{ deduplicationId: id }, { producer: { id, sequence: 0, oldest: 0 } }]);
+  const options = [a, b].flatMap((id) => [{ key: id }, { producer: { id, sequence: 0, oldest: 0 } }]);
   for (const option of [...options, ...options]) await bus.publish("n", "", option);
   const { messages, bytes } = (await streams.info("EVENTS")).state;
   await nats.close();

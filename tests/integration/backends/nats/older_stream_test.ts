@@ -1,7 +1,8 @@
 /** A server that comes back with an older copy of its stream, as after a power cut or from a backup. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { type GapError, openBus, type SubscribeOptions } from "../../../../mod.ts";
+import { openRawBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
+import type { GapError } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { startListening, succeed } from "../../../support/ollie.ts";
 import { takeTexts } from "../../../support/reading.ts";
@@ -92,9 +93,9 @@ async function connect(url: string, route: string) {
   const resources = new AsyncDisposableStack();
   const hub = route === "directly" ? undefined : await startListening("hub", ["--listen", "127.0.0.1:0", url]);
   resources.use(hub?.running);
-  const bus = resources.use(await openBus(hub?.address.replace(/^http/, "ws") ?? url));
+  const bus = resources.use(await openRawBus(hub?.address.replace(/^http/, "ws") ?? url));
   const received: string[] = [];
-  const subscribe = (options: SubscribeOptions = {}) =>
+  const subscribe = (options: RawSubscribeOptions = {}) =>
     bus.subscribe("n", { ...options, onGap: () => received.push("GAP") });
   /** Returns the payloads and gaps up to the payload `end`, or to the end of the subscription. */
   const read = async (events: ReturnType<typeof subscribe>) => {

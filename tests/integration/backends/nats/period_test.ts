@@ -6,7 +6,8 @@ import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { StreamReplay } from "../../../../lib/backends/nats/stream/replay.ts";
 import { compileFilters } from "../../../../lib/core/filter/filter.ts";
 import { formatEpochMs, parseEpochMs } from "../../../../lib/platform/time/clock.ts";
-import type { Bus, BusEvent, Published, SubscribeOptions } from "../../../../mod.ts";
+import type { RawBus, RawEvent, RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
+import type { Published } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -15,7 +16,7 @@ import { testOnNats } from "./test_on_nats.ts";
 const STREAM = { stream: "EVENTS", createStream: true } as const;
 
 /** Publishes events one after another. Each is given as `TOPIC=PAYLOAD`. */
-async function publishAll(bus: Bus, ...events: string[]): Promise<Published[]> {
+async function publishAll(bus: RawBus, ...events: string[]): Promise<Published[]> {
   const published: Published[] = [];
   for (const event of events) {
     const [topic, payload] = event.split("=");
@@ -25,14 +26,18 @@ async function publishAll(bus: Bus, ...events: string[]): Promise<Published[]> {
 }
 
 /** Reads a subscription until it ends. */
-async function readAll(bus: Bus, filter: string | readonly string[], options: SubscribeOptions): Promise<BusEvent[]> {
+async function readAll(
+  bus: RawBus,
+  filter: string | readonly string[],
+  options: RawSubscribeOptions,
+): Promise<RawEvent[]> {
   return await take(bus.subscribe(filter, { ...REJECT_ON_LOSS, ...options }), Infinity);
 }
 
 async function allTexts(
-  bus: Bus,
+  bus: RawBus,
   filter: string | readonly string[],
-  options: SubscribeOptions,
+  options: RawSubscribeOptions,
 ): Promise<(string | undefined)[]> {
   return decodePayloads(await readAll(bus, filter, options));
 }
@@ -191,7 +196,7 @@ testOnNats("a subscription until now ends after the stored events while others a
 
 testOnNats("a subscription until a time in the past ends after the events dated before it", STREAM, async (bus) => {
   const published = await publishAll(bus, "a=1", "b=2", "a=3", "a=4");
-  const before = (before: string, from: SubscribeOptions["from"] = "start") => {
+  const before = (before: string, from: RawSubscribeOptions["from"] = "start") => {
     return allTexts(bus, "a", { from, until: { before } });
   };
   assert.deepEqual(await before(published[3].time), ["1", "3"]);
@@ -220,7 +225,7 @@ testOnNats("without a stream, a subscription until now ends at once", {}, async 
 testOnNats("a cursor returns the events since the last run, and ends", STREAM, async (bus) => {
   using directory = temporaryDirectory();
   const [first] = await publishAll(bus, "a=1", "b=2");
-  const run = (filter: string, from?: SubscribeOptions["from"]) => {
+  const run = (filter: string, from?: RawSubscribeOptions["from"]) => {
     return allTexts(bus, filter, { cursor: `${directory.path}/${filter}`, from, until: "now" });
   };
   assert.deepEqual(await run("a"), ["1"]);
@@ -257,14 +262,14 @@ testOnNats(
 
 /** An event of a stream, and the sequence of the next one of its topic. */
 interface Stored {
-  readonly event: BusEvent;
+  readonly event: RawEvent;
   next: number;
 }
 
 const parseSequence = ({ id }: { readonly id: string }) => parseEventId(id).sequence;
 
 /** Returns the events of a stream that match a filter. */
-function buildModel(all: readonly BusEvent[], filter: string): Stored[] {
+function buildModel(all: readonly RawEvent[], filter: string): Stored[] {
   const matches = compileFilters([filter]);
   const last = new Map<string, Stored>();
   return all.filter(({ topic }) => matches(topic)).map((event) => {
@@ -281,12 +286,12 @@ function buildModel(all: readonly BusEvent[], filter: string): Stored[] {
  * is known to be stored.
  */
 async function whilePublishing(
-  [bus, other]: readonly [Bus, Bus],
+  [bus, other]: readonly [RawBus, RawBus],
   run: (stored: () => number) => Promise<void>,
-): Promise<BusEvent[]> {
+): Promise<RawEvent[]> {
   let isDone = false;
   let stored = 0;
-  const publish = async (on: Bus) => {
+  const publish = async (on: RawBus) => {
     for (let i = 0; !isDone; i++) {
       const topic = i % 100 === 99 ? "n:3" : ["n:1", "n:2", "n.x", "m"][i % 4];
       stored = Math.max(stored, parseSequence(await on.publish(topic, "")));
@@ -308,7 +313,7 @@ async function whilePublishing(
  */
 function testProperty<Read>(
   name: string,
-  read: (bus: Bus, filter: string, stored: number) => Promise<Read>,
+  read: (bus: RawBus, filter: string, stored: number) => Promise<Read>,
   check: (model: readonly Stored[], read: Read) => void,
 ): void {
   testOnNats(`property: while two publish, ${name}`, STREAM, async (bus, server) => {
@@ -323,7 +328,7 @@ function testProperty<Read>(
   });
 }
 
-async function readSome(bus: Bus, filter: string, from: SubscribeOptions["from"]): Promise<BusEvent[]> {
+async function readSome(bus: RawBus, filter: string, from: RawSubscribeOptions["from"]): Promise<RawEvent[]> {
   await using subscription = bus.subscribe(filter, { ...REJECT_ON_LOSS, from });
   return await take(subscription, 30);
 }

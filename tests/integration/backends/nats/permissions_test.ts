@@ -26,8 +26,8 @@ async function tryWith(permissions: string, run: (bus: NatsBus, server: NatsServ
 /** Publishes and subscribes. */
 async function useEvents(bus: NatsBus): Promise<void> {
   const live = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
-  const { id, time } = await bus.publish("a", "2", { deduplicationId: "x" });
-  assert.deepEqual(await bus.publish("a", "3", { deduplicationId: "x" }), { id, time, duplicate: true });
+  const { id, time } = await bus.publish("a", "2", { key: "x" });
+  assert.deepEqual(await bus.publish("a", "3", { key: "x" }), { id, time, duplicate: true });
   assert.deepEqual((await take(live, 2)).map((event) => event.text()), ["1", "2"]);
   for (const filter of ["a", ">"]) {
     for (const from of ["latest", { last: 1 }, { since: time }] as const) {

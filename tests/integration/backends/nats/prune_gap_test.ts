@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Socket } from "node:net";
 import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
-import type { SubscribeOptions } from "../../../../mod.ts";
+import type { RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
 import { awaitReady, REJECT_ON_LOSS, storedTexts, takeTexts } from "../../../support/reading.ts";
 import { startTcpProxy } from "../../../support/tcp_proxy.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -17,7 +17,7 @@ async function publish(bus: NatsBus, words: string): Promise<string[]> {
 }
 
 /** Returns the payloads of the stored events, and `GAP` for each gap. */
-async function read(bus: NatsBus, filter: string, options: SubscribeOptions): Promise<string> {
+async function read(bus: NatsBus, filter: string, options: RawSubscribeOptions): Promise<string> {
   const found: string[] = [];
   const events = bus.subscribe(filter, { until: "now", onGap: () => found.push("GAP"), ...options });
   for await (const event of events) found.push(event.text());
@@ -25,7 +25,7 @@ async function read(bus: NatsBus, filter: string, options: SubscribeOptions): Pr
 }
 
 /** Reads the stored events with a new subscription for each, which resumes where the last one has stopped. */
-async function readByResuming(bus: NatsBus, from: SubscribeOptions["from"]): Promise<string> {
+async function readByResuming(bus: NatsBus, from: RawSubscribeOptions["from"]): Promise<string> {
   const found: string[] = [];
   while (found.length < 20) {
     await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from, until: "now" });

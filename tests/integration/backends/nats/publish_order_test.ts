@@ -61,7 +61,7 @@ for (const program of ["nats-server", "nats-server-current"]) {
         for (let i = 0; i < 5; i++) {
           const text = `${expected.length}`;
           expected.push(text);
-          publishing.push(bus.publish("n", text, i === 0 ? { deduplicationId: text } : {}));
+          publishing.push(bus.publish("n", text, i === 0 ? { key: text } : {}));
         }
       } while (!await Promise.race([isOver, sleep(5)]));
       await Promise.all(publishing);
@@ -77,7 +77,7 @@ for (const program of ["nats-server", "nats-server-current"]) {
 
     await test.step("stores an id once that a batch repeats", async () => {
       const results = await Promise.all(
-        ["d", "e", "d", "f"].map((id) => bus.publish("n", id, { deduplicationId: id })),
+        ["d", "e", "d", "f"].map((id) => bus.publish("n", id, { key: id })),
       );
       expected.push("d", "e", "f");
       assert.deepEqual(results[2], { ...results[0], duplicate: true });

@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { RetentionPolicy, type StreamConfig } from "../../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus, openRawBus, type RawBus } from "../../../../lib/backends/mod.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
-import { type Bus, openBus, RefusedEventError } from "../../../../mod.ts";
+import { RefusedEventError } from "../../../../mod.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../../support/reading.ts";
 import { NatsServer, type NatsServerOptions } from "./nats_server.ts";
 
@@ -14,12 +15,12 @@ const STORED_ID = /^\d+-[0-9a-z]+$/;
 /** Runs a test on a new server, with a bus that has the prefix `app` and was opened before any stream existed. */
 function test(
   name: string,
-  run: (bus: Bus, server: NatsServer) => Promise<void>,
+  run: (bus: RawBus, server: NatsServer) => Promise<void>,
   options: NatsServerOptions = { jetStream: true },
 ): void {
   Deno.test(name, async () => {
     await using server = await NatsServer.start(options);
-    await using bus = await openBus(server.url("app"));
+    await using bus = await openRawBus(server.url("app"));
     await run(bus, server);
   });
 }
@@ -28,12 +29,12 @@ function addStream(server: NatsServer, name: string, subject: string, more: Part
   return server.administer(({ streams }) => streams.add({ name, subjects: [subject], ...more }));
 }
 
-async function storedTexts(bus: Bus): Promise<(string | undefined)[]> {
+async function storedTexts(bus: RawBus): Promise<(string | undefined)[]> {
   return decodePayloads(await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start", until: "now" }), Infinity));
 }
 
 /** Checks that a bus passes on live events, and refuses a replay with a reason. */
-async function checkOnlyLive(bus: Bus, reason: RegExp): Promise<void> {
+async function checkOnlyLive(bus: RawBus, reason: RegExp): Promise<void> {
   await using events = bus.subscribe(">", REJECT_ON_LOSS);
   await events.ready;
   await bus.publish("a.b", "live");
@@ -44,8 +45,8 @@ async function checkOnlyLive(bus: Bus, reason: RegExp): Promise<void> {
 test("a bus finds its stream for each call that is its first", async (_, server) => {
   await addStream(server, "OTHER", "other.>");
   await addStream(server, "EVENTS", "app.>");
-  const first = async <Result>(call: (bus: Bus) => Promise<Result>) => {
-    await using fresh = await openBus(server.url("app"));
+  const first = async <Result>(call: (bus: RawBus) => Promise<Result>) => {
+    await using fresh = await openRawBus(server.url("app"));
     return await call(fresh);
   };
   assert.match((await first((bus) => bus.publish("n", "1"))).id, STORED_ID);
@@ -63,15 +64,15 @@ test("a bus finds its stream for each call that is its first", async (_, server)
 
 test("a bus finds a stream that also stores other prefixes", async (_, server) => {
   await addStream(server, "EVENTS", "all.>");
-  await using one = await openBus(server.url("all.one"));
-  await using two = await openBus(server.url("all.two"));
+  await using one = await openRawBus(server.url("all.one"));
+  await using two = await openRawBus(server.url("all.two"));
   await Promise.all([one.publish("n", "1"), two.publish("n", "2")]);
   assert.deepEqual(await storedTexts(two), ["2"]);
 });
 
 test("the first subscription of a bus reads the stream that it found, with positions", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
-  await using bus = await openBus(server.url("app"));
+  await using bus = await openRawBus(server.url("app"));
   await using events = bus.subscribe("n", REJECT_ON_LOSS);
   const asked = [events.next(), events.next()];
   await events.ready;
@@ -93,7 +94,7 @@ test("a subscription that is cancelled before the bus has connected stays cancel
 
 test("a hub finds the stream, and joins its replay to live events", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
-  await using bus = await openBus(server.url("app"));
+  await using bus = await openRawBus(server.url("app"));
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using client = new HubBus(hub.url.replace("http", "ws"));
   await client.publish("n", "1");
@@ -107,7 +108,7 @@ test("a hub finds the stream, and joins its replay to live events", async (_, se
 test("createStream names a new stream after the prefix, and keeps one that exists", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
   for (const prefix of ["app", "shop.orders"]) {
-    await using bus = await openBus(server.url(prefix), { createStream: true });
+    await using bus = await openRawBus(server.url(prefix), { createStream: true });
     assert.match((await bus.publish("n", "1")).id, STORED_ID);
   }
   await server.administer(async ({ streams }) => {
@@ -132,7 +133,7 @@ test(
     try {
       nats.subscribe(">");
       await nats.flush();
-      await using bus = await openBus(server.url("app"));
+      await using bus = await openRawBus(server.url("app"));
       await checkOnlyLive(bus, /start it with -js/);
     } finally {
       await nats.close();
@@ -143,22 +144,22 @@ test(
 
 test("a bus is only live, and names the streams, if they store parts of its prefix", async (_, server) => {
   await addStream(server, "A", "app.a.>");
-  await using bus = await openBus(server.url("app"));
+  await using bus = await openRawBus(server.url("app"));
   await checkOnlyLive(bus, /the stream "A" stores only a part of app\.>, with app\.a\.>; use the prefix of that part/);
   await addStream(server, "B", "app.b.>");
   const reason = /the streams "A" and "B" each store only a part of app\.>; use the prefix of one of them/;
-  await using second = await openBus(server.url("app"));
+  await using second = await openRawBus(server.url("app"));
   await checkOnlyLive(second, reason);
-  await using creating = await openBus(server.url("app"), { createStream: true });
+  await using creating = await openRawBus(server.url("app"), { createStream: true });
   await assert.rejects(creating.publish("n", ""), reason);
 });
 
 test("a bus is only live if its stream is a work queue, or acknowledges nothing", async (_, server) => {
   await addStream(server, "QUEUE", "app.>", { retention: RetentionPolicy.Workqueue });
-  await using bus = await openBus(server.url("app"));
+  await using bus = await openRawBus(server.url("app"));
   await checkOnlyLive(bus, /"QUEUE" is a work queue/);
   await addStream(server, "SILENT", "silent.>", { no_ack: true });
-  await using silent = await openBus(server.url("silent"));
+  await using silent = await openRawBus(server.url("silent"));
   await checkOnlyLive(silent, /"SILENT" acknowledges no events/);
 });
 
@@ -175,7 +176,7 @@ const USERS = Object.entries(RESTRICTED).map(([user, rights]) =>
 test("a bus is only live if its user may not ask for the stream", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
   for (const user of Object.keys(RESTRICTED)) {
-    await using bus = await openBus(server.url("app").replace("//", `//${user}:x@`));
+    await using bus = await openRawBus(server.url("app").replace("//", `//${user}:x@`));
     await checkOnlyLive(bus, /this user may not ask for the stream \(Permissions Violation .*--stream/);
   }
 }, {
@@ -188,7 +189,7 @@ test("a hub stays live, and asks for a restart, when the stream is created after
   await using client = new HubBus(hub.url.replace("http", "ws"));
   await addStream(server, "EVENTS", "app.>");
   await checkOnlyLive(client, /--create-stream, and restart the programs that run without it/);
-  await using restarted = await openBus(server.url("app"));
+  await using restarted = await openRawBus(server.url("app"));
   assert.deepEqual(await storedTexts(restarted), ["live"]);
 });
 
@@ -199,7 +200,7 @@ test("a constructed bus is only live, and names the remedy, when its options nam
 });
 
 test("without a stream, a client of ntfy can update a notification, also behind a hub", async (bus, server) => {
-  await using served = await openBus(server.url("app"));
+  await using served = await openRawBus(server.url("app"));
   await using hub = await serveHub(served, { port: 0, dashboard: false });
   await using remote = new HubBus(hub.url.replace("http", "ws"));
   for (const source of [bus, remote]) {

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { headers, NatsConnectionImpl } from "../../../../lib/backends/nats/library.ts";
 import { StreamReplay } from "../../../../lib/backends/nats/stream/replay.ts";
-import { HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus } from "../../../../lib/backends/mod.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { awaitPortRelease, freePort } from "../../../support/ports.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";

@@ -1,6 +1,7 @@
 /** A NATS bus with failures: servers that are killed and restarted, streams that lose events, and slow readers. */
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { BusError, type BusEvent, GapError, type Subscription } from "../../../../mod.ts";
+import type { RawEvent, RawSubscription } from "../../../../lib/backends/mod.ts";
+import { BusError, GapError } from "../../../../mod.ts";
 import { Switchboard } from "../../../servers/hub/switchboard.ts";
 import { within } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";
@@ -20,7 +21,7 @@ function testOnNats(name: string, run: (server: NatsServer) => Promise<void>): v
 }
 
 /** Returns the payloads and errors that a subscription delivers, up to a certain payload. */
-async function readUntil(last: string, subscription: Subscription): Promise<(string | Error)[]> {
+async function readUntil(last: string, subscription: RawSubscription): Promise<(string | Error)[]> {
   const got: (string | Error)[] = [];
   while (got.at(-1) !== last) {
     try {
@@ -67,7 +68,7 @@ testOnNats(
     })();
     /** Reads some events, disconnects, and resumes on another connection after the last event. */
     const comingAndGoing = (async () => {
-      const got: BusEvent[] = [];
+      const got: RawEvent[] = [];
       while (got.length <= count) {
         await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
         const after = got.at(-1)?.id;
@@ -87,7 +88,7 @@ testOnNats(
     })();
 
     const expected = ["first", ...Array.from({ length: count }, (_, i) => `${i}`)];
-    const got: BusEvent[] = [];
+    const got: RawEvent[] = [];
     while (got.length <= count) {
       got.push(...await take(live, 1));
       received++;
@@ -96,7 +97,7 @@ testOnNats(
     await within(Promise.all([publishing, killing]), "the end of publishing");
     const text = new TextDecoder();
     // The server may store events in another order if they were in flight when it was restarted.
-    const sorted = (events: readonly BusEvent[]) => events.map(({ payload }) => text.decode(payload)).sort();
+    const sorted = (events: readonly RawEvent[]) => events.map(({ payload }) => text.decode(payload)).sort();
     assert.deepEqual(sorted(got), [...expected].sort());
     assert.deepEqual((await comingAndGoing).map(({ id }) => id), got.map(({ id }) => id));
   },

@@ -1,7 +1,8 @@
 /** Work groups on a real server: workers and servers that are killed or stopped, dead jobs, and requests. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { type Bus, BusError, type Job, type Jobs, reply } from "../../../../mod.ts";
+import type { Jobs, RawBus, RawJob } from "../../../../lib/backends/mod.ts";
+import { BusError, reply } from "../../../../mod.ts";
 import { Switchboard } from "../../../servers/hub/switchboard.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -9,14 +10,14 @@ import { testOnNats } from "./test_on_nats.ts";
 
 const STREAM = { stream: "EVENTS", createStream: true } as const;
 
-async function take(jobs: Jobs): Promise<Job> {
+async function take(jobs: Jobs): Promise<RawJob> {
   const { value } = await within(jobs.next(), "a job");
   assert(value !== undefined, "the worker was cancelled");
   return value;
 }
 
 /** Creates the group `g`, whose server gives the jobs of a silent worker to another one after three seconds. */
-async function createHastyGroup(bus: Bus, server: NatsServer, filter = ">"): Promise<void> {
+async function createHastyGroup(bus: RawBus, server: NatsServer, filter = ">"): Promise<void> {
   await using jobs = bus.work("g", filter);
   await jobs.ready;
   await server.administer(({ consumers }) => consumers.update("EVENTS", "work-g", { ack_wait: 3e9 }));

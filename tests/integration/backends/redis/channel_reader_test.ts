@@ -8,7 +8,7 @@ import { RedisServer } from "../../../../lib/backends/redis/redis_server.ts";
 import { Topology } from "../../../../lib/backends/redis/topology.ts";
 import { LiveSelection } from "../../../../lib/core/bus/subscription/live_source.ts";
 import { Backlog } from "../../../../lib/core/bus/subscription/queued.ts";
-import { compileFilter } from "../../../../lib/core/filter/mod.ts";
+import { compileFilter } from "../../../../lib/backends/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";

@@ -1,7 +1,7 @@
 /** A Redis Cluster of three servers. An address may name any of them. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
 import { until } from "../../../support/deadline.ts";
 import { ollie } from "../../../support/ollie.ts";
@@ -84,7 +84,7 @@ Deno.test("a bus and a hub continue when a replica replaces the server of a clus
     await until("the replica", async () => (await server.run("CLUSTER", "SLOTS")).includes(`\n${replica.port}\n`));
   }
   const hub = stack.use(await startHub(owner.url("app")));
-  const buses = [stack.use(new RedisBus(owner.url("app"))), stack.use(await openBus(hub.url))];
+  const buses = [stack.use(new RedisBus(owner.url("app"))), stack.use(await openRawBus(hub.url))];
   const subscriptions = buses.map((bus) => stack.use(bus.subscribe("n")));
   await Promise.all(subscriptions.map(({ ready }) => ready));
   await buses[0].publish("n", "1");

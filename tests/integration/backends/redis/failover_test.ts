@@ -1,7 +1,8 @@
 /** A replica replaces a killed primary server at the same address, as docs/reference/redis.md describes. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
-import type { Bus, Published } from "../../../../mod.ts";
+import type { RawBus } from "../../../../lib/backends/mod.ts";
+import type { Published } from "../../../../mod.ts";
 import { Switchboard } from "../../../servers/hub/switchboard.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { storedTexts, takeTexts } from "../../../support/reading.ts";
@@ -43,7 +44,7 @@ class ReplicatedRedis implements AsyncDisposable {
   }
 }
 
-function publish(bus: Bus, from: number, to: number): Promise<Published[]> {
+function publish(bus: RawBus, from: number, to: number): Promise<Published[]> {
   return Promise.all(Array.from({ length: to - from }, (_, at) => bus.publish("n", `${from + at}`)));
 }
 

@@ -1,7 +1,8 @@
 /** Failures of a Redis server: which events are stored afterwards, and which errors a user sees. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
-import { type Bus, BusError } from "../../../../mod.ts";
+import type { RawBus } from "../../../../lib/backends/mod.ts";
+import { BusError } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { awaitPortRelease } from "../../../support/ports.ts";
 import { storedTexts, takeTexts } from "../../../support/reading.ts";
@@ -100,7 +101,7 @@ Deno.test("errors name the reason why the server refuses a command, and the reme
   const run = (...command: string[]) => server.run("-a", "secret", "--no-auth-warning", ...command);
   await run("ACL", "SETUSER", "reader", "on", ">pw", "~*", "&*", "+@read", "+hello", "+eval");
   await run("SET", "text", "x");
-  const cases: [login: string, key: string, action: (bus: Bus) => Promise<unknown>, expected: RegExp][] = [
+  const cases: [login: string, key: string, action: (bus: RawBus) => Promise<unknown>, expected: RegExp][] = [
     [
       "",
       "a",

@@ -1,14 +1,15 @@
 /** Events that a Redis stream has removed or lost: which subscribers get a gap. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
-import type { GapError, SubscribeOptions } from "../../../../mod.ts";
+import type { RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
+import type { GapError } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
 import { startTcpProxy } from "../../../support/tcp_proxy.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Returns the payloads of the stored events, and `GAP` in place of removed ones. */
-async function read(bus: RedisBus, from: SubscribeOptions["from"]): Promise<string> {
+async function read(bus: RedisBus, from: RawSubscribeOptions["from"]): Promise<string> {
   const found: string[] = [];
   const onGap = (_: GapError) => found.push("GAP");
   for await (const event of bus.subscribe(">", { from, until: "now", onGap })) found.push(event.text());
@@ -109,7 +110,7 @@ Deno.test("a subscriber catches up, with one gap at most, when another program h
   const [after, , last] = await publish(bus, 3);
   const found: string[] = [];
   /** Reads until the subscriber has all events that the server has. */
-  const catchUp = async (from: SubscribeOptions["from"]) => {
+  const catchUp = async (from: RawSubscribeOptions["from"]) => {
     found.length = 0;
     await using events = bus.subscribe(">", { from, onGap: () => found.push("GAP") });
     const reading = (async () => {

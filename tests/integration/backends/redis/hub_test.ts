@@ -1,7 +1,8 @@
 /** Hubs on Redis. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
-import { HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus } from "../../../../lib/backends/mod.ts";
+import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { checkPausedName } from "../../../servers/auth/paused_name.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
 import { within } from "../../../support/deadline.ts";

@@ -124,8 +124,8 @@ Deno.test("an error of Redis after a lost reply is an unknown outcome", async ()
 Deno.test("a stream remembers each deduplication id of a batch for its own window", async () => {
   await using redis = await TestRedis.start();
   await using bus = new RedisBus(redis.url("a"), { channels: true });
-  const days = { deduplicationId: "long", deduplicationWindow: "days" } as const;
-  const all = [days, {}, { deduplicationId: "short" }, days, { headers: { a: "b" } }];
+  const days = { key: "long", deduplicationWindow: "days" } as const;
+  const all = [days, {}, { key: "short" }, days, { headers: { a: "b" } }];
   await Promise.all(all.map((options, at) => bus.publish("n", `${at}`, options)));
   assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start" }), 4), ["0", "1", "2", "4"]);
   const [short, long, ...others] = (await Promise.all((await listReceipts(redis)).map((key) => redis.run("TTL", key))))
@@ -145,7 +145,7 @@ Deno.test("a long idempotency key or producer takes less than 100 bytes, and is 
   await using redis = await TestRedis.start();
   await using bus = new RedisBus(redis.url("a"), { keepEvents: "1" });
   const ids = Array.from({ length: 1000 }, (_, at) => `${at}`.padStart(1000, "0"));
-  const options = ids.flatMap((id) => [{ deduplicationId: id }, { producer: { id, sequence: 0, oldest: 0 } }]);
+  const options = ids.flatMap((id) => [{ key: id }, { producer: { id, sequence: 0, oldest: 0 } }]);
   const publishAll = () => Promise.all(options.map(async (options) => (await bus.publish("n", "", options)).id));
   const first = await publishAll();
   assert.equal(new Set(first).size, options.length);
@@ -157,7 +157,7 @@ Deno.test("a long idempotency key or producer takes less than 100 bytes, and is 
 Deno.test("a receipt counts in the next period, and an idempotency key only within its window", async () => {
   await using redis = await TestRedis.start();
   await using bus = new RedisBus(redis.url("a"));
-  const options = [{ deduplicationId: "k" }, { producer: { id: "p", sequence: 0, oldest: 0 } }];
+  const options = [{ key: "k" }, { producer: { id: "p", sequence: 0, oldest: 0 } }];
   const publishAll = () => Promise.all(options.map(async (options) => (await bus.publish("n", "", options)).id));
   const first = await publishAll();
   for (const key of await listReceipts(redis)) {
@@ -176,7 +176,7 @@ Deno.test("the receipts that an earlier version has stored as strings still coun
   await using bus = new RedisBus(redis.url("a"));
   await redis.run("SET", "{a}:name:n k", "5-0");
   await redis.run("SET", "{a}:name: p 3", "3 6-0");
-  assert.equal((await bus.publish("n", "", { deduplicationId: "k" })).id, "5-0");
+  assert.equal((await bus.publish("n", "", { key: "k" })).id, "5-0");
   assert.equal((await bus.publish("n", "", { producer: { id: "p", sequence: 3, oldest: 0 } })).id, "6-0");
   assert.equal(Number(await redis.run("XLEN", "a")), 0);
 });
@@ -185,6 +185,6 @@ Deno.test("a user who may not expire receipts stores no event", async () => {
   await using redis = await TestRedis.start();
   await redis.run("ACL", "SETUSER", "default", "-expire");
   await using bus = new RedisBus(redis.url("a"));
-  await assert.rejects(bus.publish("n", "", { deduplicationId: "k" }), /does not permit this user/);
+  await assert.rejects(bus.publish("n", "", { key: "k" }), /does not permit this user/);
   assert.equal(Number(await redis.run("XLEN", "a")), 0);
 });

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
-import { HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus } from "../../../../lib/backends/mod.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";

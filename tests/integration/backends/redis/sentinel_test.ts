@@ -1,7 +1,7 @@
 /** Redis under Sentinel: a real failover, logins, and the errors for addresses that do not fit. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { freePort } from "../../../support/ports.ts";
@@ -36,7 +36,7 @@ Deno.test("a subscriber and a hub continue when the primary server and the named
   const address = `redis+sentinel://127.0.0.1:${await freePort()},127.0.0.1:${named.port}/main/app`;
   const bus = stack.use(new RedisBus(address));
   const hub = stack.use(await startHub(address));
-  const client = stack.use(await openBus(hub.url));
+  const client = stack.use(await openRawBus(hub.url));
   const subscriptions = [bus, client].map((bus) => stack.use(bus.subscribe("n", REJECT_ON_LOSS)));
   await Promise.all(subscriptions.map(({ ready }) => ready));
   const texts = Array.from({ length: 20 }, (_, number) => `${number}`);
@@ -60,7 +60,7 @@ Deno.test("a hub fails over to a replica that has joined after its start", async
   await using sentinel = await TestRedis.startSentinel([`sentinel monitor main 127.0.0.1 ${primary.port} 1`]);
   await until("the Sentinel", async () => /^flags\nmaster$/m.test(await sentinel.run("SENTINEL", "MASTER", "main")));
   await using hub = await startHub(addressAt(sentinel));
-  await using client = await openBus(hub.url);
+  await using client = await openRawBus(hub.url);
   await using events = client.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   await client.publish("n", "1");

@@ -1,6 +1,6 @@
 /** The subcommands and interfaces on a database, and `sqlite3` beside them. */
 import assert from "node:assert/strict";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { publishMany, temporaryDatabase } from "../../../backends/sqlite/database.ts";
 import { until } from "../../../support/deadline.ts";
 import { end, ollie, Running, shell, startHubWith, startListening, succeed } from "../../../support/ollie.ts";
@@ -63,7 +63,7 @@ Deno.test("a sandboxed hub checkpoints and prunes, and names no path to its clie
   using database = temporaryDatabase();
   const { running, address } = await startListening("hub", ["-l", "0", "--retention", "keep=5", database.address]);
   await using hub = running;
-  await using client = await openBus(address.replace("http", "ws"));
+  await using client = await openRawBus(address.replace("http", "ws"));
   for (let round = 0; round < 20; round++) await publishMany(client, 4, 500_000);
   assert(Deno.statSync(`${database.path}-wal`).size < 32e6);
   await until("the retention", async () => JSON.parse(await succeed("stat", "--json", database.address)).events === 5);
@@ -93,7 +93,7 @@ Deno.test("an event crosses between MQTT, ntfy, 9P and other processes", async (
 
 Deno.test("sqlite3 reads the view, and both of its backups are buses", async () => {
   using database = temporaryDatabase();
-  await using bus = await openBus(database.address);
+  await using bus = await openRawBus(database.address);
   const { id, time } = await bus.publish("a/b%2F", '{"n":1}', { headers: { h: "v" } });
   const { stdout, stderr } = await shell(
     `sqlite3 bus.db "select id, time, topic, payload ->> 'n', headers ->> 'h', hex(payload_blob) from events"

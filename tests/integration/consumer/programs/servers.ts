@@ -1,7 +1,7 @@
 // A program in Deno that does what `ollie hub`, `ollie serve9p`, `ollie link` and `ollie prune` do.
 import { type Bus, link, openBus } from "@ollie/ollie";
 import { prune, startRetention } from "@ollie/ollie/directory";
-import { compileFilter } from "@ollie/ollie/filter";
+import { compileFilter } from "@ollie/ollie/unstable/backend";
 import { serveHub, Tokens } from "@ollie/ollie/hub";
 import { serveNinep } from "@ollie/ollie/ninep";
 

@@ -30,9 +30,9 @@ Deno.test("a NATS stream recognizes a repeated event by its deduplication id, an
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
   const before = new Date().toISOString();
-  const first = await bus.publish("n", "1", { deduplicationId: "a/2026_\n\ud800é" });
-  const again = await bus.publish("n", "1", { deduplicationId: "a/2026_\n\ud800é" });
-  const other = await bus.publish("n", "2", { deduplicationId: "b" });
+  const first = await bus.publish("n", "1", { key: "a/2026_\n\ud800é" });
+  const again = await bus.publish("n", "1", { key: "a/2026_\n\ud800é" });
+  const other = await bus.publish("n", "2", { key: "b" });
   assert.equal(again.id, first.id);
   await using events = bus.subscribe(">", { from: "start" });
   const told = await take(events, 2);
@@ -40,7 +40,7 @@ Deno.test("a NATS stream recognizes a repeated event by its deduplication id, an
   assert(told.every(({ time }) => time >= before && time <= new Date(Date.now() + 1000).toISOString()));
   // A server without a stream keeps nothing by which it could recognize an event.
   await using live = new NatsBus(server.url("live"));
-  await assert.rejects(live.publish("n", "1", { deduplicationId: "a" }), /the bus has no deduplication/);
+  await assert.rejects(live.publish("n", "1", { key: "a" }), /the bus has no deduplication/);
 });
 
 Deno.test("a Redis stream has the same identity for all clients, and after a restart", async () => {

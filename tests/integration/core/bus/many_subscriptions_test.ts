@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
-import type { Bus } from "../../../../mod.ts";
+import type { RawBus } from "../../../../lib/backends/mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { decodePayloads, take } from "../../../support/reading.ts";
 import { NatsServer } from "../../backends/nats/nats_server.ts";
@@ -14,7 +14,7 @@ const COUNT = 5000;
  * Checks that few subscriptions return an event in the turn in which it comes, and that each returns all events in
  * order.
  */
-async function checkTurns(bus: Bus): Promise<void> {
+async function checkTurns(bus: RawBus): Promise<void> {
   const subscriptions = Array.from({ length: COUNT }, () => bus.subscribe("n"));
   await Promise.all(subscriptions.map(({ ready }) => ready));
   let returned = 0;

@@ -1,9 +1,9 @@
 /** A client that its rate slows down stays connected, although its pings wait behind its events. */
 import assert from "node:assert/strict";
 import { createUrlTransport } from "../../../../lib/backends/hub/transport.ts";
-import { ClientLimiter, HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus, MemoryBus } from "../../../../lib/backends/mod.ts";
+import { ClientLimiter, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
 import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 import { Running } from "../../../support/ollie.ts";
 import { takeTexts } from "../../../support/reading.ts";

@@ -3,8 +3,7 @@
  * Node behind `ws`, and in Bun.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { HubBus } from "../../../../lib/servers/hub/mod.ts";
+import { DirectoryBus, HubBus } from "../../../../lib/backends/mod.ts";
 import { BareServer } from "../../../servers/hub/bare_server.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { type Heard, RawWebSocket } from "../../../servers/hub/raw_websocket.ts";

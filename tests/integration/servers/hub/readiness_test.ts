@@ -1,6 +1,6 @@
 /** A hub reports an outage of each backend, and its end. The cases run at once, since they mostly wait for timeouts. */
 import assert from "node:assert/strict";
-import { openBus } from "../../../../lib/backends/open.ts";
+import { openRawBus } from "../../../../lib/backends/open_raw.ts";
 import { serveHub } from "../../../../lib/servers/hub/serve.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
@@ -38,7 +38,7 @@ async function ask(url: string, method = "GET"): Promise<string> {
 
 /** Serves a bus through one outage after another. */
 async function checkOutages(address: string, outages: readonly Outage[], createStream?: true): Promise<void> {
-  await using bus = await openBus(address, { createStream });
+  await using bus = await openRawBus(address, { createStream });
   await bus.publish("n", "first");
   const logged: string[] = [];
   await using served = await serveHub(bus, { port: 0, publishTimeoutMs: 1000, log: (line) => logged.push(line) });
@@ -110,7 +110,7 @@ Deno.test("a hub is not ready during an outage of its bus, on each backend", asy
 Deno.test("a hub is ready on memory, and on a directory that has yet to be created", async () => {
   using directory = temporaryDirectory();
   for (const address of ["mem:", `${directory.path}/new`]) {
-    await using bus = await openBus(address);
+    await using bus = await openRawBus(address);
     await using served = await serveHub(bus, { port: 0 });
     assert.equal(await ask(`${served.url}/readyz`), "200 ok\n");
   }

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { type ServedHub, serveHub } from "../../../../lib/servers/hub/mod.ts";
-import type { Bus } from "../../../../mod.ts";
+import type { RawBus } from "../../../../lib/backends/mod.ts";
 import { ChurnClient, ChurnPublisher } from "../../../servers/hub/churn.ts";
 import { EventStream } from "../../../servers/hub/event_stream.ts";
 import { type Heard, RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
@@ -15,7 +15,7 @@ import type { ServerProcess } from "../../../support/server_process.ts";
 export interface SelectiveBackend<Server extends ServerProcess> {
   readonly start: () => Promise<Server>;
   /** Opens a bus on the server. */
-  readonly open: (server: Server) => Bus;
+  readonly open: (server: Server) => RawBus;
   /** Returns the bytes that the server has sent to all clients. */
   readonly sentBytes: (server: Server) => Promise<number>;
   /** Returns the number of subscriptions that the server has for hubs. */
@@ -26,7 +26,7 @@ export interface SelectiveBackend<Server extends ServerProcess> {
 interface Scene<Server> {
   readonly server: Server;
   readonly hubs: readonly ServedHub[];
-  readonly publisher: Bus;
+  readonly publisher: RawBus;
   /** Connects a client to one of the hubs. It disconnects at the end of the test. */
   connect(hub: number): Promise<RawWebSocket>;
 }

@@ -1,7 +1,7 @@
 /** A hostile MQTT client in Python. */
 import assert from "node:assert/strict";
 import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 import { within } from "../../../support/deadline.ts";
 

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer, type RequestListener, type ServerResponse } from "node:http";
 import { type AddressInfo, connect, type Socket } from "node:net";
 import { Access, createHubHandler, type HubHandler, type HubHandlerOptions } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { handshakeText } from "../../hub/raw_websocket.ts";
 

@@ -1,6 +1,6 @@
 /** Which events a client of a hub receives, live or stored: each once and in order. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { LocalHub } from "../local_hub.ts";

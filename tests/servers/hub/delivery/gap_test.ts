@@ -1,22 +1,24 @@
 /** The gaps that clients of a hub receive for events that were removed from its directory. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import {
+  DirectoryBus,
+  HubBus,
+  MemoryBus,
+  NinepBus,
+  type RawEvent,
+  type RawSubscribeOptions,
+  type RawSubscription,
+} from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import {
   PullSubscription,
   type ReaderOptions,
   REJECT_ON_LOSS,
 } from "../../../../lib/core/bus/subscription/subscription.ts";
-import { Hub, HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../../../lib/servers/ninep/mod.ts";
+import { Hub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import {
-  type BusEvent,
-  GapError,
-  MemoryBus,
-  type SubscribeOptions,
-  type Subscription,
-  UnreadableEventError,
-} from "../../../../mod.ts";
+import { GapError, UnreadableEventError } from "../../../../mod.ts";
 import { make, nameAt, toEventKey } from "../../../backends/directory/bus_files.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { takeTexts } from "../../../support/reading.ts";
@@ -87,7 +89,7 @@ Deno.test("a HubBus reports the same gaps as the directory, and none for events 
   await using hub = await LocalHub.start(directory.path);
   const url = `ws://127.0.0.1:${hub.port}/`;
   await using bus = new HubBus(url);
-  const cases: [from: SubscribeOptions["from"], after: string | null][] = [
+  const cases: [from: RawSubscribeOptions["from"], after: string | null][] = [
     [{ after: names[1] }, names[1]],
     [{ after: names[3] }, null],
     ["start", null],
@@ -109,19 +111,19 @@ Deno.test("a HubBus reports the same gaps as the directory, and none for events 
 
 /** A subscription that returns the events and errors of the test. */
 class Given extends PullSubscription {
-  readonly #given: (BusEvent | Error)[] = [];
+  readonly #given: (RawEvent | Error)[] = [];
 
   constructor(options: ReaderOptions) {
     super(options);
     this.markReady();
   }
 
-  give(...given: (BusEvent | Error)[]): void {
+  give(...given: (RawEvent | Error)[]): void {
     this.#given.push(...given);
     this.wake();
   }
 
-  protected take(): BusEvent | undefined {
+  protected take(): RawEvent | undefined {
     const next = this.#given.shift();
     if (next instanceof Error) throw next;
     return next;
@@ -135,7 +137,7 @@ class HeldBus extends DirectoryBus {
   #held: Promise<void> | undefined;
   #onHeld = () => {};
 
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const subscription = super.subscribeTo(filters, options);
     const next = subscription.next.bind(subscription);
     subscription.next = () => {
@@ -164,7 +166,7 @@ class HeldBus extends DirectoryBus {
 class GivenBus extends MemoryBus {
   readonly given: Given[] = [];
 
-  override subscribe(_filters: string | readonly string[], options: SubscribeOptions = {}): Given {
+  override subscribe(_filters: string | readonly string[], options: RawSubscribeOptions = {}): Given {
     const given = new Given(options);
     this.given.push(given);
     return given;

@@ -1,6 +1,7 @@
 /** A client that may not read every event learns nothing about the others. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { type ServeHubOptions, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { EventStream } from "../event_stream.ts";

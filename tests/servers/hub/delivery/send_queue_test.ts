@@ -1,6 +1,6 @@
 /** The queue of one client: which frames it passes to the socket, and when. */
 import assert from "node:assert/strict";
-import { BusEvent } from "../../../../lib/core/event/event.ts";
+import { RawEvent } from "../../../../lib/core/event/event.ts";
 import { WriteBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import { BatchCache, createFrame, createFrameList, FrameCache } from "../../../../lib/servers/hub/delivery/frames.ts";
 import { BacklogBudget, SendQueue } from "../../../../lib/servers/hub/delivery/send_queue.ts";
@@ -145,7 +145,7 @@ Deno.test("a queue writes no expired event, and a notice in its place only for a
   const queue = createQueue(socket);
   const time = new Date().toISOString();
   for (const [topic, ttl] of [["short", "1000000"], ["long", "3000000"]]) {
-    const event = new BusEvent({ id: topic, time, topic, payload: new Uint8Array(), headers: { "ttl-ms": ttl } });
+    const event = new RawEvent({ id: topic, time, topic, payload: new Uint8Array(), headers: { "ttl-ms": ttl } });
     for (const level of ["none", "position"] as const) queue.push(new FrameCache().event(event).frame(level, "p"));
   }
   using _ = secondsLater(2000);

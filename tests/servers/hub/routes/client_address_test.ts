@@ -4,7 +4,7 @@ import { AddressRange } from "../../../../lib/platform/network/address.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { resolveClientAddress } from "../../../../lib/servers/hub/routes/client_address.ts";
 import type { ConnectionStatus } from "../../../../lib/servers/shared/connection_status.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { ollie } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

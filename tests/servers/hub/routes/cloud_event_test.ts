@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { encodeCloudEvent, parseCloudEvent } from "../../../../lib/servers/hub/routes/cloud_event.ts";
 import { createEventResponse } from "../../../../lib/servers/hub/routes/last_event.ts";
-import { BusEvent, MemoryBus } from "../../../../mod.ts";
+import { MemoryBus, RawEvent } from "../../../../lib/backends/mod.ts";
 import { ServedDirectory } from "../served_directory.ts";
 
 const ORDER = {
@@ -24,7 +24,7 @@ function received(headers: Headers, body: string): CloudEvent<unknown> {
 }
 
 /** Publishes an event by HTTP, and returns it as the bus delivers it. */
-async function published({ headers, body }: Message, path: string): Promise<BusEvent> {
+async function published({ headers, body }: Message, path: string): Promise<RawEvent> {
   await using bus = new MemoryBus();
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using events = bus.subscribe(">");
@@ -118,7 +118,7 @@ Deno.test("an event that was not published as a CloudEvent is read as one", asyn
 
 /** Returns an event as a CloudEvent. */
 function formatted(payload: string | Uint8Array, contentType?: string): Record<string, unknown> {
-  const event = new BusEvent({
+  const event = new RawEvent({
     id: "1",
     time: "2026-05-08T12:34:56.123456789Z",
     topic: "n",

@@ -5,7 +5,7 @@ import { ActiveResponses } from "../../../../lib/servers/http/active_responses.t
 import { createHubHandler, type ServedHub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import type { ConnectionStatus } from "../../../../lib/servers/shared/connection_status.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import { type BusEvent, MemoryBus } from "../../../../mod.ts";
+import { MemoryBus, type RawEvent } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { createOpenVisitor } from "../../auth/open_visitor.ts";
 import { ollie } from "../../../support/ollie.ts";
@@ -100,7 +100,7 @@ Deno.test("a client that polls stays connected between two requests, and leaves 
   const answers = new ActiveResponses(() => {}, { pollGraceMs: 100 });
   const request = new Request("http://localhost/");
   const reader = { request, visitor: createOpenVisitor(bus), kind: "poll", filters: ["color"] } as const;
-  const nothing = (): Promise<BusEvent | undefined> => Promise.resolve(undefined);
+  const nothing = (): Promise<RawEvent | undefined> => Promise.resolve(undefined);
   const poll = () => answers.waitForEvent(reader, 60_000, nothing);
   await Promise.all([poll(), poll()]);
   await Promise.all([poll(), poll()]);

@@ -1,14 +1,13 @@
 /** Work groups for clients that have only HTTP: jobs with a lease, and the counters of the groups. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, HubBus, type Jobs, MemoryBus, type RawJob } from "../../../../lib/backends/mod.ts";
 import { formatLeaseToken, parseLeaseToken } from "../../../../lib/protocols/hub/lease_token.ts";
-import { createHubHandler, HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { type Job, type Jobs, MemoryBus } from "../../../../mod.ts";
+import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { Served } from "./served_jobs.ts";
 
-async function next(jobs: Jobs): Promise<Job> {
+async function next(jobs: Jobs): Promise<RawJob> {
   const { value } = await within(jobs.next(), "a job");
   assert(value !== undefined);
   return value;

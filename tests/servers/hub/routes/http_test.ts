@@ -1,6 +1,6 @@
 /** The hub's HTTP, tested with `fetch`, with `curl`, and with raw bytes where neither can send the request. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { BytesReader, writeAll } from "../bytes_reader.ts";
 import { EventStream, parseStreamedEnvelope } from "../event_stream.ts";

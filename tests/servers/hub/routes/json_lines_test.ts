@@ -1,12 +1,11 @@
 /** `GET /sub/FILTER` with JSON lines, and the parameters that select the start and the end of a stream. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import { systemClock } from "../../../../lib/core/bus/mod.ts";
+import { DirectoryBus, MemoryBus, systemClock } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { isTimeSliceOver } from "../../../../lib/platform/async/event_loop.ts";
 import { createIncreasingClock } from "../../../../lib/platform/time/clock.ts";
 import { ALL_PERMISSIONS } from "../../../../lib/servers/auth/access.ts";
 import { Access, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { BytesReader, writeAll } from "../bytes_reader.ts";

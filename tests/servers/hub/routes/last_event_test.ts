@@ -1,11 +1,9 @@
 /** `GET /last/TOPIC`: the last event of a topic, and the next one for a client that waits. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { systemClock } from "../../../../lib/core/bus/mod.ts";
+import { DirectoryBus, MemoryBus, RawEvent, systemClock } from "../../../../lib/backends/mod.ts";
 import type { EventHeaders } from "../../../../lib/core/event/event.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { createEventResponse } from "../../../../lib/servers/hub/routes/last_event.ts";
-import { BusEvent, MemoryBus } from "../../../../mod.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { until } from "../../../support/deadline.ts";
 import { ServedDirectory } from "../served_directory.ts";
@@ -185,9 +183,9 @@ Deno.test("a token must allow to subscribe to the topic", async () => {
 });
 
 /** Returns an event with headers. */
-function withHeaders(headers: EventHeaders): BusEvent {
+function withHeaders(headers: EventHeaders): RawEvent {
   const payload = bytes("<script>alert(1)</script>");
-  return new BusEvent({ id: "1", time: "2026-05-08T12:34:56.123456789Z", topic: "n", payload, headers });
+  return new RawEvent({ id: "1", time: "2026-05-08T12:34:56.123456789Z", topic: "n", payload, headers });
 }
 
 Deno.test("a payload that is a web page cannot run scripts, and has no origin", () => {

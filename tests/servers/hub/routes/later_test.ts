@@ -1,11 +1,11 @@
 /** Recurring events through the servers, and the path `/later` of a hub. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, HubBus, MemoryBus, NinepBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import { type Clock, systemClock } from "../../../../lib/platform/time/clock.ts";
-import { HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../../../lib/servers/ninep/mod.ts";
+import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
 import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
-import { type Bus, MemoryBus, RefusedEventError } from "../../../../mod.ts";
+import { RefusedEventError } from "../../../../mod.ts";
 import { MOMENT } from "../../../backends/directory/bus_files.ts";
 import { ollie, succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -15,7 +15,7 @@ const YEARLY = { cron: "0 3 1 1 *", timeZone: "Asia/Tokyo" };
 /** A year before a moment that has passed, so that the first occurrence of a yearly event is due at once. */
 const EARLIER = MOMENT - 366n * 86_400_000_000_000n;
 
-const BUSES: Record<string, (path: string, clock: Clock) => Bus> = {
+const BUSES: Record<string, (path: string, clock: Clock) => RawBus> = {
   "a directory": (path, clock) => new DirectoryBus(path, { clock }),
   "mem:": (_, clock) => new MemoryBus({ clock }),
 };

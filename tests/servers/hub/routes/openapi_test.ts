@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { OPTION_NAMES } from "../../../../lib/core/work/fields.ts";
 import { Hono } from "../../../../lib/servers/http/hono.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 
 interface Operation {
   readonly operationId: string;

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { PAYLOAD_ENCODINGS } from "../../../../lib/core/event/json.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { type Bus, BusError, MemoryBus } from "../../../../mod.ts";
+import { MemoryBus, type RawBus } from "../../../../lib/backends/mod.ts";
+import { BusError } from "../../../../mod.ts";
 import { ServedDirectory } from "../served_directory.ts";
 
 function post(url: string, body: BodyInit, headers: Record<string, string> = {}): Promise<Response> {
@@ -20,7 +21,7 @@ async function postLines({ url }: { url: string }, lines: readonly unknown[], he
   return { status: response.status, answers, codes: answers.map(({ code }) => code) };
 }
 
-function readStored(bus: Bus) {
+function readStored(bus: RawBus) {
   return Array.fromAsync(bus.subscribe(">", { from: "start", until: "now" }));
 }
 
@@ -29,7 +30,7 @@ Deno.test("a batch keeps its order when it is larger than what the hub lets be i
   const lines = Array.from({ length: 300 }, (_, number) => ({
     topic: `n.${number}`,
     payload: "x".repeat(number % 50 === 0 ? 300_000 : 1),
-    deduplication_id: number % 70 === 1 ? `key ${number}` : undefined,
+    key: number % 70 === 1 ? `key ${number}` : undefined,
   }));
   const { status, answers } = await postLines(served, lines);
   const stored = await readStored(served.bus);
@@ -90,7 +91,7 @@ Deno.test("a repeated batch is published once, by the keys of its lines or of th
   const lines = [undefined, undefined, "k", "k"].map((key, payload) => ({
     topic: "a",
     payload,
-    deduplication_id: key,
+    key,
   }));
   const first = await postLines(served, lines, { "idempotency-key": "batch" });
   const again = await postLines(served, lines, { "idempotency-key": "batch" });

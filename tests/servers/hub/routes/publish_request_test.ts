@@ -1,13 +1,13 @@
 /** `POST /pub/TOPIC`: the headers of an event, and the key that identifies a repeated request. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import type { PublishOptions } from "../../../../lib/core/bus/bus.ts";
+import type { RawPublishOptions } from "../../../../lib/core/bus/bus.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../../lib/core/event/limits.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import { readBody } from "../../../../lib/servers/http/event_message.ts";
 import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { createOpenVisitor } from "../../auth/open_visitor.ts";
@@ -15,7 +15,7 @@ import { transportOption } from "../transport.ts";
 import { RecordingBus } from "./recording_bus.ts";
 
 /** Publishes an event by HTTP, and returns the options that the bus received. */
-async function optionsFor(headers: Record<string, string>): Promise<PublishOptions | undefined> {
+async function optionsFor(headers: Record<string, string>): Promise<RawPublishOptions | undefined> {
   await using bus = new RecordingBus();
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   const response = await fetch(`${hub.url}/pub/n`, { method: "POST", headers, body: "red" });
@@ -50,7 +50,7 @@ Deno.test("an event does not keep a content type that the client has added by it
 });
 
 Deno.test("an Idempotency-Key becomes the event's deduplication id", async () => {
-  assert.equal((await optionsFor({ "idempotency-key": "order-5" }))?.deduplicationId, "order-5");
+  assert.equal((await optionsFor({ "idempotency-key": "order-5" }))?.key, "order-5");
 });
 
 Deno.test("headers that an event cannot have are refused with the reason", async () => {

@@ -1,7 +1,7 @@
 /** A hub whose jobs a test takes over HTTP. */
 import assert from "node:assert/strict";
 import { serveHub, type ServeHubOptions } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { transportOption } from "../transport.ts";
 
 /** A hub on a bus in memory. */

@@ -5,7 +5,7 @@ import { gzipSync } from "node:zlib";
 import { DirectoryBus } from "../../../../lib/backends/directory/directory_bus.ts";
 import { createHubHandler, type HubTransport, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { storedTexts, take } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { RawWebSocket } from "../raw_websocket.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Access, ClientLimiter, Hub, type HubConnection } from "../../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import { type BatchEvent, MemoryBus } from "../../../../mod.ts";
+import { type BatchEvent, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { take } from "../../../support/reading.ts";
 import { LocalHub } from "../local_hub.ts";
 import { ManualSocket } from "../manual_socket.ts";

@@ -1,13 +1,20 @@
 /** How the replays of a connection take turns, and join the live events. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import {
+  DirectoryBus,
+  HubBus,
+  MemoryBus,
+  RawEvent,
+  type RawSubscribeOptions,
+  type RawSubscription,
+} from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import type { LogQuery } from "../../../../lib/core/bus/subscription/log.ts";
 import { LogSubscriptions } from "../../../../lib/core/bus/subscription/log_subscription.ts";
 import { type TailListener, Tails } from "../../../../lib/core/bus/subscription/tail.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { RecentEvents } from "../../../../lib/servers/hub/delivery/fan_out.ts";
-import { Hub, HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { BusEvent, MemoryBus, type SubscribeOptions, type Subscription } from "../../../../mod.ts";
+import { Hub, serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { ManualSocket } from "../manual_socket.ts";
@@ -42,7 +49,7 @@ class SteppedBus extends DirectoryBus {
   readonly replays: (readonly string[])[] = [];
   #held = Promise.withResolvers<void>();
 
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const subscription = super.subscribeTo(filters, options);
     if (options.from === undefined) return subscription;
     this.replays.push(filters);
@@ -144,7 +151,7 @@ Deno.test("a client that cancels one request keeps its other subscriptions to th
 
 /** A directory bus whose replays report that they wait, and return an event a moment after their position has passed it. */
 class RacingBus extends DirectoryBus {
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const subscription = super.subscribeTo(filters, options);
     if (options.from === undefined) return subscription;
     const next = subscription.next.bind(subscription);
@@ -174,7 +181,7 @@ Deno.test("a replay does not join at the position of an event that it has yet to
 class HeldHubBus extends SteppedBus {
   readonly held = Promise.withResolvers<void>();
 
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const subscription = super.subscribeTo(filters, options);
     if (options.from !== undefined) return subscription;
     const next = subscription.next.bind(subscription);
@@ -224,7 +231,7 @@ Deno.test("a replay does not join across an event that was removed before the hu
 
 Deno.test("a hub forgets its recent events when the log moves backwards", () => {
   const recent = new RecentEvents(100_000);
-  const event = new BusEvent({ id: "1", time: new Date().toISOString(), topic: "n", payload: new Uint8Array() });
+  const event = new RawEvent({ id: "1", time: new Date().toISOString(), topic: "n", payload: new Uint8Array() });
   const listPositions = (after: string) => recent.listAfter(after, 0)?.map(({ position }) => position);
   recent.reset("p0");
   for (const position of ["p1", "p2", "p3"]) recent.add(event, position);
@@ -242,7 +249,7 @@ class LateTailBus extends MemoryBus {
     return new Promise(() => {});
   });
 
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const open = ({ from }: LogQuery) => ({
       name: "late",
       tails: this.#tails,
@@ -255,7 +262,7 @@ class LateTailBus extends MemoryBus {
     return new LogSubscriptions().add({ filters, options, open });
   }
 
-  advanceTail(content: BusEvent | undefined): void {
+  advanceTail(content: RawEvent | undefined): void {
     this.#listener?.append({ entries: [{ offset: 1, content }], reached: 1 });
   }
 }
@@ -273,7 +280,7 @@ for (const topic of ["other", undefined]) {
     await until("the replay", () => socket.frames.length > 0);
     assert.deepEqual(listTypes(), ["__position"]);
     const parts = { id: "1", time: new Date().toISOString(), payload: new Uint8Array() };
-    bus.advanceTail(topic === undefined ? undefined : new BusEvent({ ...parts, topic }));
+    bus.advanceTail(topic === undefined ? undefined : new RawEvent({ ...parts, topic }));
     await until("the join", () => listTypes().includes("__live"));
     assert.deepEqual(listTypes(), ["__position", "__subscribed", "__live"]);
   });

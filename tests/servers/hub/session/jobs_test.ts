@@ -1,8 +1,9 @@
 /** Work groups on a hub: the messages between client and hub, and the worker of `HubBus`. */
 import assert from "node:assert/strict";
 import { isLost } from "../../../../lib/core/work/job.ts";
-import { type Hub, HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { BusError, Job, type Jobs, MemoryBus, type WorkOptions } from "../../../../mod.ts";
+import { HubBus, type Jobs, MemoryBus, RawJob, type RawWorkOptions } from "../../../../lib/backends/mod.ts";
+import { type Hub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { BusError } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { type Heard, RawWebSocket } from "../raw_websocket.ts";
 import { Switchboard } from "../switchboard.ts";
@@ -61,7 +62,7 @@ class Served extends AsyncDisposableStack {
 class LosingBus extends MemoryBus {
   readonly lost = new AbortController();
 
-  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     const jobs = super.workOn(group, filters, options);
     const next = jobs.next.bind(jobs);
     jobs.next = async () => {
@@ -72,13 +73,13 @@ class LosingBus extends MemoryBus {
         lost.abort(new BusError("conflict", "another worker has it"));
         return Promise.reject(lost.signal.reason);
       };
-      return { value: new Job(result.value, { group, attempt: 1, signal: lost.signal, answer, extend: answer }) };
+      return { value: new RawJob(result.value, { group, attempt: 1, signal: lost.signal, answer, extend: answer }) };
     };
     return jobs;
   }
 }
 
-async function take(jobs: Jobs): Promise<Job> {
+async function take(jobs: Jobs): Promise<RawJob> {
   const { value } = await within(jobs.next(), "a job");
   assert(value !== undefined, "the worker was cancelled");
   return value;
@@ -390,7 +391,7 @@ Deno.test("a client can have any number of large jobs, since the hub does not ke
     await served.publish(payload);
     assert.equal((await peer.hear()).payload.event.payload.length, payload.length);
   }
-  const job = new Job({ id: "1", time: "", topic: "a", payload: new Uint8Array(9) }, {
+  const job = new RawJob({ id: "1", time: "", topic: "a", payload: new Uint8Array(9) }, {
     group: "g",
     attempt: 2,
     signal: new AbortController().signal,

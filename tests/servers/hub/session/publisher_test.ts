@@ -1,10 +1,16 @@
 /** The order and the speed in which a hub publishes the events of one client. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import {
+  DirectoryBus,
+  HubBus,
+  MemoryBus,
+  type RawPublishOptions,
+  type RawSubscription,
+} from "../../../../lib/backends/mod.ts";
 import { publishInOrder } from "../../../../lib/core/bus/publish/batch.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
-import { Hub, HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus, type Published, type PublishOptions, type Subscription } from "../../../../mod.ts";
+import { Hub, serveHub } from "../../../../lib/servers/hub/mod.ts";
+import type { Published } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { storedTexts, take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -21,7 +27,7 @@ class LateBus extends MemoryBus {
   readonly #complete = Promise.withResolvers<void>();
   #given = 0;
 
-  override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  override async publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     const published = await super.publish(topic, payload, options);
     if (++this.#given === COUNT) this.#complete.resolve();
     await this.#complete.promise;
@@ -65,7 +71,7 @@ Deno.test("a client's events with and without deduplication ids keep their order
   await using client = new HubBus(served.url.replace("http", "ws"));
   const published = await Promise.all(
     Array.from({ length: COUNT }, (_, i) => {
-      return client.publish("n", `${i}`, i % 3 === 0 ? { deduplicationId: `${i}` } : {});
+      return client.publish("n", `${i}`, i % 3 === 0 ? { key: `${i}` } : {});
     }),
   );
   const ids = published.map(({ id }) => id);
@@ -76,7 +82,7 @@ Deno.test("a client's events with and without deduplication ids keep their order
 class SlowBus extends MemoryBus {
   readonly topics: string[] = [];
 
-  override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  override async publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     this.topics.push(topic);
     await new Promise((resolve) => setTimeout(resolve));
     return await super.publish(topic, payload, options);
@@ -102,7 +108,7 @@ class BusyBus extends MemoryBus {
   #isBusy = true;
   #onIdle: (() => void) | undefined;
 
-  override subscribe(...args: Parameters<MemoryBus["subscribe"]>): Subscription {
+  override subscribe(...args: Parameters<MemoryBus["subscribe"]>): RawSubscription {
     this.#onIdle = args[1]?.onIdle;
     return Object.defineProperty(super.subscribe(...args), "caughtUp", { get: () => !this.#isBusy });
   }

@@ -1,8 +1,7 @@
 /** How a client selects stored events, and where its subscription ends. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { steppedClock } from "../../../support/turns.ts";
 import { LocalHub } from "../local_hub.ts";

@@ -1,18 +1,17 @@
 /** The subscriptions of a client on the bus, when the client leaves during a replay. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, type RawSubscribeOptions, type RawSubscription } from "../../../../lib/backends/mod.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { Access, Hub } from "../../../../lib/servers/hub/mod.ts";
-import type { SubscribeOptions, Subscription } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
 /** A directory bus that records which subscriptions have not been cancelled. */
 class WatchedBus extends DirectoryBus {
-  readonly open = new Set<Subscription>();
+  readonly open = new Set<RawSubscription>();
 
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const subscription = super.subscribeTo(filters, options);
     const cancel = subscription.return.bind(subscription);
     this.open.add(subscription);
@@ -75,7 +74,7 @@ function heardBy({ frames }: ManualSocket): unknown[] {
 class LateBus extends DirectoryBus {
   held = Promise.resolve();
 
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+  protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
     const subscription = super.subscribeTo(filters, options);
     const next = subscription.next.bind(subscription);
     if (filters[0] === ">") subscription.next = () => next().finally(() => this.held);

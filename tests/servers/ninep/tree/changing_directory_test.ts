@@ -6,7 +6,7 @@ import { listen } from "../../../../lib/servers/ninep/server/listen.ts";
 import { NinepServer } from "../../../../lib/servers/ninep/server/server.ts";
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";
 import type { Directory, DynamicEntries } from "../../../../lib/servers/ninep/tree/file.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { Conversation } from "../transcript.ts";

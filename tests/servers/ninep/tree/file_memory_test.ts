@@ -1,6 +1,6 @@
 /** What open files keep for their clients: all of them together have a limit. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import { DirectoryReads, ListingMutex } from "../../../../lib/servers/ninep/server/directory_reads.ts";
 import { createEventFile } from "../../../../lib/servers/ninep/tree/event_file.ts";
@@ -9,7 +9,6 @@ import type { Directory, File, OpenFile, OpenMode } from "../../../../lib/server
 import { PublishResults } from "../../../../lib/servers/ninep/tree/pub.ts";
 import { RecordReads } from "../../../../lib/servers/ninep/tree/records.ts";
 import { createStat } from "../../../../lib/servers/ninep/tree/stat.ts";
-import { MemoryBus } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { event } from "../scripted.ts";

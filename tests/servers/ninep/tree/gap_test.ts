@@ -1,8 +1,8 @@
 /** The errors that readers of `event` get for removed events, and the gaps that a NinepBus makes of them. */
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, NinepBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { ORDWR } from "../../../../lib/protocols/ninep/message.ts";
-import { NinepBus } from "../../../../lib/servers/ninep/mod.ts";
-import { GapError, type SubscribeOptions } from "../../../../mod.ts";
+import { GapError } from "../../../../mod.ts";
 import { make, nameAt, toEventKey } from "../../../backends/directory/bus_files.ts";
 import { within } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
@@ -48,7 +48,7 @@ Deno.test("a NinepBus reports the same gaps as the directory, each once", async 
   using directory = temporaryDirectory();
   await using server = await serve(await pruned(directory.path));
   await using bus = new NinepBus(`unix:${server.path}`);
-  const cases: [from: SubscribeOptions["from"], after: string | null][] = [
+  const cases: [from: RawSubscribeOptions["from"], after: string | null][] = [
     [{ after: names[1] }, names[1]],
     [{ after: names[3] }, null],
     ["start", null],

@@ -2,11 +2,12 @@
 import assert from "node:assert/strict";
 import { MAX_PAYLOAD_BYTES } from "../../../../lib/core/event/limits.ts";
 import { Errno } from "../../../../lib/protocols/ninep/error.ts";
-import { type Bus, BusError, MemoryBus } from "../../../../mod.ts";
+import { MemoryBus, type RawBus } from "../../../../lib/backends/mod.ts";
+import { BusError } from "../../../../mod.ts";
 import { Conversation, parseMessage, serve } from "../transcript.ts";
 
 /** Connects to a new server, and opens `pub.json` as fid 1. */
-async function converse(bus: "directory" | Bus) {
+async function converse(bus: "directory" | RawBus) {
   const stack = new AsyncDisposableStack();
   const conversation = stack.use(await Conversation.with(stack.use(serve(bus)).path));
   const ask = (line: string) => conversation.ask(parseMessage(line));

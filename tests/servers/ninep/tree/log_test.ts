@@ -1,9 +1,7 @@
 /** The stored events of a bus as files: `log/` and `topics/`. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, NinepBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import { NinepClient } from "../../../../lib/backends/ninep/client.ts";
-import { NinepBus } from "../../../../lib/servers/ninep/mod.ts";
-import type { Bus } from "../../../../mod.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { serve } from "../transcript.ts";
 
@@ -51,7 +49,7 @@ async function listNames(client: NinepClient, path: string): Promise<string[]> {
 }
 
 /** Returns a bus without a catalog: one behind a 9P server. */
-function behindServer(path: string): Bus {
+function behindServer(path: string): RawBus {
   return new NinepBus(`unix:${path}`);
 }
 

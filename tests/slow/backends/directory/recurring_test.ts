@@ -1,7 +1,7 @@
 /** Recurring events with real processes: races, kills, and the modules that a process loads. */
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { BUNDLE, getBundleArguments } from "../../../../tools/release/program.ts";
 import { listNames, readPayloads } from "../../../backends/directory/bus_files.ts";
 import { until } from "../../../support/deadline.ts";

@@ -1,6 +1,6 @@
 /** Clients of `ollie hub` as a process: its restart, and a chain of two hubs. */
 import assert from "node:assert/strict";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { RestartedHub, startHub } from "../../../servers/hub/running_hub.ts";
 import { ollie, Running } from "../../../support/ollie.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
@@ -8,7 +8,7 @@ import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("a hub on a mem: bus refuses to replay, and its restart fails a subscription", async () => {
   await using hub = await RestartedHub.start();
-  await using bus = await openBus(hub.url);
+  await using bus = await openRawBus(hub.url);
   await assert.rejects(bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" }).ready, /a mem: bus keeps no events/);
   await using events = bus.subscribe("n", REJECT_ON_LOSS);
   await events.ready;

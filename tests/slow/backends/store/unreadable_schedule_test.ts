@@ -1,13 +1,13 @@
 /** A schedule that this process cannot read, such as one in a time zone that only a newer system knows. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { OLLIE, ollie, Running, succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Stores such a schedule, and returns its id. */
 async function addUnreadableSchedule(scheme: "dir" | "sqlite", path: string): Promise<string> {
-  const bus = await openBus(`${scheme}:${path}`);
+  const bus = await openRawBus(`${scheme}:${path}`);
   const { id } = await bus.publish("report", "", { cron: "@yearly", timeZone: "UTC" }).finally(() => bus.close());
   using database = new DatabaseSync(scheme === "sqlite" ? path : `${path}/work/groups.db`);
   database.exec("UPDATE schedules SET zone = 'Mars/Gale', due = '2020' || substr(due, 5)");

@@ -1,6 +1,6 @@
 /** `ollie link` between two directories. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { listNames, readPayloads } from "../../../backends/directory/bus_files.ts";
 import { until } from "../../../support/deadline.ts";
 import { end, ollie, Running } from "../../../support/ollie.ts";

@@ -53,7 +53,7 @@ Deno.test("doctor names a file that the group of a bus cannot use", async () => 
   using directory = healthyBus();
   const { path } = directory;
   for (const part of ["", "/events", "/tmp"]) Deno.chmodSync(path + part, 0o2775);
-  await ollie(["pub", "--header", "a=b", "--id", "1", "-d", "red", path]);
+  await ollie(["pub", "--header", "a=b", "--key", "1", "-d", "red", path]);
   assert.equal((await examine(path)).files.level, "ok");
   Deno.chmodSync(`${path}/headers`, 0o2755);
   const { files } = await examine(path);

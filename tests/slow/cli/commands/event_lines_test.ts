@@ -1,6 +1,6 @@
 /** `ollie pub --json`, which publishes the output of `ollie events -f json`. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { ollie, shell, startServer } from "../../../support/ollie.ts";
 import { callOllie } from "../../../support/shared_process.ts";
 import { take } from "../../../support/reading.ts";

@@ -1,6 +1,6 @@
 /** `ollie jobs`: the groups of a bus, their jobs, and the actions of an operator. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { MAX_OUTPUT_LENGTH } from "../../../../lib/core/work/job.ts";
 import { make } from "../../../backends/directory/bus_files.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";

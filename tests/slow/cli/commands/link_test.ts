@@ -1,7 +1,6 @@
 /** `ollie link`: it copies each event, survives kills, and stops copying an event that comes back in a circle. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { openBus } from "../../../../mod.ts";
+import { DirectoryBus, openRawBus } from "../../../../lib/backends/mod.ts";
 import { listNames, readPayloads } from "../../../backends/directory/bus_files.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { until, within } from "../../../support/deadline.ts";
@@ -161,7 +160,7 @@ Deno.test("an event keeps its via through hubs and 9P servers, which show it onl
   await ollie(["pub", "-d", "red", a, "color"]);
   const identity = await new DirectoryBus(a).identity();
   for (const where of [b, `ws://127.0.0.1:${hub.port}`, address]) {
-    await using bus = await openBus(where);
+    await using bus = await openRawBus(where);
     await using events = bus.subscribe("color", { from: "start" });
     const [event] = await take(events, 1);
     assert.deepEqual(event.via, [identity], where);

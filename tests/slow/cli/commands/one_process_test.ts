@@ -1,7 +1,7 @@
 /** `ollie hub` with `--9p`, `--mqtt` and `--ntfy`: one process, with a client of each protocol. */
 import assert from "node:assert/strict";
 import { exportJWK, generateKeyPair, SignJWT } from "jose";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 import { within } from "../../../support/deadline.ts";
@@ -40,8 +40,8 @@ for (const kind of ["a directory", "mem:"]) {
     using directory = temporaryDirectory();
     const socket = `${directory.path}/s`;
     await using all = await startAll(`unix:${socket}`, kind === "mem:" ? kind : `${directory.path}/bus`);
-    await using hub = await openBus(all.hub.replace("http", "ws"));
-    await using ninep = await openBus(all.ninep);
+    await using hub = await openRawBus(all.hub.replace("http", "ws"));
+    await using ninep = await openRawBus(all.ninep);
     await using mqtt = await TestClient.connect(all.mqtt);
     const subscriptions = [hub.subscribe("color"), ninep.subscribe("color")];
     await Promise.all([...subscriptions.map(({ ready }) => ready), mqtt.client.subscribeAsync("color")]);
@@ -109,7 +109,7 @@ Deno.test("MQTT and ntfy have the hub's JSON Web Tokens, origins, limits and log
   await using mqtt = await TestClient.connect(all.mqtt, { username: "ann", password: token });
   await mqtt.client.publishAsync("color", "red", { qos: 1 });
   // The operator has insisted on this.
-  await using ninep = await openBus(all.ninep);
+  await using ninep = await openRawBus(all.ninep);
   await ninep.publish("other", "red");
 });
 

@@ -1,8 +1,8 @@
 /** `ollie request`, with a shell script that answers. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus, reply } from "../../../../mod.ts";
+import { reply } from "../../../../mod.ts";
 import { ollie, OLLIE_IN_SHELL, Running } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 

@@ -1,7 +1,6 @@
 /** `ollie hub --reuse-port`: a new hub replaces a running one, and every client gets each event once. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { HubBus } from "../../../../lib/servers/hub/mod.ts";
+import { DirectoryBus, HubBus } from "../../../../lib/backends/mod.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { ollie } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

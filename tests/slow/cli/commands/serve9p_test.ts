@@ -1,7 +1,7 @@
 /** `ollie serve9p` and `ollie 9p` as a user runs them, and a 9P server as the BUS of `ollie pub` and `ollie sub`. */
 import assert from "node:assert/strict";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { NinepBus } from "../../../../lib/servers/ninep/mod.ts";
+import { NinepBus } from "../../../../lib/backends/mod.ts";
 import { writeAll } from "../../../servers/hub/bytes_reader.ts";
 import { encodeMessage } from "../../../servers/ninep/encode_message.ts";
 import { until, within } from "../../../support/deadline.ts";

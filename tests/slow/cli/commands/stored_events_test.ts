@@ -1,6 +1,6 @@
 /** Commands that print the events of a period, the last of each topic, or all, and how they end. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { ollie, OLLIE_IN_SHELL, Running, shell } from "../../../support/ollie.ts";
 import { callOllie } from "../../../support/shared_process.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

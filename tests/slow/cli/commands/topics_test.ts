@@ -1,6 +1,7 @@
 /** `ollie topics` and `ollie stat`. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { countByReplay, EventCounts } from "../../../../lib/cli/output/event_counts.ts";
 import { ollie } from "../../../support/ollie.ts";
 import { callOllie } from "../../../support/shared_process.ts";

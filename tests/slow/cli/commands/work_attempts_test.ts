@@ -1,6 +1,6 @@
 /** `ollie work`: a command has its whole payload, and two attempts of a job never run at once. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { Running } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

@@ -1,6 +1,6 @@
 /** `ollie work`: its options, and how the commands end when ollie exits. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";

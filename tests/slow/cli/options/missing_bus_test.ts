@@ -1,6 +1,6 @@
 /** A bus that does not exist yet: a publisher creates it, and a reader waits for it. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { OLLIE, ollie, Running, startListening } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 

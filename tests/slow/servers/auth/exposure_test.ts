@@ -4,7 +4,7 @@ import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/
 import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
 import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 

@@ -1,7 +1,7 @@
 /** Clients that get their tokens from a function, at a hub that stores no events unless a test needs them. */
 import assert from "node:assert/strict";
 import { SignJWT } from "jose";
-import { HubBus } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus } from "../../../../lib/backends/mod.ts";
 import { Spoke, type SpokeStatus, type TokenProvider } from "../../../../lib/spoke/mod.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";

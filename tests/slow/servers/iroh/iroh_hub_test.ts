@@ -1,7 +1,7 @@
 /** A hub over Iroh: its clients are processes of their own, and QUIC goes over the loopback interface. */
 import assert from "node:assert/strict";
 import "../../../../lib/servers/iroh/mod.ts";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { ollie, Running, succeed } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { startIrohHub, takeUdpPort } from "../../../servers/iroh/iroh_hub.ts";
@@ -68,7 +68,7 @@ Deno.test("ollie link copies events from a hub over Iroh", async () => {
 Deno.test("a program works on jobs over Iroh, and ollie jobs lists them", async () => {
   using directory = temporaryDirectory();
   await using hub = await startIrohHub([`${directory.path}/bus`]);
-  await using bus = await openBus(hub.address);
+  await using bus = await openRawBus(hub.address);
   await using jobs = bus.work("resize", "image.*", { retries: 0 });
   await jobs.ready;
   await bus.publish("image.one", "1");

@@ -1,5 +1,5 @@
 /** Subscriptions to a directory while thousands of events arrive. */
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { measuredBy } from "../../../support/garbage.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

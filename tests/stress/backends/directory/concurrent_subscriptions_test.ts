@@ -3,7 +3,7 @@
  * done.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { takeTexts } from "../../../support/reading.ts";

@@ -1,6 +1,6 @@
 /** Publishers that race for the names of events, and for a new directory. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { moveEvent } from "../../../backends/directory/move_event.ts";
 import { within } from "../../../support/deadline.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";

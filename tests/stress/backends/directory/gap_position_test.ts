@@ -1,6 +1,7 @@
 /** Gaps of thousands of events. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { listNames, make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { gap, resumeAt, told } from "../../../backends/directory/reported_gaps.ts";
 import { replace } from "../../../backends/directory/scripted_watch.ts";

@@ -1,7 +1,8 @@
 /** No fault of the index loses an event, and the user gets a sentence where there is something to do. */
 import { DatabaseSync } from "node:sqlite";
 import { repairIndex } from "../../../../lib/backends/directory/index/repair.ts";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { INDEX, listNames, make, nameAt, readStored, toEventKey } from "../../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";

@@ -1,5 +1,6 @@
 /** Gaps among tens of thousands of events. */
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import type { GapError } from "../../../../mod.ts";
 import { make, readStored } from "../../../backends/directory/bus_files.ts";
 import { until } from "../../../support/deadline.ts";

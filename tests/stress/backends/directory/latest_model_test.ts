@@ -4,9 +4,10 @@
  */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { parseNameTime, parseNameTopic } from "../../../../lib/backends/directory/name.ts";
-import type { SubscribeOptions } from "../../../../lib/core/bus/bus.ts";
+import type { RawSubscribeOptions } from "../../../../lib/core/bus/bus.ts";
 import { listNames } from "../../../backends/directory/bus_files.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";
@@ -76,9 +77,9 @@ class Reader {
   /** The events that had been published when it had begun. */
   #before: ReadonlySet<string> = new Set();
   readonly #path: string;
-  readonly #from: SubscribeOptions["from"];
+  readonly #from: RawSubscribeOptions["from"];
 
-  private constructor(path: string, from: SubscribeOptions["from"]) {
+  private constructor(path: string, from: RawSubscribeOptions["from"]) {
     this.#path = path;
     this.#from = from;
   }
@@ -87,7 +88,7 @@ class Reader {
     bus: DirectoryBus,
     { path, from, published }: {
       readonly path: string;
-      readonly from: SubscribeOptions["from"];
+      readonly from: RawSubscribeOptions["from"];
       readonly published: ReadonlySet<string>;
     },
   ): Promise<Reader> {

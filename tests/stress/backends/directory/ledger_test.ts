@@ -1,6 +1,7 @@
 /** Events that depend on the ledger of a directory, whose process is interrupted at each step. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { listNames, readPayloads } from "../../../backends/directory/bus_files.ts";
 import { add, listFiles, tick } from "../../../backends/directory/recurring_events.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -52,9 +53,9 @@ const COPY = { time: "2020-05-08T12:34:56Z", headers: { a: "b" } };
 for (
   const [kind, options] of Object.entries(
     {
-      "a key": { deduplicationId: "k", deduplicationWindow: "days", headers: { a: "b" } },
+      "a key": { key: "k", deduplicationWindow: "days", headers: { a: "b" } },
       "a producer": { producer: PRODUCER, headers: { a: "b" } },
-      "a key and a time": { deduplicationId: "k", deduplicationWindow: "days", ...COPY },
+      "a key and a time": { key: "k", deduplicationWindow: "days", ...COPY },
     } as const,
   )
 ) {
@@ -68,7 +69,7 @@ for (
           await using bus = new DirectoryBus(path);
           await bus.publish("n", payload, options);
         };
-        await publish({ deduplicationId: "earlier" }, "0");
+        await publish({ key: "earlier" }, "0");
         if (!await killAt(step, () => publish(options))) break;
         await afterHours(async () => {
           if (isPruned) await prune(path, {});

@@ -1,7 +1,7 @@
 /** Subscriptions resume after generated arrivals, reads and restarts. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { Arriving, Client } from "../../../backends/directory/arrivals.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 

@@ -1,18 +1,16 @@
 /** A `HubBus` under load, and while its hub is killed. */
-import { openBus } from "../../../../mod.ts";
+import { DirectoryBus, HubBus, openRawBus } from "../../../../lib/backends/mod.ts";
 import { RestartedHub, startHub } from "../../../servers/hub/running_hub.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { HubBus } from "../../../../lib/servers/hub/mod.ts";
 
 Deno.test("a subscription returns every event once, in order, through 12 kills of the hub", async () => {
   using directory = temporaryDirectory();
   await using hub = await RestartedHub.start(directory.path);
-  await using bus = await openBus(hub.url);
+  await using bus = await openRawBus(hub.url);
   await using publisher = new Running([...OLLIE, "pub", "--lines", "-v", directory.path, "n"]);
   let written = 0;
   const write = async (count: number) => {
@@ -66,7 +64,7 @@ Deno.test("a subscriber that pauses for 50 MB of events keeps some MB in memory 
   ]);
   assert.equal(await reader.stdout.next(), "ready");
   const before = reader.peakMemory;
-  await using there = await openBus(bus);
+  await using there = await openRawBus(bus);
   for (let i = 0; i < count; i++) await there.publish("n", `${i} ${"x".repeat(10_000)}`);
   await until("the pause of the subscription", async () => {
     const metrics = await fetchMetrics(hub.url);

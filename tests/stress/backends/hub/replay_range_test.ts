@@ -1,6 +1,6 @@
 /** A subscription with an end whose hub is killed. */
 import assert from "node:assert/strict";
-import { HubBus } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus } from "../../../../lib/backends/mod.ts";
 import { RestartedHub } from "../../../servers/hub/running_hub.ts";
 import { within } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS } from "../../../support/reading.ts";

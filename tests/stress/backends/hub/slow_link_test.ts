@@ -1,8 +1,8 @@
 /** Messages that take longer than each heartbeat allows, on a link of 128 kbit/s with deep buffers. */
 import assert from "node:assert/strict";
-import { HubBus, type HubTransport, serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus, openRawBus } from "../../../../lib/backends/mod.ts";
+import { type HubTransport, serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import { openBus } from "../../../../mod.ts";
 import { forwardSlowly } from "../../../support/slow_link.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -10,7 +10,7 @@ const BYTES_PER_MS = 16;
 
 async function checkTransfers(transport: HubTransport): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const bus = stack.use(await openBus(`sqlite:${stack.use(temporaryDirectory()).path}/bus`));
+  const bus = stack.use(await openRawBus(`sqlite:${stack.use(temporaryDirectory()).path}/bus`));
   for (let n = 0; n < 50; n++) await bus.publish("chat", "x".repeat(9000));
   const long = "x".repeat(600_000);
   await bus.publish("long", long);

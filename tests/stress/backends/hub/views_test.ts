@@ -1,7 +1,8 @@
 /** The behaviour that `HubBus` and `Spoke` share, at a real hub. */
 import assert from "node:assert/strict";
-import { serveHub, type ServeHubOptions, Tokens, type Transport } from "../../../../lib/servers/hub/mod.ts";
-import { type BusError, openBus, reply, SlowConsumerError } from "../../../../mod.ts";
+import { openRawBus, type Transport } from "../../../../lib/backends/mod.ts";
+import { serveHub, type ServeHubOptions, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { type BusError, reply, SlowConsumerError } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { readText, readTexts, testBothViews } from "../../../backends/hub/views.ts";
@@ -10,7 +11,7 @@ import { readText, readTexts, testBothViews } from "../../../backends/hub/views.
 async function startHub(store: "mem:" | "sqlite:", options: ServeHubOptions = {}) {
   const stack = new AsyncDisposableStack();
   const directory = stack.use(temporaryDirectory());
-  const bus = stack.use(await openBus(store === "mem:" ? store : `${store}${directory.path}/bus`));
+  const bus = stack.use(await openRawBus(store === "mem:" ? store : `${store}${directory.path}/bus`));
   await bus.publish("start", "");
   const { url } = stack.use(await serveHub(bus, { port: 0, dashboard: false, ...options }));
   const sockets: WebSocket[] = [];

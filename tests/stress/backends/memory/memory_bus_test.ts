@@ -1,6 +1,6 @@
 /** The memory that the work groups of a `mem:` bus take. */
 import assert from "node:assert/strict";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { measuredBy } from "../../../support/garbage.ts";
 
 Deno.test("a bus has a thousand work groups at most, since they stay when their workers have left", async () => {

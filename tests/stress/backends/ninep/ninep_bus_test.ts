@@ -1,5 +1,5 @@
 /** A `NinepBus` with thousands of events or subscriptions. */
-import { NinepBus } from "../../../../lib/servers/ninep/mod.ts";
+import { NinepBus } from "../../../../lib/backends/mod.ts";
 import { serve } from "../../../servers/ninep/transcript.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
 import assert from "node:assert/strict";

@@ -1,13 +1,20 @@
 /**
  * A bus at a 9P server that stops and restarts: which errors subscribers and publishers receive, and which they do not.
  */
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import {
+  DirectoryBus,
+  MemoryBus,
+  NinepBus,
+  type RawBus,
+  type RawSubscribeOptions,
+} from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { REJECT_ON_LOSS } from "../../../../lib/core/bus/subscription/subscription.ts";
-import { NinepBus, type ServedNinep, serveNinep } from "../../../../lib/servers/ninep/mod.ts";
+import { type ServedNinep, serveNinep } from "../../../../lib/servers/ninep/mod.ts";
 import { listenAt } from "../../../../lib/servers/ninep/server/listen.ts";
 import { NinepServer } from "../../../../lib/servers/ninep/server/server.ts";
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";
-import { type Bus, BusError, GapError, MemoryBus, type SubscribeOptions } from "../../../../mod.ts";
+import { BusError, GapError } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { decodePayloads, take, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -23,7 +30,7 @@ class Place implements AsyncDisposable {
   #serving: ServedNinep | undefined;
   #served: DirectoryBus | undefined;
 
-  async start(bus?: Bus): Promise<this> {
+  async start(bus?: RawBus): Promise<this> {
     bus ??= this.#served = new DirectoryBus(this.directory);
     this.#serving = await serveNinep(bus, { listen: this.address });
     return this;
@@ -48,7 +55,7 @@ class Place implements AsyncDisposable {
   }
 }
 
-const START_PARAMETERS: [string, SubscribeOptions["from"], string[]][] = [
+const START_PARAMETERS: [string, RawSubscribeOptions["from"], string[]][] = [
   ["now", "now", []],
   ["at the start", "start", ["0", "1"]],
   ["with the last one", { last: 1 }, ["1"]],

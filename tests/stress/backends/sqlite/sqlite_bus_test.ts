@@ -1,6 +1,7 @@
 /** The size of a database and its log under many large events. */
 import assert from "node:assert/strict";
-import { prune, SqliteBus } from "../../../../lib/backends/sqlite/mod.ts";
+import { SqliteBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/sqlite/mod.ts";
 import { publishMany, readTexts, runSql, testOnDatabase as test } from "../../../backends/sqlite/database.ts";
 import { until } from "../../../support/deadline.ts";
 import { take } from "../../../support/reading.ts";

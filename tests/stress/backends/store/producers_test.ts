@@ -1,11 +1,11 @@
 /** A store remembers producers up to a count. */
 import assert from "node:assert/strict";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("a retry whose producer a flood of others has pushed out is not stored again", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openBus(`sqlite:${directory.path}/bus`, { sync: false });
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
   const createEvent = (id: string, firstSentAt?: number) => {
     return { topic: "n", payload: "", options: { producer: { id, sequence: 0, oldest: 0, firstSentAt } } };
   };

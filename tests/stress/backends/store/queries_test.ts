@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { prune as pruneDirectory } from "../../../../lib/backends/directory/mod.ts";
 import { prune as pruneDatabase } from "../../../../lib/backends/sqlite/mod.ts";
 import { compileFilters } from "../../../../lib/core/filter/filter.ts";
-import { type Bus, openBus, type Published, type SubscribeOptions } from "../../../../mod.ts";
+import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
+import type { Published } from "../../../../mod.ts";
 import { Random } from "../../../../tools/bench/soak/random.ts";
 import { temporaryDatabase } from "../../../backends/sqlite/database.ts";
 
@@ -15,7 +16,7 @@ interface StoredEvent extends Published {
 const sortByDate = (events: readonly StoredEvent[]) => events.toSorted((a, b) => a.time < b.time ? -1 : 1);
 
 /** Publishes events on frequent and rare topics. Some are copies, each with a time of its own. */
-function publishRound(bus: Bus, random: Random, round: number, startedAt: number): Promise<StoredEvent[]> {
+function publishRound(bus: RawBus, random: Random, round: number, startedAt: number): Promise<StoredEvent[]> {
   return Promise.all(Array.from({ length: 1700 }, async (_, n) => {
     const topic = random.chance(0.01) ? `rare.${random.between(0, 30)}` : `busy.${random.between(0, 5)}`;
     const date = new Date(random.between(startedAt - 100, Date.now() - 5)).toISOString();
@@ -25,16 +26,16 @@ function publishRound(bus: Bus, random: Random, round: number, startedAt: number
   }));
 }
 
-async function readIds(bus: Bus, filter: string, options: SubscribeOptions): Promise<string[]> {
+async function readIds(bus: RawBus, filter: string, options: RawSubscribeOptions): Promise<string[]> {
   return await Array.fromAsync(bus.subscribe(filter, { until: "now", onGap() {}, ...options }), ({ id }) => id);
 }
 
-async function checkQueries(bus: Bus, stored: readonly StoredEvent[], { time }: StoredEvent): Promise<void> {
+async function checkQueries(bus: RawBus, stored: readonly StoredEvent[], { time }: StoredEvent): Promise<void> {
   const byId = new Map(stored.map((event) => [event.id, event]));
   const arrived = (await readIds(bus, ">", { from: "start", resumable: true })).flatMap((id) => byId.get(id) ?? []);
   assert.equal(arrived.length, stored.length);
   for (const filter of ["busy.1", "rare.*", "*.2"]) {
-    const check = async (options: SubscribeOptions, events: readonly StoredEvent[]) =>
+    const check = async (options: RawSubscribeOptions, events: readonly StoredEvent[]) =>
       assert.deepEqual([options, await readIds(bus, filter, options)], [options, events.map(({ id }) => id)]);
     const matches = compileFilters([filter]);
     const byArrival = arrived.filter(({ topic }) => matches(topic));
@@ -57,7 +58,7 @@ for (const store of ["directory", "database"]) {
   Deno.test(`a ${store} finds and counts the events of a topic among thousands, while it is pruned`, async () => {
     using database = temporaryDatabase();
     const [address, prune] = store === "database" ? [database.address, pruneDatabase] : [database.path, pruneDirectory];
-    await using bus = await openBus(address, { sync: false });
+    await using bus = await openRawBus(address, { sync: false });
     const [random, startedAt] = [new Random(1), Date.now()];
     let stored: StoredEvent[] = [];
     const rules = [["busy.1", 100], [">", 3000], ["rare.*", 20], ["*.2", 0], [">", 4500], ["busy.*", 900]] as const;

@@ -1,6 +1,6 @@
 /** The retention of a hub, while events come faster than the hub reads them. */
 import assert from "node:assert/strict";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { until } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
@@ -11,8 +11,8 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
     using directory = temporaryDirectory();
     const address = `${scheme}${directory.path}/bus`;
     await using hub = await HubProcess.start("--retention=keep-per-topic=5", address);
-    await using client = await openBus(`ws://127.0.0.1:${hub.port}`);
-    await using bus = await openBus(address);
+    await using client = await openRawBus(`ws://127.0.0.1:${hub.port}`);
+    await using bus = await openRawBus(address);
     await using events = client.subscribe("a", REJECT_ON_LOSS);
     await events.ready;
     // The hub reads a long payload of another process only when it delivers the event.

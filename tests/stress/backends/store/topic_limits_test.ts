@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { prune as pruneDirectory, type PrunePolicy } from "../../../../lib/backends/directory/mod.ts";
 import { prune as pruneDatabase } from "../../../../lib/backends/sqlite/mod.ts";
-import { type Bus, openBus, type SubscribeOptions } from "../../../../mod.ts";
+import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { until } from "../../../support/deadline.ts";
 import { callOllie } from "../../../support/shared_process.ts";
@@ -11,7 +11,7 @@ import { temporaryDirectory } from "../../../support/temporary.ts";
 
 const TOPICS = ["chat:hr", "chat:a", "log", "chat:b", "chat:a", "log", "chat:b", "chat:a"];
 
-function readTexts(bus: Bus, filter = ">", options: SubscribeOptions = {}): Promise<string[]> {
+function readTexts(bus: RawBus, filter = ">", options: RawSubscribeOptions = {}): Promise<string[]> {
   const events = bus.subscribe(filter, { from: "start", until: "now", onGap() {}, ...options });
   return Array.fromAsync(events, ({ payload }) => new TextDecoder().decode(payload));
 }
@@ -37,7 +37,7 @@ for (
     for (const [policy, kept] of table) {
       using directory = temporaryDirectory();
       const path = `${directory.path}/bus`;
-      await using bus = await openBus(scheme + path);
+      await using bus = await openRawBus(scheme + path);
       await Promise.all(TOPICS.map((topic, at) => bus.publish(topic, `${at}`)));
       const publishedAt = Date.now();
       await until("a later time", () => Date.now() > publishedAt + 2);
@@ -49,7 +49,7 @@ for (
 
   Deno.test(`an event dated in the future pushes no other out of its topic on ${store}`, async () => {
     using directory = temporaryDirectory();
-    await using bus = await openBus(`${scheme}${directory.path}/bus`);
+    await using bus = await openRawBus(`${scheme}${directory.path}/bus`);
     for (const text of ["old", "new"]) await bus.publish("a", text);
     await bus.publish("a", "ahead", { time: "2200-01-01T00:00:00.000000000Z" });
     await prune(`${directory.path}/bus`, { keepPerTopic: 1 });
@@ -59,7 +59,7 @@ for (
   Deno.test(`${store} reports a gap only to the topics that were above their limit`, async () => {
     using directory = temporaryDirectory();
     const path = `${directory.path}/bus`;
-    await using bus = await openBus(scheme + path);
+    await using bus = await openRawBus(scheme + path);
     const { id } = await bus.publish("chat:hr", "first");
     await bus.publish("chat:hr", "second");
     // More topics than `DIR/pruned` names, and more events than the recent tier holds.
@@ -80,7 +80,7 @@ for (
     using directory = temporaryDirectory();
     const [tokens, address] = [`${directory.path}/tokens`, `${scheme}${directory.path}/bus`];
     const { stdout: token } = await callOllie(["token", "add", tokens, "bob", "--topics", "chat:garden"]);
-    await using bus = await openBus(address);
+    await using bus = await openRawBus(address);
     await bus.publish("chat:hr", "minutes");
     const rules = ["topic=chat:*,keep-per-topic=1000,max-bytes-per-topic=2M", "max-bytes=2M"];
     await using hub = await HubProcess.start(

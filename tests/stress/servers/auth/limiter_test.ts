@@ -1,10 +1,10 @@
 /** A name with a restricted token has limits on each interface, and other users do not notice them. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { ClientLimiter, type ClientLimiterOptions, HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus, openRawBus } from "../../../../lib/backends/mod.ts";
+import { ClientLimiter, type ClientLimiterOptions, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
-import { openBus } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { measuredBy } from "../../../support/garbage.ts";
 import { ollie } from "../../../support/ollie.ts";
@@ -22,7 +22,7 @@ const LONG_TEXT = "x".repeat(10_000);
 
 async function serve(limits: ClientLimiterOptions, address = "mem:") {
   const stack = new AsyncDisposableStack();
-  const bus = stack.use(await openBus(address));
+  const bus = stack.use(await openRawBus(address));
   const options = { port: 0, tokens: await Tokens.parse(TOKENS), limiter: new ClientLimiter(limits) };
   const hub = stack.use(await serveHub(bus, options));
   const mqtt = stack.use(await serveMqtt(bus, options));
@@ -183,8 +183,7 @@ for (const scheme of ["dir:", "sqlite:"]) {
 
 Deno.test("a schedule that replaces another by its key counts once", async () => {
   await using served = await serve({ schedules: 1 });
-  const schedule = (deduplicationId: string) =>
-    served.connect("eve").publish("chat", "", { ...LATER, deduplicationId });
+  const schedule = (key: string) => served.connect("eve").publish("chat", "", { ...LATER, key });
   assert.equal((await schedule("a")).id, (await schedule("a")).id);
   await assert.rejects(schedule("b"), { code: "overloaded" });
 });

@@ -1,7 +1,7 @@
 /** A hub answers a client while others flood it. */
 import assert from "node:assert/strict";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { writeAll } from "../../../servers/hub/bytes_reader.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import {
@@ -94,7 +94,7 @@ Deno.test("a hub reports the name that exceeds --limit cpu, and answers another 
 
 Deno.test("a hub stores all events of a restricted client that leaves without reading its receipts", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openBus(`sqlite:${directory.path}/bus.db`);
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
   await using hub = await serveHub(bus, { port: 0, transport: "ws", tokens: await Tokens.parse("ann ann pub=a") });
   await using events = bus.subscribe("a");
   await events.ready;

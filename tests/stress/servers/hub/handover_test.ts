@@ -3,7 +3,7 @@
  * order.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { type Heard, RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";

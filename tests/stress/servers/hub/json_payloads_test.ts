@@ -1,14 +1,13 @@
 /** Each JSON payload crosses each backend that needs no other program. */
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus, openRawBus } from "../../../../lib/backends/mod.ts";
 import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
-import { MemoryBus, openBus } from "../../../../mod.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { checkJsonPayloads } from "../../../servers/hub/json_payloads.ts";
 import { LocalHub } from "../../../servers/hub/local_hub.ts";
 
 async function checkAt(address: string): Promise<void> {
-  await using source = await openBus(address);
-  await using target = await openBus(address);
+  await using source = await openRawBus(address);
+  await using target = await openRawBus(address);
   await checkJsonPayloads(source, target);
 }
 

@@ -1,7 +1,7 @@
 /** A hub with as many leases of HTTP clients as it follows. */
 import assert from "node:assert/strict";
 import { createHubHandler, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 
 Deno.test("a hub with tokens refuses a further lease when it has 65,536, until one ends", async () => {
   await using bus = new MemoryBus();

@@ -1,6 +1,6 @@
 /** Clients that resume at the same time, as after a restart of their hub. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { compileFilters } from "../../../../lib/core/filter/filter.ts";
 import { Hub } from "../../../../lib/servers/hub/mod.ts";
 import type { Published } from "../../../../mod.ts";

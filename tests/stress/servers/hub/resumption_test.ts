@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { systemClock } from "../../../../lib/platform/time/clock.ts";
-import { HubBus } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus } from "../../../../lib/backends/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { EventStream } from "../../../servers/hub/event_stream.ts";
 import { RestartedHub } from "../../../servers/hub/running_hub.ts";

@@ -1,6 +1,6 @@
 /** Clients that read slowly or not at all. The hub closes them and frees their memory. Other clients are unaffected. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { useTransport } from "../../../servers/hub/transport.ts";

@@ -1,9 +1,8 @@
 /** Clients whose messages of 1 MB need much work, and the other clients of their hub. */
 import assert from "node:assert/strict";
 import process from "node:process";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { Hub, type HubSocket } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 

@@ -1,6 +1,6 @@
 /** A subscription whose filter skips many events. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
 import { DURABLE, PacketClient } from "../../../servers/mqtt/packet_client.ts";
 import { serveDirectory } from "../../../servers/mqtt/served_directory.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { ReadBuffer } from "../../../../lib/platform/network/byte_stream.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
@@ -14,7 +14,6 @@ import { serveMqtt, Tokens } from "../../../../lib/servers/mqtt/mod.ts";
 import { PacketStream } from "../../../../lib/servers/mqtt/packet_stream.ts";
 import { Sessions } from "../../../../lib/servers/mqtt/sessions.ts";
 import { FilterQuota } from "../../../../lib/servers/shared/filter_quota.ts";
-import { MemoryBus } from "../../../../mod.ts";
 import { createOpenVisitor } from "../../../servers/auth/open_visitor.ts";
 import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 import { CONNECT, ending, open, read } from "../../../servers/mqtt/raw_client.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { ByteStream } from "../../../../lib/platform/network/byte_stream.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import type { Message } from "../../../../lib/protocols/ninep/message.ts";
-import { NinepBus } from "../../../../lib/servers/ninep/mod.ts";
+import { NinepBus } from "../../../../lib/backends/mod.ts";
 import { NinepServer } from "../../../../lib/servers/ninep/server/server.ts";
 import { NinepSession } from "../../../../lib/servers/ninep/server/session.ts";
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";

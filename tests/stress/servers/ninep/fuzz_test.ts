@@ -9,7 +9,7 @@ import { decodeMessage } from "../../../../lib/protocols/ninep/codec.ts";
 import { type Dialect, FrameError, type Message, negotiateDialect } from "../../../../lib/protocols/ninep/message.ts";
 import { NinepServer } from "../../../../lib/servers/ninep/server/server.ts";
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { anyMessage, request } from "../../../servers/ninep/arbitrary.ts";
 import { encodeMessage } from "../../../servers/ninep/encode_message.ts";
 import { parseMessage } from "../../../servers/ninep/transcript.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import { ORDWR, OWRITE } from "../../../../lib/protocols/ninep/message.ts";
 import { LinePublisher } from "../../../../lib/servers/ninep/tree/pub.ts";
-import { MemoryBus } from "../../../../mod.ts";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
 import { attached, open, openMode, write } from "../../../servers/ninep/requests.ts";
 import { ScriptedBus } from "../../../servers/ninep/scripted.ts";
 import { parseMessage, serve } from "../../../servers/ninep/transcript.ts";

@@ -3,12 +3,12 @@
  * advances only when a program reads it.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";
 import type { File, OpenFile, OpenMode } from "../../../../lib/servers/ninep/tree/file.ts";
 import { SubscribedCatalog } from "../../../../lib/servers/ninep/tree/subscribed_catalog.ts";
-import { BusError, MemoryBus } from "../../../../mod.ts";
+import { BusError } from "../../../../mod.ts";
 import { event } from "../../../servers/ninep/scripted.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { steppedClock, TurnCounter, turnsDuring } from "../../../support/turns.ts";

@@ -1,5 +1,6 @@
 /** On a full disk, events can be removed, and the gaps are exact, also after a kill. */
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { listNames, nameAt, readStored } from "../../../backends/directory/bus_files.ts";
 import { fillRest, isFull, smallDisk } from "../../../support/small_disk.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";

@@ -1,6 +1,6 @@
 /** Snapshots of a directory by `cp -al`, and hard links that another user plants. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { readPayloads } from "../../../backends/directory/bus_files.ts";
 import { GROUP, Machine, USERS } from "../../../support/machine.ts";
 import { shell } from "../../../support/ollie.ts";
@@ -63,7 +63,7 @@ Deno.test("a key that is used again in a snapshot suppresses no event of the bus
   const publish = async (name: string, payload: string, ageMs = 0) => {
     const clock = () => BigInt(Date.now() - ageMs) * 1_000_000n;
     await using bus = new DirectoryBus(`${directory.path}/${name}`, { clock });
-    await bus.publish("n", payload, { deduplicationId: "key" });
+    await bus.publish("n", payload, { key: "key" });
   };
   await publish("bus", "expired", 3_600_000);
   await runScript(directory.path, "cp -al bus snapshot");

@@ -1,7 +1,7 @@
 /** A bus on FUSE, which counts as a network file system unless a user declares it local. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { ollie, startListening, succeed } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -23,7 +23,7 @@ function mountFuse(): Disposable & { readonly path: string } {
 Deno.test("a directory on a network file system has plain events, and refuses what needs the ledger", async () => {
   using mount = mountFuse();
   const path = `${mount.path}/new/bus`;
-  await using bus = await openBus(path);
+  await using bus = await openRawBus(path);
   const { deduplication, producers, scheduling, work, headers, expiry } = bus.capabilities;
   assert.deepEqual([deduplication, producers, scheduling, work, headers, expiry], [
     false,
@@ -33,12 +33,12 @@ Deno.test("a directory on a network file system has plain events, and refuses wh
     true,
     true,
   ]);
-  for (const option of ["--id=k", "--in=1h", "--cron=@daily"]) {
+  for (const option of ["--key=k", "--in=1h", "--cron=@daily"]) {
     const { code, stderr } = await ollie(["pub", option, "-d", "refused", path]);
     assert.equal(code, 1);
     assert.match(stderr, /network file system.*run ollie hub.*create the file \S+\/bus\/\.ollie-local/);
   }
-  await assert.rejects(bus.publish("n", "", { deduplicationId: "k" }), { code: "unsupported" });
+  await assert.rejects(bus.publish("n", "", { key: "k" }), { code: "unsupported" });
   await succeed("pub", "--header", "a=b", "--ttl", "1h", "-d", "plain", path);
   assert.deepEqual([await succeed("events", path), exists(`${path}/work`)], ["plain\n", false]);
 });
@@ -58,11 +58,11 @@ for (const [scheme, markerDirectory] of [["dir:", "bus"], ["sqlite:", "bus-run"]
     const bus = `${scheme}${mount.path}/bus`;
     Deno.mkdirSync(`${mount.path}/${markerDirectory}`);
     Deno.writeTextFileSync(`${mount.path}/${markerDirectory}/.ollie-local`, "");
-    await succeed("pub", "--id", "k", "-d", "first", bus);
+    await succeed("pub", "--key", "k", "-d", "first", bus);
     const { running, address } = await startListening("hub", ["--listen", "127.0.0.1:0", bus]);
     await using _hub = running;
-    await using client = await openBus(address.replace("http", "ws"));
-    await client.publish("event", "second", { deduplicationId: "k" });
+    await using client = await openRawBus(address.replace("http", "ws"));
+    await client.publish("event", "second", { key: "k" });
     const { id } = await client.publish("event", "", { cron: "@yearly" });
     assert.deepEqual([await succeed("events", bus), (await succeed("later", bus)).includes(id)], ["first\n", true]);
   });

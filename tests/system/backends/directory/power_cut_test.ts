@@ -1,7 +1,7 @@
 /** What Ollie has acknowledged or delivered survives a power cut. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import type { BusEvent } from "../../../../mod.ts";
+import { DirectoryBus, type RawEvent } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { listNames, make, nameAt, readPayloads, readStored } from "../../../backends/directory/bus_files.ts";
 import { until } from "../../../support/deadline.ts";
 import { type Lines, OLLIE, ollie, OLLIE_IN_SHELL, Running, startListening, succeed } from "../../../support/ollie.ts";
@@ -16,7 +16,7 @@ const FIRST_FAILING_ROUND = 15;
 
 /** Scripts that publish until they fail, and print the payload of each acknowledged event. */
 const SCRIPTS = {
-  headed: `ollie pub --header "check=$n" --id "$n" -d "$n" "$bus" headed`,
+  headed: `ollie pub --header "check=$n" --key "$n" -d "$n" "$bus" headed`,
   delayed: `ollie pub --header "check=$n" --in 300ms -d "$n" "$bus" delayed`,
   function: `ollie_pub -d "$n" "$bus" plain`,
 };
@@ -61,7 +61,7 @@ Deno.test(`no acknowledged or delivered event is lost, damaged or repeated in ${
   assert.equal(drained.code, 0, drained.stderr);
   recordJobs(drained.stdout.split("\n").slice(0, -1), ledger);
   const events = await readEvents(bus);
-  const isOld = ({ topic }: BusEvent) => topic !== "delayed" && topic !== "tick";
+  const isOld = ({ topic }: RawEvent) => topic !== "delayed" && topic !== "tick";
   assert.deepEqual(events.filter((event) => isOld(event) && !ledger.received.has(event.text())), []);
   assert.deepEqual(events.filter((event) => event.topic === "job" && !ledger.ran.has(event.text())), []);
   assert(events.some(({ topic }) => topic === "tick") && events.some(({ topic }) => topic === "delayed"));
@@ -199,7 +199,7 @@ async function checkEvents(path: string, { acknowledged, received, ran }: Ledger
   assert.deepEqual([...copies].filter(([, count]) => count > 1), []);
 }
 
-async function readEvents(path: string): Promise<BusEvent[]> {
+async function readEvents(path: string): Promise<RawEvent[]> {
   await using bus = new DirectoryBus(path);
   return await Array.fromAsync(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start", until: "now" }));
 }
@@ -267,11 +267,11 @@ Deno.test("a client gets only those events again that the index has lost in a po
 Deno.test("an idempotency key counts after a power cut, also when its event is pruned", async () => {
   using disk = new CuttableDisk();
   const path = `${disk.path}/bus`;
-  await succeed("pub", "--id", "key", "-d", "once", path);
+  await succeed("pub", "--key", "key", "-d", "once", path);
   await disk.cut();
   await disk.restart();
   await prune(path, { keep: 0 });
-  assert.match((await ollie(["pub", "--id", "key", "-d", "again", path])).stderr, /not published again/);
+  assert.match((await ollie(["pub", "--key", "key", "-d", "again", path])).stderr, /not published again/);
   assert.deepEqual(readPayloads(path), []);
 });
 

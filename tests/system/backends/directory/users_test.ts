@@ -20,10 +20,10 @@ async function useEverything(machine: Machine, user: User, before: readonly User
 
   await succeed(`
     echo $user | ollie pub $bus plain
-    echo $user | ollie pub --header a=b --id $user $bus headed
-    echo $user | ollie pub --id once $bus once
+    echo $user | ollie pub --header a=b --key $user $bus headed
+    echo $user | ollie pub --key once $bus once
     echo $user | ollie pub --header a=b --in 1s $bus delayed
-    ollie pub --cron '* * * * * *' --id beat -d $user $bus beat
+    ollie pub --cron '* * * * * *' --key beat -d $user $bus beat
     ollie later cancel $bus "$(ollie pub -v --in 1h -d never $bus never)"
     echo $user | ollie pub ./own copied`);
   assert.equal(await succeed("ollie events -e headed -f json $bus | jq -r .headers.a"), "b\n".repeat(all.length));
@@ -133,7 +133,7 @@ for (const wrong of ["events", "headers", "work/groups.db", "work/workers", "ind
   Deno.test(`doctor names ${wrong} if only root may use it, and its remedy works`, async () => {
     using machine = new Machine(0o2770);
     const use =
-      "ollie pub --header a=b --id $RANDOM -d 1 $bus; ollie pub --in 1h -d 1 $bus; ollie work -g g --drain $bus -- true";
+      "ollie pub --header a=b --key $RANDOM -d 1 $bus; ollie pub --in 1h -d 1 $bus; ollie work -g g --drain $bus -- true";
     await machine.succeed("owner", use);
     await machine.succeed("root", `chown root:root $bus/${wrong}; chmod go= $bus/${wrong}`);
     const { code, stdout } = await machine.run("member", "ollie doctor $bus");

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { SHARED_INDEX_FILE } from "../../../../lib/backends/directory/index/database.ts";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { readPayloads } from "../../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../../support/ollie.ts";
 import { CuttableDisk } from "../../../support/power_cut.ts";
@@ -96,7 +96,7 @@ Deno.test("a delayed event waits while the subscriber cannot sync", async () => 
   const subscriber = bus.start(["sub", ...FOLLOW, bus.path]);
   assert.equal(await subscriber.stdout.next(), "first");
   bus.gate.fail();
-  await using other = await openBus(bus.path);
+  await using other = await openRawBus(bus.path);
   await other.publish("n", "delayed", { due: new Date(Date.now() + 100).toISOString() });
   assert.match(await subscriber.stderr.next() ?? "", /delayed events wait: .*input\/output error/);
   assert.deepEqual(readPayloads(bus.path), ["first"]);
@@ -107,7 +107,7 @@ Deno.test("a delayed event waits while the subscriber cannot sync", async () => 
 Deno.test("a retry is not acknowledged while the first attempt is not synced", async () => {
   using directory = temporaryDirectory();
   await using bus = await createGatedBus(directory.path);
-  const publish = async () => (await bus.start(["pub", "--id", "key", "-d", "second", bus.path]).status).code;
+  const publish = async () => (await bus.start(["pub", "--key", "key", "-d", "second", bus.path]).status).code;
   bus.gate.fail();
   assert.deepEqual([await publish(), await publish()], [1, 1]);
   bus.gate.open();
@@ -135,7 +135,7 @@ for (const publisher of ["its client", "another process"]) {
     await using bus = await createGatedBus(directory.path);
     const hub = bus.start(["hub", "--listen", "127.0.0.1:0", bus.path]);
     const url = (await hub.listening()).replace(/^http/, "ws");
-    await using client = await openBus(url);
+    await using client = await openRawBus(url);
     await using events = client.subscribe(">");
     await events.ready;
     bus.gate.hold();
@@ -152,7 +152,7 @@ Deno.test("a hub fails only the publishers while all its syncs fail", async () =
   using directory = temporaryDirectory();
   await using bus = await createGatedBus(directory.path, "*");
   const hub = bus.start(["hub", "--listen", "127.0.0.1:0", bus.path]);
-  await using client = await openBus((await hub.listening()).replace(/^http/, "ws"));
+  await using client = await openRawBus((await hub.listening()).replace(/^http/, "ws"));
   await using events = await awaitReady(client.subscribe("n"));
   await using jobs = await awaitReady(client.work("g", "n"));
   bus.gate.fail();

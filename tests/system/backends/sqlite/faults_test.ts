@@ -1,6 +1,7 @@
 /** A database under power cuts and kills, on a full disk, on a network file system, and among several users. */
 import assert from "node:assert/strict";
-import { prune, SqliteBus } from "../../../../lib/backends/sqlite/mod.ts";
+import { SqliteBus } from "../../../../lib/backends/mod.ts";
+import { prune } from "../../../../lib/backends/sqlite/mod.ts";
 import { publishMany, readTexts, temporaryDatabase } from "../../../backends/sqlite/database.ts";
 import { until } from "../../../support/deadline.ts";
 import { Machine } from "../../../support/machine.ts";

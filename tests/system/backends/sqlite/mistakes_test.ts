@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import { SqliteBus } from "../../../../lib/backends/sqlite/mod.ts";
+import { SqliteBus } from "../../../../lib/backends/mod.ts";
 import { publishMany, readTexts, temporaryDatabase, testOnDatabase } from "../../../backends/sqlite/database.ts";
 import { within } from "../../../support/deadline.ts";
 import { ollie, shell, startListening, succeed } from "../../../support/ollie.ts";

@@ -1,8 +1,6 @@
 /** The databases that hold the truth, while a sync is slow and after one has failed. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { SqliteBus } from "../../../../lib/backends/sqlite/mod.ts";
-import { openBus } from "../../../../mod.ts";
+import { DirectoryBus, openRawBus, SqliteBus } from "../../../../lib/backends/mod.ts";
 import { publishMany, readTexts, temporaryDatabase } from "../../../backends/sqlite/database.ts";
 import { within } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running, succeed } from "../../../support/ollie.ts";
@@ -43,7 +41,7 @@ Deno.test("no reader of a directory sees the end of a job before the end of its 
   using directory = temporaryDirectory();
   using gate = new SyncGate("*/work/*-wal");
   await using hub = await startHub(directory.path, gate.under);
-  await using client = await openBus(hub.url.replace("http", "ws"));
+  await using client = await openRawBus(hub.url.replace("http", "ws"));
   const { id } = await client.publish("a", "");
   const job = await takeJob(client.work("g"));
   gate.hold();
@@ -107,7 +105,7 @@ Deno.test("the jobs of a directory stay done in a power cut after a failed sync"
   const path = `${disk.path}/bus`;
   {
     await using hub = await startHub(path);
-    await using client = await openBus(hub.url.replace("http", "ws"));
+    await using client = await openRawBus(hub.url.replace("http", "ws"));
     await publishMany(client, 5, 1);
     const jobs = client.work("g");
     const first = await takeJob(jobs);

@@ -1,7 +1,7 @@
 /** The clients of a hub retry their events after a kill or a power cut, and the store has each once. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import { openBus } from "../../../../mod.ts";
+import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { startListening } from "../../../support/ollie.ts";
 import { freePort } from "../../../support/ports.ts";
@@ -40,7 +40,7 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
         hub = resources.use(await startHub());
         await Promise.all(publishing);
       }
-      await using bus = await openBus(address);
+      await using bus = await openRawBus(address);
       const events = bus.subscribe("n", { from: "start", until: "now" });
       const stored = await Array.fromAsync(events, (event) => `${event.text()} ${event.time}`);
       assert.deepEqual(stored.sort(), acknowledged.sort());

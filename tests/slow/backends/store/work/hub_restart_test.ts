@@ -1,6 +1,6 @@
 /** `ollie work` at a hub, which restarts while a command runs. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
 import { checkAlone, startWork } from "../../../../cli/commands/working.ts";
 import { HubProcess } from "../../../../servers/hub/hub_process.ts";
 import { ollie } from "../../../../support/ollie.ts";

@@ -1,6 +1,6 @@
 /** `ollie work` with a process of a failed attempt that it cannot end. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
 import { checkAlone, startWork } from "../../../../cli/commands/working.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 

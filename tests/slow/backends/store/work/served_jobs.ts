@@ -1,9 +1,7 @@
 /** Tests with real servers: jobs that kill their workers, and servers that restart while a worker has a job. */
 import assert from "node:assert/strict";
 import { NinepClient } from "../../../../../lib/backends/ninep/client.ts";
-import type { WorkGroups } from "../../../../../lib/core/bus/mod.ts";
-import { HubBus } from "../../../../../lib/servers/hub/mod.ts";
-import type { Bus } from "../../../../../mod.ts";
+import { HubBus, type RawBus, type RawWorkGroups } from "../../../../../lib/backends/mod.ts";
 import { HubProcess } from "../../../../servers/hub/hub_process.ts";
 import { until } from "../../../../support/deadline.ts";
 import { OLLIE, Running } from "../../../../support/ollie.ts";
@@ -13,7 +11,7 @@ import { temporaryDirectory } from "../../../../support/temporary.ts";
 
 /** A new bus. */
 export interface ServedBus extends AsyncDisposable {
-  readonly bus: Bus;
+  readonly bus: RawBus;
   /** The arguments with which `ollie hub` serves it. */
   readonly args: readonly string[];
 }
@@ -25,7 +23,7 @@ async function request({ url }: HubProcess, path: string, method = "POST") {
   return { status, text: await response.text(), job: headers.get("ollie-job"), attempt: headers.get("ollie-attempt") };
 }
 
-async function findDeath(groups: WorkGroups | undefined): Promise<[failures?: number, reason?: string]> {
+async function findDeath(groups: RawWorkGroups | undefined): Promise<[failures?: number, reason?: string]> {
   await until("the death of the job", async () => (await groups?.jobs("g"))?.[0]?.state === "dead");
   const [{ failures, reason }] = await groups?.jobs("g") ?? [];
   return [failures, reason];

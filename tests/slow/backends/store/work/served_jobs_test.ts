@@ -1,6 +1,6 @@
 /** The jobs of servers on a directory, and of a hub in front of such a server. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
 import { HubProcess } from "../../../../servers/hub/hub_process.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 import { testServedJobs } from "./served_jobs.ts";

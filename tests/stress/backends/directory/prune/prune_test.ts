@@ -1,6 +1,7 @@
 /** Prunes of thousands of events, beside other prunes and subscribers. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
+import { prune } from "../../../../../lib/backends/directory/mod.ts";
 import { cursorAtStart, listNames, make, nameAt, readStored } from "../../../../backends/directory/bus_files.ts";
 import { within } from "../../../../support/deadline.ts";
 import { takeTexts } from "../../../../support/reading.ts";

@@ -1,6 +1,6 @@
 /** Retention under a flood of events. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
 import { startRetention } from "../../../../../lib/backends/directory/prune/retention.ts";
 import { GapError } from "../../../../../mod.ts";
 import { listNames, toEventKey } from "../../../../backends/directory/bus_files.ts";

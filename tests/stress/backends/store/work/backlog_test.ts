@@ -1,9 +1,9 @@
 /** Long backlogs and long histories: the order of their jobs, and the rows that they take. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune as pruneDirectory, startRetention } from "../../../../../lib/backends/directory/mod.ts";
-import { prune as pruneDatabase, SqliteBus } from "../../../../../lib/backends/sqlite/mod.ts";
+import { DirectoryBus, MemoryBus, type RawBus, SqliteBus } from "../../../../../lib/backends/mod.ts";
+import { prune as pruneDirectory, startRetention } from "../../../../../lib/backends/directory/mod.ts";
+import { prune as pruneDatabase } from "../../../../../lib/backends/sqlite/mod.ts";
 import { Sqlite } from "../../../../../lib/platform/sqlite/sqlite.ts";
-import { type Bus, MemoryBus } from "../../../../../mod.ts";
 import { until } from "../../../../support/deadline.ts";
 import { takeJob } from "../../../../support/reading.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
@@ -18,7 +18,7 @@ function countRows(path: string, table: string): number {
 }
 
 /** Acknowledges some jobs, one at a time, and returns their payloads. */
-async function finishJobs(bus: Bus, count: number, options: Parameters<Bus["work"]>[2]): Promise<string[]> {
+async function finishJobs(bus: RawBus, count: number, options: Parameters<RawBus["work"]>[2]): Promise<string[]> {
   await using jobs = bus.work("g", ">", { sync: false, ...options });
   const texts: string[] = [];
   while (texts.length < count) {

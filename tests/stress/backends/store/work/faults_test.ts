@@ -1,7 +1,7 @@
 /** Work groups in a directory, after a worker was stopped or killed, or files were removed or damaged. */
 import assert from "node:assert/strict";
 import { EventIndex } from "../../../../../lib/backends/directory/index/event_index.ts";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
 import { CorruptDatabaseError } from "../../../../../lib/platform/sqlite/sqlite.ts";
 import { readLines } from "../../../../../tools/bench/lines.ts";
 import { within } from "../../../../support/deadline.ts";

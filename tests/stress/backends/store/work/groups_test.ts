@@ -1,6 +1,7 @@
 /** Work groups in a directory, with thousands of jobs and workers that are killed. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
+import { prune } from "../../../../../lib/backends/directory/mod.ts";
 import { databasePath } from "../../../../backends/store/work/database.ts";
 import { killWorkers } from "../../../../backends/store/work/killed_workers.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";

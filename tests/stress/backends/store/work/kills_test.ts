@@ -1,6 +1,6 @@
 /** Six workers of `ollie work` run real commands, and are killed hundreds of times. */
 import assert from "node:assert/strict";
-import { openBus } from "../../../../../mod.ts";
+import { openRawBus } from "../../../../../lib/backends/mod.ts";
 import { OLLIE, ollie, Running } from "../../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 
@@ -31,7 +31,7 @@ for (const [scheme, total] of [["dir:", 500], ["sqlite:", 60]] as const) {
 async function killAndCheck(scheme: string, total: number): Promise<void> {
   using directory = temporaryDirectory();
   const { path } = directory;
-  await using bus = await openBus(`${scheme}${path}/bus`);
+  await using bus = await openRawBus(`${scheme}${path}/bus`);
   const args = [
     "-g",
     "g",

@@ -1,6 +1,6 @@
 /** A hub delivers thousands of events, and large ones. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
 import { LocalHub } from "../../../../servers/hub/local_hub.ts";
 import { type Heard, RawWebSocket } from "../../../../servers/hub/raw_websocket.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";

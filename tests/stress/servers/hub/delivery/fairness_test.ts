@@ -1,11 +1,10 @@
 /** One client cannot take the hub's time or memory from the others, nor end their connections. */
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, MemoryBus, type RawSubscription } from "../../../../../lib/backends/mod.ts";
 import { isTimeSliceOver } from "../../../../../lib/platform/async/event_loop.ts";
 import { LARGE_MESSAGE_BYTES } from "../../../../../lib/platform/async/fair_share.ts";
 import { Access, ClientLimiter, Hub } from "../../../../../lib/servers/hub/mod.ts";
-import { MemoryBus, type Subscription } from "../../../../../mod.ts";
 import { until, within } from "../../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 import { steppedClock } from "../../../../support/turns.ts";
@@ -89,7 +88,7 @@ Deno.test("names take turns to open their groups, however many connections each 
 
 /** A bus whose subscribers are always behind. */
 class LaggingBus extends MemoryBus {
-  override subscribe(...args: Parameters<MemoryBus["subscribe"]>): Subscription {
+  override subscribe(...args: Parameters<MemoryBus["subscribe"]>): RawSubscription {
     return Object.defineProperty(super.subscribe(...args), "caughtUp", { value: false });
   }
 }
@@ -110,7 +109,7 @@ Deno.test("a restricted name stops publishing long before a full token does, whi
 
 /** A bus that cannot report whether a subscription has returned all events, as one in another process. */
 class RemoteBus extends MemoryBus {
-  override subscribe(...args: Parameters<MemoryBus["subscribe"]>): Subscription {
+  override subscribe(...args: Parameters<MemoryBus["subscribe"]>): RawSubscription {
     return Object.defineProperty(super.subscribe(...args), "caughtUp", { value: undefined });
   }
 }

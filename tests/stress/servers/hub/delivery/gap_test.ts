@@ -1,6 +1,7 @@
 /** A gap that arises while the hub is down after a kill. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
+import { prune } from "../../../../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../../../../lib/spoke/mod.ts";
 import { RestartedHub } from "../../../../servers/hub/running_hub.ts";
 import { within } from "../../../../support/deadline.ts";

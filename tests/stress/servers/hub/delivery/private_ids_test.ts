@@ -1,7 +1,6 @@
 /** A client with restricted rights resumes after its hub is killed. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
-import { HubBus } from "../../../../../lib/servers/hub/mod.ts";
+import { DirectoryBus, HubBus } from "../../../../../lib/backends/mod.ts";
 import { HubProcess } from "../../../../servers/hub/hub_process.ts";
 import { within } from "../../../../support/deadline.ts";
 import { freePort } from "../../../../support/ports.ts";

@@ -1,14 +1,13 @@
 /** Workers at a hub that has hundreds of jobs, or is killed. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub } from "../../../../../lib/servers/hub/mod.ts";
-import type { Job, Jobs } from "../../../../../mod.ts";
+import { DirectoryBus, HubBus, type Jobs, type RawJob } from "../../../../../lib/backends/mod.ts";
+import { serveHub } from "../../../../../lib/servers/hub/mod.ts";
 import { startHub } from "../../../../servers/hub/running_hub.ts";
 import { until, within } from "../../../../support/deadline.ts";
 import { freePort } from "../../../../support/ports.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 
-async function take(jobs: Jobs): Promise<Job> {
+async function take(jobs: Jobs): Promise<RawJob> {
   const { value } = await within(jobs.next(), "a job");
   assert(value !== undefined, "the worker was cancelled");
   return value;

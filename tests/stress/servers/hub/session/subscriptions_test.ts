@@ -1,9 +1,8 @@
 /** The cost of many replays that are behind. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, type RawSubscribeOptions, type RawSubscription } from "../../../../../lib/backends/mod.ts";
 import { yieldToEventLoop } from "../../../../../lib/platform/async/event_loop.ts";
 import { Hub } from "../../../../../lib/servers/hub/mod.ts";
-import type { SubscribeOptions, Subscription } from "../../../../../mod.ts";
 import { ManualSocket } from "../../../../servers/hub/manual_socket.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 
@@ -11,7 +10,7 @@ Deno.test("replays that are behind cost the hub no work at each live event", asy
   let looks = 0;
   /** A directory bus whose replays are always behind. */
   class SlowBus extends DirectoryBus {
-    protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    protected override subscribeTo(filters: readonly string[], options: RawSubscribeOptions): RawSubscription {
       const subscription = super.subscribeTo(filters, options);
       if (options.from === undefined) return subscription;
       return Object.defineProperty(subscription, "caughtUp", {

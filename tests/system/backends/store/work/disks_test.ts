@@ -1,7 +1,8 @@
 /** Work groups in a directory whose disk is full, read-only or on another machine. */
 import assert from "node:assert/strict";
 import fs from "node:fs";
-import { DirectoryBus, prune } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
+import { prune } from "../../../../../lib/backends/directory/mod.ts";
 import { within } from "../../../../support/deadline.ts";
 import { takeJob } from "../../../../support/reading.ts";
 import { fillRest, smallDisk } from "../../../../support/small_disk.ts";

@@ -1,6 +1,6 @@
 /** Workers of several users. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
 import { databasePath } from "../../../../backends/store/work/database.ts";
 import { within } from "../../../../support/deadline.ts";
 import { OLLIE, Running, succeed } from "../../../../support/ollie.ts";

@@ -1,7 +1,6 @@
 /** The system calls of workers. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
-import type { WorkOptions } from "../../../../../mod.ts";
+import { DirectoryBus, type RawWorkOptions } from "../../../../../lib/backends/mod.ts";
 import { OLLIE } from "../../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 
@@ -15,7 +14,7 @@ function drainByCommand(...options: string[]): Drain {
 }
 
 /** A loop asks for a job after the last one is recorded, so the start of a job has a commit of its own. */
-function drainByLoop(options: WorkOptions): Drain {
+function drainByLoop(options: RawWorkOptions): Drain {
   const program = `import { openBus } from "${import.meta.resolve("../../../../../mod.ts")}";
     await using bus = await openBus(Deno.args[0]);
     const jobs = bus.work("g", "a", ${JSON.stringify(options)});

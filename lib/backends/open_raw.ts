@@ -5,7 +5,7 @@
  */
 import { redactSecrets } from "../core/bus/address.ts";
 import type { Backend } from "../core/bus/backend.ts";
-import type { Bus } from "../core/bus/bus.ts";
+import type { RawBus } from "../core/bus/bus.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { findCaProblem } from "../platform/network/certificates.ts";
 import "../platform/time/register_croner.ts";
@@ -47,7 +47,7 @@ import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.
  * }
  * ```
  */
-export async function openBus(address: string, options: BusOptions = {}): Promise<Bus> {
+export async function openRawBus(address: string, options: BusOptions = {}): Promise<RawBus> {
   const backend = findBackend(address);
   if (!runsHere(backend)) {
     const needed = backend.runsOn === "Deno" ? "Deno" : "Deno, Node or Bun";

@@ -1,0 +1,106 @@
+/**
+ * Checks the options that a program passes. JavaScript has no compiler that would find a wrong one, and an ignored
+ * option fails much later, or never.
+ *
+ * @module
+ */
+import { findClosestMatch } from "../encoding/spelling.ts";
+import { BusError } from "../errors/bus_error.ts";
+
+/** The valid values of one option. */
+export interface OptionRule {
+  /** Describes them for an error, such as `a function`. */
+  readonly expected: string;
+  /** Whether a value other than `undefined` is valid. */
+  accepts(value: unknown): boolean;
+}
+
+/** A rule for each option. The compiler refuses a table that lacks one. */
+export type OptionRules<Options> = { readonly [Name in keyof Required<Options>]: OptionRule };
+
+/** Maximum characters of a wrong value that an error repeats. */
+const MAX_QUOTED_LENGTH = 60;
+
+export const TEXT: OptionRule = { expected: "a string", accepts: (value) => typeof value === "string" };
+export const BOOLEAN: OptionRule = { expected: "true or false", accepts: (value) => typeof value === "boolean" };
+export const FUNCTION: OptionRule = { expected: "a function", accepts: (value) => typeof value === "function" };
+export const OBJECT: OptionRule = { expected: "an object", accepts: isRecord };
+export const TEXT_LIST: OptionRule = {
+  expected: "an array of strings",
+  accepts: (value) => Array.isArray(value) && value.every(TEXT.accepts),
+};
+export const MILLISECONDS: OptionRule = {
+  expected: "a number of milliseconds from 0",
+  accepts: (value) => typeof value === "number" && value >= 0,
+};
+// Not `instanceof`: a test's DOM has a class of its own.
+export const SIGNAL: OptionRule = {
+  expected: "an AbortSignal",
+  accepts: (value) => isRecord(value) && "aborted" in value,
+};
+
+/** Returns the rule of a whole number. `Infinity` counts as one. */
+export function integerFrom(min: number): OptionRule {
+  return {
+    expected: `a whole number from ${min}`,
+    accepts: (value) => typeof value === "number" && value >= min && Math.floor(value) === value,
+  };
+}
+
+/** Returns the rule of one of some words, or `null`. */
+export function oneOf(...words: readonly (string | null)[]): OptionRule {
+  return {
+    expected: words.map((word) => JSON.stringify(word)).join(" or "),
+    accepts: (value) => words.some((word) => word === value),
+  };
+}
+
+/** Returns the rule that accepts what any of some rules does. */
+export function anyOf(...rules: readonly OptionRule[]): OptionRule {
+  return {
+    expected: rules.map(({ expected }) => expected).join(", or "),
+    accepts: (value) => rules.some((rule) => rule.accepts(value)),
+  };
+}
+
+/** Whether a value is an object with members, and not an array. */
+export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/**
+ * Checks the names and the values of options.
+ *
+ * @param action what fails in the error, such as `call publish`
+ * @throws {BusError} With the code `invalid`, if an option is unknown or has a wrong value.
+ */
+export function checkOptions(action: string, options: unknown, rules: Readonly<Record<string, OptionRule>>): void {
+  const problem = findProblem(options, rules);
+  if (problem !== undefined) throw new BusError("invalid", `cannot ${action}: ${problem}`);
+}
+
+function findProblem(options: unknown, rules: Readonly<Record<string, OptionRule>>): string | undefined {
+  if (!isRecord(options)) return `its options are ${describeValue(options)}; pass an object`;
+  for (const name in options) {
+    if (!Object.hasOwn(rules, name)) {
+      const names = Object.keys(rules);
+      const suggestion = findClosestMatch(name, names);
+      const remedy = suggestion === undefined ? `the options are ${names.join(", ")}` : `did you mean ${suggestion}?`;
+      return `the option ${name} is unknown; ${remedy}`;
+    }
+    const value = options[name];
+    if (value !== undefined && !rules[name].accepts(value)) {
+      return `the option ${name} takes ${rules[name].expected}, not ${describeValue(value)}`;
+    }
+  }
+}
+
+/** Describes a value. It shows no members of an object, which may hold a secret. */
+function describeValue(value: unknown): string {
+  if (typeof value === "function") return "a function";
+  if (isRecord(value)) return "this object";
+  const text = Array.isArray(value) ? `[${value.map(describeValue).join(", ")}]` : String(value);
+  return typeof value === "string"
+    ? JSON.stringify(text.slice(0, MAX_QUOTED_LENGTH))
+    : text.slice(0, MAX_QUOTED_LENGTH);
+}
