@@ -42,39 +42,11 @@
  *
  * @module
  */
-export { openRawBus as openBus } from "./lib/backends/open_raw.ts";
+export * from "./lib/core/typed/mod.ts";
+export { openBus } from "./lib/backends/open.ts";
 export type { BusOptions } from "./lib/backends/registry.ts";
+export type { TokenProvider } from "./lib/backends/hub/token_source.ts";
+export type { BusHandle } from "./lib/core/bus/handle.ts";
 export { type Link, link, type LinkEnd, type LinkOptions } from "./lib/core/link/link.ts";
-export { MemoryBus, type MemoryBusOptions } from "./lib/backends/memory/memory_bus.ts";
-export type {
-  Published,
-  RawBus,
-  RawPublishOptions,
-  RawSubscribeOptions,
-  RawSubscription,
-  RequestOptions,
-} from "./lib/core/bus/bus.ts";
-export type { BatchEvent, BatchOptions, PublishResult } from "./lib/core/bus/publish/batch.ts";
-export type { Capabilities } from "./lib/core/bus/capabilities.ts";
-export type { DelayedEvent } from "./lib/core/bus/delayed.ts";
-export type { CursorStore } from "./lib/core/bus/position/cursor_store.ts";
-export { type EventHeaders, RawEvent } from "./lib/core/event/event.ts";
-export { MAX_PAYLOAD_BYTES } from "./lib/core/event/limits.ts";
-export { BusError, type ErrorCode, RefusedEventError, SlowConsumerError } from "./lib/platform/errors/bus_error.ts";
-export { GapError, UnreadableEventError } from "./lib/core/event/errors.ts";
-export { reply, RequestError } from "./lib/core/bus/request.ts";
-export { type JobAnswer, JobCancelledError, RawJob, type RetryOptions } from "./lib/core/work/job.ts";
-export type {
-  GroupFilter,
-  GroupStatus,
-  JobHandler,
-  Jobs,
-  JobStatus,
-  JobWorker,
-  JobWorkerOptions,
-  RawWorkOptions,
-  WorkerStatus,
-} from "./lib/core/work/work.ts";
-export type { Position, StartPosition } from "./lib/core/bus/position/position.ts";
-export { TopicError } from "./lib/core/event/topic.ts";
-export { FilterError } from "./lib/core/filter/filter.ts";
+export type { OpenedBus } from "./lib/core/typed/wrap.ts";
+export { trustPath } from "./lib/platform/files/trust.ts";

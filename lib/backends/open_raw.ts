@@ -1,5 +1,5 @@
 /**
- * Opens the bus at an address.
+ * Opens the backend of an address.
  *
  * @module
  */
@@ -13,38 +13,14 @@ import { isDeno } from "../platform/runtime/system.ts";
 import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.ts";
 
 /**
- * Opens the bus at an address.
- *
- * | address | backend | where it runs |
- * | --- | --- | --- |
- * | a path, or `dir:PATH` | a directory | Deno |
- * | `sqlite:FILE` | a SQLite database | Deno, Node, Bun |
- * | `mem:` | a new bus within this process | anywhere |
- * | `unix:PATH`, `tcp:HOST:PORT` | the files of a 9P server, such as `ollie serve9p` | Deno |
- * | `ws://HOST:PORT`, `wss://HOST` | a hub, such as `ollie hub`; with a token, `ws://:TOKEN@HOST` | anywhere |
- * | `iroh://SECRET@ENDPOINT` | a hub without a public address, such as `ollie hub --iroh` | Deno |
- * | `nats://HOST:PORT/PREFIX`, `tls://…` | NATS, below a prefix; with a login, `USER:PASSWORD@HOST` | Deno |
- * | `redis://HOST:PORT/KEY`, `rediss://…` | a stream of Redis or Valkey; with a login, `USER:PASSWORD@HOST` | Deno |
- * | `redis+sentinel://HOST:PORT/NAME/KEY`, `redis+unix:///PATH?key=KEY` | the same, by Sentinel or socket | Deno |
- *
- * For NATS, Redis or Iroh, first import `@ollie/ollie/nats`, `@ollie/ollie/redis` or `@ollie/ollie/iroh`.
- *
- * @returns the bus, which has created nothing yet. Only a bus on NATS may have connected, to search for its stream
- * @throws {BusError} If no backend has such addresses, if it does not run here, if `ca` cannot be used, or if that
- * search fails.
+ * Opens the bus at an address, as `openBus` does, but in topics and bytes.
  *
  * @example
  * ```ts
- * import { openBus } from "@ollie/ollie";
- * import assert from "node:assert/strict";
+ * import { openRawBus } from "@ollie/ollie/unstable/backend";
  *
- * await using bus = await openBus("mem:");
- * await using events = bus.subscribe(">");
- * await bus.publish("color", "red");
- * for await (const event of events) {
- *   assert.equal(event.topic, "color");
- *   break;
- * }
+ * await using bus = await openRawBus("mem:");
+ * await bus.publishBatch([{ topic: "color", payload: "red" }, { topic: "color", payload: "green" }]);
  * ```
  */
 export async function openRawBus(address: string, options: BusOptions = {}): Promise<RawBus> {

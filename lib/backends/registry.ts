@@ -8,6 +8,7 @@ import type { Backend } from "../core/bus/backend.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { directory, type DirectoryOptions, parseDirectoryPath } from "./directory/backend.ts";
 import { hub } from "./hub/backend.ts";
+import type { HubBusOptions } from "./hub/transport.ts";
 import { iroh } from "./iroh/backend.ts";
 import { memory } from "./memory/backend.ts";
 import { nats } from "./nats/backend.ts";
@@ -18,7 +19,7 @@ import type { RedisOptions } from "./redis/options.ts";
 import { sqlite } from "./sqlite/backend.ts";
 
 /** Options of a bus that are not in its address. Each backend uses its own and ignores the others. */
-export type BusOptions = DirectoryOptions & NatsOptions & RedisOptions;
+export type BusOptions = DirectoryOptions & HubBusOptions & NatsOptions & RedisOptions;
 
 /** All backends, in the order in which the help lists them. */
 export const BACKENDS: readonly Backend<BusOptions>[] = [directory, sqlite, memory, ninep, hub, iroh, nats, redis];

@@ -2,10 +2,12 @@
  * The backends of the conformance suite, and the servers through which clients reach them. Each module of the suite
  * exports functions that register the same test bodies for any backend. They use only the public API.
  */
+import { HubBus } from "../backends/hub/hub_bus.ts";
+import { NinepBus } from "../backends/ninep/ninep_bus.ts";
 import type { RawBus } from "../core/bus/bus.ts";
 import { isDeno } from "../platform/runtime/system.ts";
-import { HubBus, serveHub } from "../servers/hub/mod.ts";
-import { NinepBus, serveNinep } from "../servers/ninep/mod.ts";
+import { serveHub } from "../servers/hub/mod.ts";
+import { serveNinep } from "../servers/ninep/mod.ts";
 
 /** Stored events, of which the first can be removed. */
 export interface Store {

@@ -1,8 +1,9 @@
 /** Delayed events on each backend, and through each server. */
 import assert from "node:assert/strict";
+import { HubBus } from "../backends/hub/hub_bus.ts";
 import type { RawBus, RawPublishOptions } from "../core/bus/bus.ts";
 import { PUBLISHED_BY } from "../core/event/headers.ts";
-import { HubBus, serveHub } from "../servers/hub/mod.ts";
+import { serveHub } from "../servers/hub/mod.ts";
 import { ACCESSES, type Backend, connectThrough, direct, testOn } from "./backend.ts";
 import { awaitReady, takeTexts } from "./support/reading.ts";
 

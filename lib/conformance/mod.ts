@@ -34,7 +34,7 @@ export interface ConformanceOptions {
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
+ * import { MemoryBus } from "@ollie/ollie/unstable/backend";
  * import { testBackend } from "@ollie/ollie/unstable/conformance";
  *
  * function registerTests() {

@@ -1,6 +1,7 @@
 /** Work groups: which worker receives which job, and the effect of each answer. */
 import assert from "node:assert/strict";
 import type { RawBus } from "../core/bus/bus.ts";
+import { wrapBus } from "../core/typed/wrap.ts";
 import type { JobLease } from "../core/work/job.ts";
 import type { RawWorkGroups, RawWorkOptions } from "../core/work/work.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
@@ -77,12 +78,12 @@ export function testWork(backend: Backend): void {
   );
 
   test(backend, "a handler's result answers a request, and its error does once the job is dead", async (bus) => {
-    await using worker = bus.work("g", "n", (job) => {
+    await using worker = wrapBus(bus).work("g", "n", (job) => {
       if (job.text() === "bad" || job.attempt === 1) throw new Error(`no disk in attempt ${job.attempt}`);
       return { size: 3 };
-    }, { reply: true, retries: 1, backoffMs: [1, 1] });
+    }, { reply: true, retries: 1, backoffMs: [1, 1], onError() {} });
     await worker.ready;
-    assert.deepEqual((await bus.request("n", "good")).json(), { size: 3 });
+    assert.equal((await bus.request("n", "good")).text(), '{"size":3}');
     await assert.rejects(bus.request("n", "bad"), /failed: no disk in attempt 2$/);
     await worker.close();
     assert.deepEqual((await bus.groups.jobs("g", ["dead"])).map(({ reason }) => reason), ["no disk in attempt 2"]);
@@ -90,11 +91,11 @@ export function testWork(backend: Backend): void {
 
   test(backend, "a handler answers no request without the option reply", async (bus) => {
     await using replies = await awaitReady(bus.subscribe("reply.>"));
-    const worker = bus.work("g", "n", (job) => {
+    const worker = wrapBus(bus).work("g", "n", (job) => {
       if (job.text() === "good") return "secret";
       worker.close();
       throw new Error("secret");
-    }, { retries: 0 });
+    }, { retries: 0, onError() {} });
     await worker.ready;
     for (const payload of ["good", "bad"]) await bus.publish("n", payload, { headers: { "reply-to": "reply.1" } });
     await worker.closed;
@@ -327,7 +328,7 @@ export function testOrderedWork(backend: Backend): void {
     const { id } = await bus.publish("n", "late", { ttlMs: 0 });
     await bus.publish("n", "in time");
     assert.equal((await takeJob(jobs)).text(), "in time");
-    assert.equal((await within(ends.next(), "the announcement")).value?.json<{ id: string }>().id, id);
+    assert.equal(JSON.parse((await within(ends.next(), "the announcement")).value?.text() ?? "").id, id);
     assert.deepEqual((await bus.groups.jobs("g", ["expired"])).map(({ id }) => id), [id]);
   });
 

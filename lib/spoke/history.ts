@@ -5,10 +5,12 @@
  */
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import { toReceivedEnvelope, toReceivedEvent } from "../backends/hub/incoming.ts";
-import type { TypeAndId } from "../core/event/topic.ts";
-import { eventNameToFilter } from "../core/event/typed_events.ts";
+import { type BusEvent, TypedEvent } from "../core/typed/event.ts";
+import { type AnyName, nameToFilter } from "../core/typed/names.ts";
+import { ID_HINT } from "../core/typed/options.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
-import { type SpokeEvent, toSpokeEvent } from "./event.ts";
+import { anyOf, checkOptions, OBJECT, type OptionRules, SIGNAL, TEXT } from "../platform/runtime/options.ts";
+import { EnvelopeEvent } from "./event.ts";
 
 /** Options of {@linkcode Spoke.history}. */
 export interface SpokeHistoryOptions {
@@ -31,29 +33,38 @@ export interface SpokeHistoryOptions {
 /**
  * A page of stored events.
  *
- * @typeParam Detail type of the payloads
+ * @typeParam Event type of the events
  */
-export interface SpokeHistoryPage<Detail = unknown> {
+export interface SpokeHistoryPage<Event = BusEvent> {
   /** The events in the order of the bus, the oldest first. */
-  readonly events: readonly SpokeEvent<Detail>[];
+  readonly events: readonly Event[];
   /** Whether there are older events. To read them, pass the first of `events` as `before`. */
   readonly hasMore: boolean;
   /** Number of events that belong on this page, but that the hub cannot read. */
   readonly unreadable: number;
 }
 
+const RULES: OptionRules<SpokeHistoryOptions> = {
+  before: anyOf(TEXT, OBJECT),
+  // The hub checks the range.
+  limit: { expected: "a number", accepts: (value) => typeof value === "number" },
+  signal: SIGNAL,
+};
+
 /** Reads a page, as {@linkcode Spoke.history} describes it. */
 export async function fetchHistoryPage(
   client: HubClient,
-  name: string | TypeAndId,
-  { before, limit, signal }: SpokeHistoryOptions,
+  name: AnyName,
+  options: SpokeHistoryOptions,
 ): Promise<SpokeHistoryPage> {
-  const request = { topic: eventNameToFilter(name), before: typeof before === "object" ? before.id : before, limit };
+  checkOptions("read older events", options, RULES, ID_HINT);
+  const { before, limit, signal } = options;
+  const request = { topic: nameToFilter(name), before: typeof before === "object" ? before.id : before, limit };
   const page = await client.request("__history", request, signal);
-  const events = page.events.map((envelope) => toReceivedEvent(toReceivedEnvelope(envelope), ""));
+  const events = page.events.map((envelope) => toReceivedEvent(toReceivedEnvelope(envelope), JSON.stringify(envelope)));
   if (!events.every((event) => event !== undefined)) {
     throw new BusError("failed", `${client.name} sent a page without envelopes, so it is not a hub`);
   }
   const { has_more: hasMore, unreadable } = page;
-  return { events: events.map((event) => toSpokeEvent(name, event)), hasMore, unreadable };
+  return { events: events.map((event) => new TypedEvent(new EnvelopeEvent(event))), hasMore, unreadable };
 }

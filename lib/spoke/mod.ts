@@ -1,6 +1,6 @@
 /**
  * {@linkcode Spoke}, the client of a hub. It uses only what browsers have, so it also runs in Node (22 and later), Bun
- * and Deno.
+ * and Deno. A hub serves this module as `/spoke.js`.
  *
  * ```ts ignore
  * import { Spoke } from "@ollie/ollie/spoke";
@@ -12,14 +12,11 @@
  *
  * @module
  */
-export * from "./without_jobs.ts";
+export * from "../core/typed/mod.ts";
+export { Spoke, type SpokeOptions, type SpokeStatusType, type SpokeTransport } from "./spoke.ts";
+export type { SpokeHistoryOptions, SpokeHistoryPage } from "./history.ts";
+export type { SpokePresence, SpokePresenceEvents, SpokePresenceOptions } from "./presence.ts";
 export { formatPermissions, type TokenPermissions, type TopicPermissions } from "./permissions.ts";
-// This `Spoke` replaces the smaller one of `without_jobs.ts`.
-export { type DeclaredJob, type JobFilter, type SelectedJob, Spoke, SpokeJob, type TypeMatch } from "./full_spoke.ts";
-export type { BaseSpoke } from "./spoke.ts";
-export { type EventHeaders, type EventParts, RawEvent } from "../core/event/event.ts";
-export { JobCancelledError, RawJob } from "../core/work/job.ts";
-export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner } from "../core/work/job.ts";
-export type { GroupSettings, Jobs, Rate, RawWorkOptions, WorkOrder } from "../core/work/work.ts";
-export type { JobHandler, JobWorker, JobWorkerOptions } from "../core/work/work.ts";
-export type { Attempt, JobDetails, JobState, JobStatus } from "../core/work/work.ts";
+export type { TokenProvider } from "../backends/hub/token_source.ts";
+export type { NodeWorker, Port, WebPort } from "../platform/network/port.ts";
+export type { PresenceMember } from "../protocols/hub/presence.ts";

@@ -6,10 +6,10 @@
 import type { ClientObserver, HubClient } from "../backends/hub/hub_client.ts";
 import { type Incoming, toBusError } from "../backends/hub/incoming.ts";
 import { createRequestRefusal } from "../backends/hub/without_extensions.ts";
+import type { ListenerOptions, SpokeListener } from "../core/typed/event.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { formatClientMessage } from "../protocols/hub/message.ts";
 import { type PresenceMember, subtractMembers } from "../protocols/hub/presence.ts";
-import type { ListenerOptions, SpokeListener } from "./event.ts";
 
 /** Options of {@linkcode Spoke.presence}. */
 export interface SpokePresenceOptions {

@@ -6,34 +6,39 @@
  *
  * @module
  */
-import { BufferedSubscription } from "../backends/hub/buffered_subscription.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import type { TokenProvider } from "../backends/hub/token_source.ts";
 import { createSocketTransport, toTransport, type Transport } from "../backends/hub/transport.ts";
-import type { Published, RawPublishOptions, RequestOptions } from "../core/bus/bus.ts";
-import { request } from "../core/bus/request.ts";
-import { addPriorityHeader, normalizeHeaders } from "../core/event/headers.ts";
-import { RESERVED_PREFIX, type TypeAndId } from "../core/event/topic.ts";
-import {
-  type AnyEvents,
-  type DeclaredName,
-  type EventMap,
-  eventNameToFilter,
-  type ExtractPayload,
-  parsePublishArguments,
-  type PayloadByName,
-  type UndeclaredFilter,
-  type UndeclaredName,
-} from "../core/event/typed_events.ts";
+import type { Published, RequestOptions } from "../core/bus/bus.ts";
+import { RESERVED_PREFIX } from "../core/event/topic.ts";
+import type { Bus, Later, PublishOptions, SubscribeOptions, Subscription } from "../core/typed/bus.ts";
+import type { Worker, WorkOptions } from "../core/typed/bus.ts";
+import { type BusEvent, type Job, SpokeEvent, TypedEvent } from "../core/typed/event.ts";
+import type { ListenerOptions, SpokeListener, SpokeStatus } from "../core/typed/event.ts";
+import { type AnyName, nameToFilter, nameToTopic } from "../core/typed/names.ts";
+import type { AnyEvents, DeclaredName, EventMap, Filter, Name, RequestArguments } from "../core/typed/names.ts";
+import type { Selected, UndeclaredFilter, ValueArguments, ValueByName } from "../core/typed/names.ts";
+import { ID_HINT } from "../core/typed/options.ts";
+import type { State } from "../core/typed/state.ts";
+import { createBus } from "../core/typed/typed_bus.ts";
+import { encodeValue } from "../core/typed/values.ts";
+import type { WorkGroups } from "../core/work/work.ts";
 import type { BusError } from "../platform/errors/bus_error.ts";
 import type { Port } from "../platform/network/port.ts";
-import { formatJsonEnvelope } from "../protocols/hub/envelope.ts";
-import { type ListenerOptions, type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
+import {
+  anyOf,
+  checkOptions,
+  FUNCTION,
+  integerFrom,
+  type OptionRules,
+  SIGNAL,
+  TEXT,
+} from "../platform/runtime/options.ts";
+import { EnvelopeEvent } from "./event.ts";
 import { fetchHistoryPage, type SpokeHistoryOptions, type SpokeHistoryPage } from "./history.ts";
 import { ClientPresence, type SpokePresence, type SpokePresenceOptions, TopicPresence } from "./presence.ts";
-import { SpokeState } from "./state.ts";
-import type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts";
+import { SpokeSource } from "./source.ts";
 
 /**
  * The channel between a {@linkcode Spoke} and its hub.
@@ -41,7 +46,7 @@ import type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts
  * | transport | what has to be at its other end | when it closes |
  * | --- | --- | --- |
  * | a URL, or in a page a path | `ollie hub`, or another server with a `Hub` | the `Spoke` reconnects |
- * | a {@linkcode Transport}, such as that of `irohTransport` | the same | the `Spoke` reconnects, if the transport can |
+ * | the result of `irohTransport` | the same | the `Spoke` reconnects |
  * | a `WebSocket` | the same | the `Spoke` is closed |
  * | a `MessagePort`, a `Worker` or its `self` | another `Spoke`, or a `Hub` | the `Spoke` is closed |
  * | a `SharedWorker`, or any object with a `port` | the same | the `Spoke` is closed |
@@ -65,23 +70,11 @@ export interface SpokeOptions {
   readonly maxQueueBytes?: number;
 }
 
-/** Options of {@linkcode Spoke.publish}. */
-export type SpokePublishOptions = Pick<
-  RawPublishOptions,
-  "headers" | "priority" | "key" | "due" | "cron" | "timeZone" | "ttlMs"
->;
-
-/**
- * The arguments of {@linkcode Spoke.request} for declared events. They are a union, since TypeScript would infer no
- * name once the caller gives the type of the answer.
- */
-export type RequestArguments<Events, Type extends keyof Events = keyof Events> = Type extends unknown
-  ? [name: DeclaredName<Events, Type>, ...rest: PayloadArguments<ExtractPayload<Events[Type]>, RequestOptions>]
-  : never;
-
-/** The arguments after a name. A payload that may be `null` is optional. */
-export type PayloadArguments<Payload, Options> = null extends Payload ? [payload?: Payload, options?: Options]
-  : [payload: Payload, options?: Options];
+const OPTION_RULES: OptionRules<SpokeOptions> = {
+  token: anyOf(TEXT, FUNCTION),
+  ca: TEXT,
+  maxQueueBytes: integerFrom(1),
+};
 
 /**
  * Types of a {@linkcode Spoke}'s status events. No topic can have these names, and listening to them subscribes to
@@ -103,23 +96,82 @@ interface Registration {
   readonly onAbort: () => void;
 }
 
-/** Returns the client of a `Spoke`, for its subclass. A protected member would be a part of the public types. */
-export let getClient: <Events extends EventMap<Events>>(spoke: BaseSpoke<Events>) => HubClient;
-
 /**
- * The members of a `Spoke` that need no code of jobs. A hub's `/spoke.js` has only these, to keep pages small.
+ * A client of a hub: a {@linkcode Bus} that is also an `EventTarget`, and that runs in browsers.
+ *
+ * - `addEventListener(name, listener)` subscribes. Removing the last listener unsubscribes. An event is dispatched as
+ *   a {@linkcode SpokeEvent}, once for each name with a listener that matches it.
+ * - `dispatchEvent(new CustomEvent(name, { detail }))` publishes. The event is not dispatched locally: the hub sends it
+ *   to every subscriber, this `Spoke` included if it has subscribed.
+ * - {@linkcode Spoke.history} returns older events, and {@linkcode Spoke.presence} the users in a topic.
+ *
+ * With a URL, the `Spoke` connects at once and reconnects whenever the connection closes. Then its subscriptions
+ * resume. If the bus stores its events, none is missed, and none is received twice. Events that are published without a
+ * connection are queued, up to `maxQueueBytes`. An event that the hub had not acknowledged is sent again. It is never
+ * lost, and is stored once if the bus still remembers it.
+ *
+ * If the hub refuses a fixed token, the `Spoke` is closed, and `ready` rejects with the reason. If that token expires
+ * or is revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.
+ *
+ * With a {@linkcode TokenProvider}, the `Spoke` renews its token on the open connection. It reports each failure as an
+ * `__error`, and retries. Subscriptions and workers that the new token does not allow fail with `forbidden`. A token
+ * for another user closes the `Spoke`.
+ *
+ * With an open socket, a port or a worker ({@linkcode SpokeTransport}) there is one connection. When that closes, the
+ * `Spoke` dispatches `__disconnected` and is closed: `ready` rejects, and publishing throws a {@linkcode BusError}.
+ * Two `Spoke`s at the ends of a port or a worker exchange live events without a hub.
+ *
+ * Status events are `CustomEvent`s with a {@linkcode SpokeStatus}:
+ *
+ * | type | when |
+ * | --- | --- |
+ * | `__connected` | a connection has opened |
+ * | `__disconnected` | the connection has closed; with a URL, the `Spoke` reconnects, unless its login has ended |
+ * | `__missed` | events were removed or cannot be read, or may have been missed, since the bus stores none |
+ * | `__error` | a connection could not be made, or the hub refused a request |
+ *
+ * @typeParam Events the id and the value of each type, as {@linkcode EventMap} shows. Values are not checked when they
+ * arrive
  *
  * @example
  * ```ts
- * import type { BaseSpoke } from "@ollie/ollie/spoke";
+ * import { openBus } from "@ollie/ollie";
+ * import { Hub } from "@ollie/ollie/hub";
+ * import { Spoke } from "@ollie/ollie/spoke";
+ * import assert from "node:assert/strict";
  *
- * async function greet(spoke: BaseSpoke): Promise<void> {
- *   await spoke.publish("said:lobby", { text: "hello" });
- * }
+ * // A minimal hub server.
+ * await using bus = await openBus("mem:");
+ * const hub = new Hub(bus);
+ * const server = Deno.serve({ port: 0, onListen() {} }, (request) => {
+ *   const { socket, response } = Deno.upgradeWebSocket(request, { protocol: "ollie.batch.v1" });
+ *   socket.onopen = () => hub.addConnection(socket);
+ *   return response;
+ * });
+ *
+ * const spoke = new Spoke<{ said: [room: string, payload: { text: string }] }>(`ws://localhost:${server.addr.port}`);
+ * const heard = new Promise((resolve) => {
+ *   spoke.addEventListener("said:*", ({ name, detail }) => resolve(`${name.id}: ${detail.text}`));
+ * });
+ * await spoke.publish("said:Living Room", { text: "hello" });
+ * assert.equal(await heard, "Living Room: hello");
+ *
+ * await spoke.close();
+ * await hub.close();
+ * await server.shutdown();
  * ```
  */
-export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends EventTarget {
+export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTarget implements Bus<Events> {
+  /** {@linkcode Bus.later}. It uses the hub's HTTP, so it needs a URL. */
+  readonly later: Later<Events>;
+  /**
+   * {@linkcode Bus.jobs}. It uses the hub's HTTP, so it needs a URL. A token without `work=GROUP` may only call `job`,
+   * for the events of its own name. It gets neither their errors nor their output, and `forbidden` for any other id.
+   */
+  readonly jobs: WorkGroups;
   readonly #client: HubClient;
+  readonly #source: SpokeSource;
+  readonly #bus: Bus<Events>;
   readonly #presence: ClientPresence;
   readonly #listeners = new Map<string, Registration[]>();
   /** The subscription for the listeners of each name. */
@@ -128,10 +180,6 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
   readonly #refusedNames = new Set<string>();
   /** Cancels the presences of this `Spoke`. */
   readonly #closeController = new AbortController();
-
-  static {
-    getClient = (spoke) => spoke.#client;
-  }
 
   /**
    * Starts to connect.
@@ -142,8 +190,13 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    */
   constructor(transport: SpokeTransport, options: SpokeOptions = {}) {
     super();
+    checkOptions("create a Spoke", options, OPTION_RULES);
     const client = new HubClient(resolveTransport(transport, options), { maxQueueBytes: options.maxQueueBytes });
     this.#client = client;
+    this.#source = new SpokeSource(client);
+    this.#bus = createBus<Events>(this.#source);
+    this.later = this.#bus.later;
+    this.jobs = this.#bus.jobs;
     this.#presence = new ClientPresence(client);
     client.observers.add({
       onOpen: () => {
@@ -211,9 +264,9 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    *
    * @param type `type` or `type:id`; `type:*` for every id
    */
-  override addEventListener<Name extends DeclaredName<Events> & string>(
-    type: Name,
-    listener: SpokeListener<SpokeEvent<PayloadByName<Events, Name>>> | null,
+  override addEventListener<EventName extends DeclaredName<Events> & string>(
+    type: EventName,
+    listener: SpokeListener<SpokeEvent<Selected<Events, EventName>["detail"]>> | null,
     options?: ListenerOptions,
   ): void;
   /**
@@ -283,55 +336,48 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
   }
 
   /**
-   * Publishes an event. Its `type` is the name. Its `detail` is the payload, as JSON, with `null` for `undefined`. If
-   * the hub refuses it, an `__error` follows.
+   * Publishes an event. Its `type` is the name. Its `detail` is the value. If the hub refuses it, an `__error`
+   * follows.
    *
    * @param event an event such as `new CustomEvent("color", { detail: "red" })`
    * @returns always `true`
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {BusError} If the queue is full, or the `Spoke` is closed.
-   * @throws {TypeError} If the detail is not a JSON value, such as bytes or a `Map`. Values inside it are not checked.
+   * @throws {TypeError} If the detail has no JSON, as a `Map` has none.
    */
   override dispatchEvent(event: Event): boolean {
-    this.#publish(event.type, "detail" in event ? event.detail : null, {})
+    const topic = nameToTopic(event.type);
+    this.#source.publish(topic, encodeValue(topic, "detail" in event ? event.detail : null))
       .catch((error: BusError) => this.#reportError(error, event.type));
     return true;
   }
 
-  /**
-   * Publishes an event, and waits until the hub has acknowledged it, however long the hub is unreachable.
-   *
-   * @param name `type`, or `type:id`
-   * @param args the payload, which is a JSON value, and options, in the order of `Bus.publish`
-   * @returns the id and the time that the bus gave the event
-   * @throws {TopicError} If the type breaks a rule of topics, or the id is too long.
-   * @throws {TypeError} If the payload is not a JSON value, such as bytes or a `Map`, or an option is unknown.
-   * @throws {BusError} If the hub refuses the event or the token, the queue is full, or the `Spoke` is closed.
-   */
-  publish<Name extends DeclaredName<Events>>(
-    name: Name,
-    ...args: PayloadArguments<PayloadByName<Events, Name>, SpokePublishOptions>
-  ): Promise<Published>;
-  /**
-   * Publishes an event that is not declared.
-   *
-   * @param name `type`, `type:id`, or the `name` of a received event
-   * @param payload a JSON value
-   */
-  publish(name: UndeclaredName<Events>, payload?: unknown, options?: SpokePublishOptions): Promise<Published>;
-  async publish(name: string | TypeAndId, payload?: unknown, options: SpokePublishOptions = {}): Promise<Published> {
-    const known = ["headers", "priority", "key", "due", "cron", "timeZone", "ttlMs"] as const;
-    checkOptions("publish", name, options, known);
-    return await this.#publish(name, payload, options);
+  /** {@linkcode Bus.publish}. It waits until the hub has acknowledged the event, however long the hub is unreachable. */
+  publish<const EventName extends Name<Events>>(
+    name: EventName,
+    ...rest: ValueArguments<ValueByName<Events, EventName>, PublishOptions>
+  ): Promise<Published> {
+    return this.#bus.publish(name, ...rest);
   }
 
   /**
-   * Publishes a request and waits for its first answer, which `reply` publishes.
-   *
-   * @typeParam Answer type of the answer's payload, which is not checked when it arrives
-   * @param args the name, which is `type` or `type:id`; the payload; and options
-   * @throws {RequestError} If no answer comes in time, or the answer is an error.
-   * @throws {BusError} If the hub refuses the request, or the subscription to its answer.
+   * {@linkcode Bus.subscribe}. All subscriptions share one connection. If the bus keeps its events, a slow loop has
+   * some MiB in memory at most, and delays no other.
+   */
+  subscribe<const Selector extends Filter<Events>>(
+    filter: Selector | readonly Selector[],
+    options?: SubscribeOptions,
+  ): Subscription<BusEvent & Selected<Events, Selector>> {
+    return this.#bus.subscribe(filter, options);
+  }
+
+  /** {@linkcode Bus.state}. After a reconnect, it dispatches a `change` for each topic that has changed meanwhile. */
+  state<const Selector extends Filter<Events>>(filter: Selector): State<Selected<Events, Selector>["detail"]> {
+    return this.#bus.state(filter);
+  }
+
+  /**
+   * {@linkcode Bus.request}.
    *
    * @example
    * ```ts
@@ -345,56 +391,29 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    * assert.equal((await client.request<number>("double", 21)).detail, 42);
    * ```
    */
-  request<Answer = unknown>(...args: RequestArguments<Events>): Promise<SpokeEvent<Answer>>;
-  /** Publishes a request that is not declared. The payload of its answer is not checked. */
-  request<Answer = unknown>(
-    name: UndeclaredName<Events>,
-    payload?: unknown,
-    options?: RequestOptions,
-  ): Promise<SpokeEvent<Answer>>;
-  async request(...args: unknown[]): Promise<SpokeEvent> {
-    // TypeScript cannot relate the generic union of the first overload to a tuple.
-    const [name, payload, options = {}] = args as [string | TypeAndId, unknown?, RequestOptions?];
-    checkOptions("request", name, options, ["headers", "timeoutMs", "signal"]);
-    const requester = {
-      publish: this.#publish.bind(this),
-      subscribe: this.#subscribe.bind(this),
-      inbox: (signal?: AbortSignal) => this.#client.getInbox(signal),
-    };
-    return await request(requester, name, payload, options);
+  request<Answer = unknown>(...args: RequestArguments<Events, RequestOptions>): Promise<BusEvent<Answer>> {
+    return this.#bus.request<Answer>(...args);
   }
 
   /**
-   * Subscribes to events, for a `for await` loop. All subscriptions share the connection of the `Spoke`. If the bus
-   * keeps its events, a slow loop loses none, has some MiB in memory at most, and delays no other.
-   *
-   * @param name `type` or `type:id`; `type:*` for every id
-   * @param options options such as `{ from: { last: 50 } }`
-   * @throws {FilterError} If the filter is invalid.
+   * {@linkcode Bus.work}. With a URL, the worker has a connection of its own. If that is lost, the `signal` of each job
+   * is aborted, and the worker joins the group again. A port, a `Worker` or an open socket carries one worker of each
+   * group.
    */
-  subscribe<Name extends DeclaredName<Events>>(
-    name: Name,
-    options?: SpokeSubscribeOptions,
-  ): SpokeSubscription<PayloadByName<Events, Name>>;
-  /**
-   * Subscribes to a filter.
-   *
-   * @param filter a filter such as `message.>` or `>`
-   */
-  subscribe<Detail = unknown>(
-    filter: UndeclaredFilter<Events>,
-    options?: SpokeSubscribeOptions,
-  ): SpokeSubscription<Detail>;
-  subscribe(name: string | TypeAndId, options: SpokeSubscribeOptions = {}): SpokeSubscription {
-    checkOptions("subscribe", name, options, ["from", "signal", "onGap"]);
-    return this.#subscribe(name, options);
+  work<const Selector extends Filter<Events>>(
+    group: string,
+    filter: Selector | readonly Selector[],
+    handler: (job: Job & Selected<Events, Selector>) => unknown,
+    options?: WorkOptions<Job & Selected<Events, Selector>>,
+  ): Worker {
+    return this.#bus.work(group, filter, handler, options);
   }
 
   /**
    * Reads a page of stored events, as a chat does when its user scrolls up. The pages before the first event of a
    * subscription join it without a gap or a repeat. The call waits as long as the hub is unreachable.
    *
-   * @param name `type` or `type:id`; `type:*` for every id
+   * @param filter a name, or a pattern such as `chat:*`
    * @throws {BusError} If the token may not subscribe to the name, the bus keeps no events, an option is invalid, or the
    * `Spoke` is closed.
    *
@@ -409,22 +428,12 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    * }
    * ```
    */
-  history<Name extends DeclaredName<Events>>(
-    name: Name,
+  history<const Selector extends Filter<Events>>(
+    filter: Selector,
     options?: SpokeHistoryOptions,
-  ): Promise<SpokeHistoryPage<PayloadByName<Events, Name>>>;
-  /**
-   * Reads a page of the stored events that match a filter.
-   *
-   * @param filter a filter such as `message.>` or `>`
-   */
-  history<Detail = unknown>(
-    filter: UndeclaredFilter<Events>,
-    options?: SpokeHistoryOptions,
-  ): Promise<SpokeHistoryPage<Detail>>;
-  async history(name: string | TypeAndId, options: SpokeHistoryOptions = {}): Promise<SpokeHistoryPage> {
-    checkOptions("history", name, options, ["before", "limit", "signal"]);
-    return await fetchHistoryPage(this.#client, name, options);
+  ): Promise<SpokeHistoryPage<BusEvent & Selected<Events, Selector>>>;
+  history(filter: AnyName, options: SpokeHistoryOptions = {}): Promise<SpokeHistoryPage> {
+    return fetchHistoryPage(this.#client, filter, options);
   }
 
   /**
@@ -444,45 +453,23 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
    * }
    * ```
    */
-  presence<Name extends DeclaredName<Events> | UndeclaredName<Events>>(
-    name: Name,
-    options?: SpokePresenceOptions,
-  ): SpokePresence;
-  presence(name: string | TypeAndId, options: SpokePresenceOptions = {}): SpokePresence {
-    checkOptions("presence", name, options, ["signal"]);
+  presence(name: Name<Events>, options: SpokePresenceOptions = {}): SpokePresence {
+    checkOptions("enter a topic", options, { signal: SIGNAL }, ID_HINT);
     const signals = [this.#closeController.signal, options.signal];
     // An `EventTarget` is typed for listeners that take any `Event`.
-    return new TopicPresence(this.#presence, eventNameToFilter(name), signals) as SpokePresence;
+    return new TopicPresence(this.#presence, nameToFilter(name), signals) as SpokePresence;
   }
 
   /**
-   * Follows the last event of each topic that matches a filter. The state shares the connection of the `Spoke`, and
-   * closes with it.
-   *
-   * @param name `type` or `type:id`; `type:*` for every id
-   * @throws {FilterError} If the filter is invalid.
-   */
-  state<Name extends DeclaredName<Events>>(name: Name): SpokeState<PayloadByName<Events, Name>>;
-  /**
-   * Follows the last events of several types.
-   *
-   * @param filter a filter such as `light.>`
-   */
-  state<Detail = unknown>(filter: UndeclaredFilter<Events>): SpokeState<Detail>;
-  state(name: string | TypeAndId): SpokeState {
-    return new SpokeState(this.#client, eventNameToFilter(name));
-  }
-
-  /**
-   * Closes the `Spoke`, and cancels its subscriptions. Published events are still sent, unless the hub acknowledges
-   * none for five to ten seconds. An `__error` or a rejection of `publish` reports each event that could not be sent;
-   * nothing else is dispatched any more. A `Worker` is not terminated.
+   * Waits for the running jobs, and then closes the `Spoke`. Published events are still sent, unless the hub
+   * acknowledges none for five to ten seconds. An `__error` or a rejection of `publish` reports each event that could
+   * not be sent; nothing else is dispatched any more. A `Worker` is not terminated.
    *
    * @returns a promise that resolves when the connection has closed
    */
   close(): Promise<void> {
     this.#closeController.abort();
-    return this.#client.close();
+    return this.#bus.close();
   }
 
   /** Starts {@linkcode Spoke.close}, without waiting for it. */
@@ -501,27 +488,11 @@ export class BaseSpoke<Events extends EventMap<Events> = AnyEvents> extends Even
     );
   }
 
-  #publish(name: string | TypeAndId, payload: unknown, options: SpokePublishOptions): Promise<Published> {
-    const { topic, json } = parsePublishArguments(name, [payload]);
-    const headers = normalizeHeaders(topic, addPriorityHeader(topic, options));
-    const envelope = formatJsonEnvelope(topic, json, headers);
-    return this.#client.events.publish(topic, envelope, options);
-  }
-
-  #subscribe(name: string | TypeAndId, options: SpokeSubscribeOptions): SpokeSubscription {
-    return new BufferedSubscription<SpokeEvent>(this.#client, {
-      ...options,
-      onUnreadable: options.onGap,
-      filters: [eventNameToFilter(name)],
-      decode: (event) => toSpokeEvent(name, event),
-    });
-  }
-
   #subscribeListeners(name: string): void {
-    const filter = eventNameToFilter(name);
+    const filter = nameToFilter(name);
     const subscription = this.#client.subscriptions.add({
       filters: [filter],
-      onEvent: (event) => super.dispatchEvent(toSpokeEvent(name, event)),
+      onEvent: (event) => super.dispatchEvent(new SpokeEvent(name, new TypedEvent(new EnvelopeEvent(event)))),
       onFailure: (error) => {
         if (error.code === "gap") {
           this.#subscribeListeners(name);
@@ -558,20 +529,6 @@ function resolveTransport(transport: SpokeTransport, options: SpokeOptions): Tra
     return toTransport(transport, options);
   }
   return createSocketTransport("postMessage" in transport || "send" in transport ? transport : transport.port);
-}
-
-/** Refuses unknown options. In JavaScript, they are the only sign of an id in an argument of its own. */
-function checkOptions<Options extends object>(
-  method: string,
-  name: string | TypeAndId,
-  options: Options,
-  known: readonly (keyof Options)[],
-): void {
-  if (typeof options === "object" && Object.keys(options).every((key) => known.some((one) => one === key))) return;
-  throw new TypeError(
-    `cannot call ${method} for ${JSON.stringify(name)}: its options are ${known.join(", ")}; ` +
-      'an id belongs in the name, as in "type:id" or { type, id }',
-  );
 }
 
 /** Whether an event type is that of a status event. */

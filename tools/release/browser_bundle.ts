@@ -9,7 +9,7 @@ import { brotliCompressSync } from "node:zlib";
 import "@preact/signals";
 import "uplot";
 import project from "../../deno.json" with { type: "json" };
-import { BROWSER_TARGETS, CLIENT_SCRIPTS, POLYFILLS_PATH } from "./browsers.ts";
+import { BROWSER_TARGETS, CLIENT_ENTRY, POLYFILLS_PATH } from "./browsers.ts";
 import { ROOT } from "./program.ts";
 
 /** With `globalThis.Deno` defined, esbuild leaves out the code that only Deno runs. */
@@ -21,17 +21,6 @@ const ESBUILD_FLAGS = [
   "--charset=utf8",
   "--define:globalThis.Deno=undefined",
 ];
-
-/**
- * Members of the client's internal classes, which the minifier may rename. Add no name that a page, a web API or the
- * protocol uses, and none that the code writes as a string.
- */
-const INTERNAL_MEMBERS = `bufferedBytes canResume endReplay endRequest enqueueEnd enqueuePosition envelope getInbox
-  handleDisconnect handleLiveMessage handleOpen hasAnswered hasMissedEvents hasRoomFor hasStarted includeExpired
-  installedListener isConfirmed isDrained isFragment isPastEndTime lacksExtensions largestBatchBytes markReady observers
-  onComplete onDequeued onDisconnect onEvent onFailure onMembers onMessage onPosition onTokenError reconnectNow
-  rejectLargest requestOnce restartsOnReconnect sendEnvelope subscriber subscriptions useBatches waitUntilOpen watchers
-  whenDrained`.split(/\s+/);
 
 /** The packages in the dashboard. */
 export const PACKAGES = ["preact", "@preact/signals", "@preact/signals-core", "uplot"];
@@ -74,10 +63,8 @@ export async function buildServedFiles(): Promise<Record<string, string>> {
     "icon.svg": await readStaticFile("icon.svg"),
     "page.css": readLicenseComment("uplot") + await bundleDashboard("static/page.css", "--minify"),
     "page.js": PACKAGES.map(readLicenseComment).join("") + await bundleDashboard("page.tsx", "--minify"),
+    "spoke.js": await bundle(CLIENT_ENTRY, "--minify"),
   };
-  for (const [name, entry] of Object.entries(CLIENT_SCRIPTS)) {
-    files[name] = await bundle(entry, "--minify", `--mangle-props=^(${INTERNAL_MEMBERS.join("|")})$`);
-  }
   // Many pages load this file. Brotli's best quality saves 8 %, but would block a hub for 300 ms.
   files["spoke.js.br"] = brotliCompressSync(files["spoke.js"]).toString("base64");
   return files;

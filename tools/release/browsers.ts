@@ -1,14 +1,11 @@
 /**
- * The browsers that the client and the dashboard support, and the scripts that pages can load.
+ * The browsers that the client and the dashboard support, and the script that pages can load.
  *
  * @module
  */
 
-/** The entry of each client script, by its name. A hub serves it as `/NAME`, and a release's archive has a copy. */
-export const CLIENT_SCRIPTS = {
-  "spoke.js": "lib/spoke/without_jobs.ts",
-  "spoke-full.js": "lib/spoke/mod.ts",
-};
+/** The entry of `spoke.js`. A hub serves it, and a release's archive has a copy. */
+export const CLIENT_ENTRY = "lib/spoke/mod.ts";
 
 /** The oldest supported versions. An older Safari lacks lookbehind in regular expressions, which has no polyfill. */
 export const OLDEST_BROWSERS = { chrome: "111", firefox: "115", safari: "16.4" };

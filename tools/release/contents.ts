@@ -5,7 +5,6 @@
  */
 import served from "../../lib/dashboard/served.json" with { type: "json" };
 import type { ArchivedFile } from "./archive.ts";
-import { CLIENT_SCRIPTS } from "./browsers.ts";
 import { writeBundle } from "./bundle.ts";
 import { generateNotices, NOTICES } from "./notices.ts";
 import { ENTRY, ROOT } from "./program.ts";
@@ -60,12 +59,8 @@ export async function collectExtraFiles(): Promise<ArchivedFile[]> {
     content: await captureOutput(args),
     executable: false,
   }));
-  const scripts = Object.entries(served).filter(([name]) => name in CLIENT_SCRIPTS).map(([path, text]) => ({
-    path,
-    content: new TextEncoder().encode(text),
-    executable: false,
-  }));
-  return await Promise.all([...copied, ...generated, ...scripts, buildNoticesFile()]);
+  const client = { path: "spoke.js", content: new TextEncoder().encode(served["spoke.js"]), executable: false };
+  return await Promise.all([...copied, ...generated, client, buildNoticesFile()]);
 }
 
 async function buildNoticesFile(): Promise<ArchivedFile> {

@@ -6,9 +6,10 @@
 import type { Backend } from "../../core/bus/backend.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { listRequiredHosts } from "../../platform/network/proxy.ts";
+import type { HubBusOptions } from "./transport.ts";
 
 /** A hub as a bus, over WebSocket. */
-export const hub: Backend<{ readonly ca?: string }> = {
+export const hub: Backend<HubBusOptions> = {
   name: "hub",
   summary: "a hub, such as ollie hub",
   addresses: ["ws://HOST:PORT", "wss://HOST"],
@@ -29,8 +30,8 @@ directly to this machine and to the hosts in $NO_PROXY.`,
     const { parseHubAddress } = await import("./address.ts");
     return { hosts: listRequiredHosts(new URL(parseHubAddress(address).url)) };
   },
-  async open(address, { ca }) {
+  async open(address, options) {
     const { HubBus } = await import("./hub_bus.ts");
-    return new HubBus(address, { ca });
+    return new HubBus(address, options);
   },
 };

@@ -214,4 +214,8 @@ export class HubDelayedEvents implements DelayedEvents {
   async cancel(id: string): Promise<boolean> {
     return await this.#api.requestOptional("DELETE", `later?${new URLSearchParams({ id })}`) !== undefined;
   }
+
+  async cancelKey(topic: string, key: string): Promise<boolean> {
+    return await this.#api.requestOptional("DELETE", `later?${new URLSearchParams({ topic, key })}`) !== undefined;
+  }
 }

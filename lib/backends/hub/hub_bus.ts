@@ -22,8 +22,7 @@ import { HubDelayedEvents, HubGroups } from "./hub_api.ts";
 import { HubClient } from "./hub_client.ts";
 import { connectWorker } from "./hub_worker.ts";
 import { type ReceivedEvent, toEventParts } from "./incoming.ts";
-import type { TokenProvider } from "./token_source.ts";
-import { toTransport, type Transport } from "./transport.ts";
+import { type HubBusOptions, toTransport, type Transport } from "./transport.ts";
 
 /** The features that the protocol carries. A hub replaces `published-by` with the name of the client's token. */
 const PROTOCOL_CAPABILITIES: Capabilities = {
@@ -51,20 +50,6 @@ const MAX_LOAD = { filters: 5000, bounded: 50 };
 
 const clock = createIncreasingClock(systemClock);
 
-/** Options of a {@linkcode HubBus}. */
-export interface HubBusOptions {
-  /** Token for the hub, if the address has none. With a function, the bus renews it before it expires. */
-  readonly token?: string | TokenProvider;
-  /** Additional certificates to trust, in PEM format: the hub's own, or its issuer's. Only Deno has this option. */
-  readonly ca?: string;
-  /**
-   * Maximum bytes of published events that the hub has not acknowledged.
-   *
-   * @default {16_777_216}
-   */
-  readonly maxQueueBytes?: number;
-}
-
 /**
  * A bus at a hub, such as `ollie hub` serves.
  *
@@ -80,8 +65,8 @@ export interface HubBusOptions {
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
- * import { Hub, HubBus } from "@ollie/ollie/hub";
+ * import { Hub } from "@ollie/ollie/hub";
+ * import { HubBus, MemoryBus } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * // A minimal hub server.

@@ -30,15 +30,12 @@ const IDLE_TIMEOUT_FRACTIONS = { ping: 0.1, idle: 0.5, pong: 0.3 };
 const ACTION_OVERHEAD_BYTES = 200;
 const MAX_JSON_BYTES_PER_CHARACTER = 6;
 
-/** A request to join a group, with the class of its jobs if that is not `RawJob`. */
-type HubWorkRequest = WorkRequest & { readonly jobClass?: typeof RawJob };
-
 /**
  * Starts a worker on a connection of its own, since a hub has one worker of each group for a connection.
  *
  * @param onLeft called when the worker has left its group
  */
-export function connectWorker(transport: Transport, request: HubWorkRequest, onLeft: () => void): Jobs {
+export function connectWorker(transport: Transport, request: WorkRequest, onLeft: () => void): Jobs {
   const timeoutMs = getIdleTimeoutMs(transport);
   const timing = { idleMs: IDLE_TIMEOUT_FRACTIONS.idle * timeoutMs, pongMs: IDLE_TIMEOUT_FRACTIONS.pong * timeoutMs };
   const client = new HubClient(transport, { timing, failsFast: true });
@@ -66,7 +63,7 @@ export class HubWorker implements ClientObserver {
   readonly jobs: WorkerJobs;
   readonly group: string;
   readonly #client: HubClient;
-  readonly #request: HubWorkRequest;
+  readonly #request: WorkRequest;
   readonly #joined = Promise.withResolvers<void>();
   readonly #pingTimer: Timer;
   /** The jobs that this worker has not answered, by their names. */
@@ -80,7 +77,7 @@ export class HubWorker implements ClientObserver {
   /** Maximum number of jobs at once, as last sent to the hub. */
   #capacity = 0;
 
-  constructor(client: HubClient, request: HubWorkRequest, onLeft: () => void | Promise<void>) {
+  constructor(client: HubClient, request: WorkRequest, onLeft: () => void | Promise<void>) {
     this.group = request.group;
     this.#client = client;
     this.#request = request;
@@ -207,7 +204,7 @@ export class HubWorker implements ClientObserver {
       const job: HubJob = { name, id: parts.id, abortController: new AbortController() };
       this.#activeJobs.set(name, job);
       this.jobs.deliver(
-        new (this.#request.jobClass ?? RawJob)(parts, {
+        new RawJob(parts, {
           group,
           attempt,
           signal: job.abortController.signal,

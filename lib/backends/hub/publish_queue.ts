@@ -46,9 +46,12 @@ interface PendingEvent {
   /** The producer and sequence that another publisher gave the event, if this client only passes it on. */
   readonly producer: ProducerSequence | undefined;
   /**
-   * When the event's time to live began, in milliseconds since 1970. Unlike `performance.now()`, that counts a suspend.
+   * When the event's time to live begins or its delay ends, in milliseconds since 1970, if the hub needs the distance to
+   * that time. Unlike `performance.now()`, it counts a suspend.
    */
-  readonly queuedAt: number | undefined;
+  readonly dueAt: number | undefined;
+  /** Whether the envelope lacks its `due`, which is the time that remains until `dueAt`. */
+  readonly isDelay: boolean;
   /** When the event was first sent, in milliseconds since 1970. */
   firstSentAt: number | undefined;
   /** Whether an attempt has lost its answer, so that the bus may already have the event. */
@@ -105,12 +108,13 @@ export class PublishQueue {
     }
     const hasTtl = (options.ttlMs ?? options.headers?.[TTL_HEADER]) !== undefined;
     const queuedAt = hasTtl && !(options.due ?? options.cron ?? options.time) ? Date.now() : undefined;
-    const { series, producer } = options;
+    const dueAt = options.isDelay && options.due ? Date.parse(options.due) : queuedAt;
+    const { series, producer, isDelay = false } = options;
     const firstSentAt = producer?.firstSentAt;
     const isRetry = firstSentAt !== undefined;
     const token = this.#nextToken++;
     const result = Promise.withResolvers<Published>();
-    const pending = { topic, envelope, bytes, series, token, producer, queuedAt, firstSentAt, isRetry, result };
+    const pending = { topic, envelope, bytes, series, token, producer, dueAt, isDelay, firstSentAt, isRetry, result };
     this.#events.add(pending, () => `${JSON.stringify(topic)} to ${this.#hubName}`);
     this.#unsent.push(pending);
     this.#flush();
@@ -118,7 +122,8 @@ export class PublishQueue {
   }
 
   #formatOptions(topic: string, options: RawPublishOptions): string {
-    const { via, time, due, ttlMs } = normalizePublishOptions(topic, { ...options, headers: undefined });
+    const absolute = options.isDelay ? { ...options, due: undefined } : options;
+    const { via, time, due, ttlMs } = normalizePublishOptions(topic, { ...absolute, headers: undefined });
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
     const { key } = options;
     const members: Partial<Envelope> = { via, time, due, cron, tz, ttl_ms: ttlMs, key };
@@ -200,7 +205,9 @@ export class PublishQueue {
   }
 
   #send(connection: ClientConnection, event: PendingEvent, oldest: number): void {
-    let members = event.queuedAt ? `,"age_ms":${Math.max(0, Date.now() - event.queuedAt)}` : "";
+    const ageMs = event.dueAt === undefined ? 0 : Date.now() - event.dueAt;
+    let members = ageMs > 0 ? `,"age_ms":${ageMs}` : "";
+    if (event.isDelay) members += `,"due":"${Math.max(0, -ageMs)}ms"`;
     const producer = event.producer ?? { id: this.#producerId, sequence: event.token, oldest };
     const firstSentAt = event.isRetry ? event.firstSentAt : undefined;
     members += `,"producer":${JSON.stringify(encodeProducer({ ...producer, firstSentAt }))}`;
@@ -213,7 +220,8 @@ export class PublishQueue {
   }
 
   #sendWithoutExtensions(connection: ClientConnection, event: PendingEvent): void {
-    const frame = toBasicFrame(this.#hubName, event.topic, event.envelope);
+    const envelope = event.isDelay ? appendMembers(event.envelope, '{"due":"0ms"}') : event.envelope;
+    const frame = toBasicFrame(this.#hubName, event.topic, envelope);
     if (typeof frame !== "string") return this.#reject(event, frame);
     connection.sendEnvelope(frame);
     connection.whenDrained(() => {

@@ -86,6 +86,20 @@ export interface Transport {
   readonly idleMs?: number;
 }
 
+/** Options of a bus at a hub. */
+export interface HubBusOptions {
+  /** Token for the hub, if the address has none. With a function, the bus renews it before it expires. */
+  readonly token?: string | TokenProvider;
+  /** Additional certificates to trust, in PEM format: the server's own, or its issuer's. Only Deno has this option. */
+  readonly ca?: string;
+  /**
+   * Maximum bytes of published events that the hub has not acknowledged.
+   *
+   * @default {16_777_216}
+   */
+  readonly maxQueueBytes?: number;
+}
+
 /**
  * Connects to a hub's address, each time by a new WebSocket.
  *
@@ -123,7 +137,7 @@ export function createUrlTransport(address: HubAddress): Transport {
  */
 export function toTransport(
   hub: string | URL | Transport,
-  { token, ca }: { readonly token?: string | TokenProvider; readonly ca?: string },
+  { token, ca }: HubBusOptions,
 ): Transport {
   if (typeof hub !== "string" && !(hub instanceof URL)) return hub;
   if (typeof token !== "function") return createUrlTransport(parseHubAddress(hub, token, ca));

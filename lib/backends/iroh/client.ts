@@ -45,13 +45,13 @@ let closing = Promise.resolve();
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
+ * import { openBus } from "@ollie/ollie";
  * import { serveHub } from "@ollie/ollie/hub";
  * import { irohTransport, serveIroh } from "@ollie/ollie/iroh";
  * import { Spoke } from "@ollie/ollie/spoke";
  * import assert from "node:assert/strict";
  *
- * const bus = new MemoryBus();
+ * const bus = await openBus("mem:");
  * const hub = await serveHub(bus, { port: 0 });
  * const iroh = await serveIroh(hub, { hostname: "127.0.0.1" });
  *

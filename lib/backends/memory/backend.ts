@@ -7,7 +7,7 @@ import type { Backend } from "../../core/bus/backend.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 
 /** A bus within one process. */
-export const memory: Backend = {
+export const memory: Backend<{ readonly maxQueueBytes?: number }> = {
   name: "memory",
   summary: "a bus in the memory of one process",
   addresses: ["mem:"],
@@ -23,9 +23,9 @@ ollie hub.`,
     checkAddress(address);
     return {};
   },
-  async open(address) {
+  async open(address, { maxQueueBytes }) {
     checkAddress(address);
-    return new (await import("./memory_bus.ts")).MemoryBus();
+    return new (await import("./memory_bus.ts")).MemoryBus({ maxQueueBytes });
   },
 };
 

@@ -65,7 +65,7 @@ export interface MemoryBusOptions {
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
+ * import { MemoryBus } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * await using bus = new MemoryBus();

@@ -20,6 +20,7 @@ import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
   createRecurrenceError,
   deriveScheduleId,
+  hashScheduleKey,
   isKeyedScheduleId,
   type Recurrence,
 } from "../../core/bus/publish/recurrence.ts";
@@ -278,6 +279,10 @@ export class NatsDelayedEvents implements DelayedEvents {
     // Refuse any other text, since one such as `*` would match other events.
     if (parseDueTime(id) === undefined && !isKeyedScheduleId(id)) return undefined;
     return (await this.#sideStream.open(false))?.stream;
+  }
+
+  cancelKey(topic: string, key: string): Promise<boolean> {
+    return this.cancel(hashScheduleKey(topic, key));
   }
 
   cancel(id: string): Promise<boolean> {

@@ -145,6 +145,7 @@ export class NatsBus extends AbstractBus {
       list: async (options) => await (await connectDelayed()).list(options),
       read: async (id) => await (await connectDelayed()).read(id),
       cancel: async (id) => await (await connectDelayed()).cancel(id),
+      cancelKey: async (topic, key) => await (await connectDelayed()).cancelKey(topic, key),
     };
   }
 

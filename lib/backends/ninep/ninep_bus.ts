@@ -62,8 +62,8 @@ const utf8 = new TextEncoder();
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
- * import { NinepBus, serveNinep } from "@ollie/ollie/ninep";
+ * import { serveNinep } from "@ollie/ollie/ninep";
+ * import { MemoryBus, NinepBus } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * // What `ollie serve9p` does.

@@ -8,6 +8,7 @@ import type { Published } from "../../core/bus/bus.ts";
 import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import { deductLateness } from "../../core/bus/publish/options.ts";
+import { hashScheduleKey } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
@@ -120,6 +121,10 @@ export class Schedules implements DelayedEvents {
 
   async cancel(id: string): Promise<boolean> {
     return await this.#use("cancel one of", () => this.#host.change((sql) => cancelSchedule(sql, id))) ?? false;
+  }
+
+  cancelKey(topic: string, key: string): Promise<boolean> {
+    return this.cancel(hashScheduleKey(topic, key));
   }
 
   async publishDue(): Promise<readonly string[]> {

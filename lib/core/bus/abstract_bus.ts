@@ -1,16 +1,13 @@
 /**
- * Implements the methods that are the same for all buses: JSON payloads, cursors, requests and disposal.
+ * Implements the methods that are the same for all buses: cursors, requests and disposal.
  *
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { normalizeTime } from "../../platform/time/parse.ts";
 import type { RawEvent } from "../event/event.ts";
 import { toFilterList } from "../filter/filter.ts";
-import { createReplier, JobWorkers } from "../work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../work/rules.ts";
-import { checkGroupSettings } from "../work/work.ts";
-import type { GroupFilter, JobHandler, Jobs, JobWorker, JobWorkerOptions, RawWorkOptions } from "../work/work.ts";
+import { checkGroupSettings, type GroupFilter, type Jobs, type RawWorkOptions } from "../work/work.ts";
 import type {
   Published,
   RawBus,
@@ -24,7 +21,7 @@ import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
 import { type BatchEvent, type BatchOptions, publishEach, type PublishResult } from "./publish/batch.ts";
 import { request } from "./request.ts";
 import { DurableSubscription } from "./subscription/durable.ts";
-import { findPeriodConflict } from "./subscription/period.ts";
+import { normalizePeriod } from "./subscription/period.ts";
 
 /**
  * Maximum number of filters of a work group. A group can outlive its workers, and each of its filters takes about a
@@ -37,8 +34,7 @@ const MAX_GROUP_FILTERS = 100;
  *
  * @example
  * ```ts
- * import { MemoryBus, type SubscribeOptions } from "@ollie/ollie";
- * import { AbstractBus } from "@ollie/ollie/unstable/backend";
+ * import { AbstractBus, MemoryBus, type RawSubscribeOptions } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * // A bus whose topics lie below a prefix of another bus.
@@ -47,7 +43,7 @@ const MAX_GROUP_FILTERS = 100;
  *   publish(topic: string, payload: Uint8Array | string) {
  *     return this.#bus.publish(`app.${topic}`, payload);
  *   }
- *   protected subscribeTo(filters: readonly string[], options: SubscribeOptions) {
+ *   protected subscribeTo(filters: readonly string[], options: RawSubscribeOptions) {
  *     return this.#bus.subscribe(filters.map((filter) => `app.${filter}`), options);
  *   }
  *   identity() {
@@ -60,14 +56,13 @@ const MAX_GROUP_FILTERS = 100;
  *
  * await using bus = new PrefixedBus();
  * await using colors = bus.subscribe("color");
- * await bus.publishJson("color", { red: 255 });
- * assert.deepEqual((await colors.next()).value?.json(), { red: 255 });
+ * await bus.publish("color", "red");
+ * assert.equal((await colors.next()).value?.text(), "red");
  * ```
  */
 export abstract class AbstractBus implements RawBus {
   /** The subscriptions whose cursors are open. */
   readonly #durableSubscriptions = new Set<DurableSubscription>();
-  readonly #workers = new JobWorkers(createReplier(this));
 
   /** The optional features of the bus: none by default. A bus with optional features overrides it. */
   get capabilities(): Capabilities {
@@ -108,21 +103,9 @@ export abstract class AbstractBus implements RawBus {
     return publishEach(this, events, options);
   }
 
-  async publishJson(topic: string, value: unknown, options?: RawPublishOptions): Promise<Published> {
-    const json = JSON.stringify(value);
-    if (json === undefined) {
-      throw new TypeError(
-        `cannot publish ${JSON.stringify(topic)}: a value of type ${typeof value} has no JSON; pass null or an object`,
-      );
-    }
-    return await this.publish(topic, json, options);
-  }
-
   subscribe(filter: string | readonly string[], options: RawSubscribeOptions = {}): RawSubscription {
     const filters = toFilterList(filter);
-    const conflict = findPeriodConflict(options);
-    if (conflict !== undefined) throw new BusError("invalid", `cannot subscribe: ${conflict}`);
-    const normalized = normalizeTimes(options);
+    const normalized = normalizePeriod(options);
     const { cursor } = normalized;
     if (cursor === undefined) return this.subscribeTo(filters, normalized);
     const durable = new DurableSubscription(
@@ -146,13 +129,7 @@ export abstract class AbstractBus implements RawBus {
     return request(this, topic, payload, options);
   }
 
-  work(group: string, filter: GroupFilter, handler: JobHandler, options?: JobWorkerOptions): JobWorker;
-  work(group: string, filter?: GroupFilter, options?: RawWorkOptions): Jobs;
-  work(group: string, filter?: GroupFilter, handler: JobHandler | RawWorkOptions = {}, options?: JobWorkerOptions) {
-    return this.#workers.work((options) => this.#joinGroup(group, filter, options), handler, options);
-  }
-
-  #joinGroup(group: string, filter: GroupFilter, options: RawWorkOptions): Jobs {
+  work(group: string, filter?: GroupFilter, options: RawWorkOptions = {}): Jobs {
     checkGroupSettings(group, options);
     if (typeof filter === "object" && filter.length > MAX_GROUP_FILTERS) {
       throw new BusError(
@@ -174,8 +151,8 @@ export abstract class AbstractBus implements RawBus {
     throw new BusError("unsupported", `cannot work on the group ${group}: ${NO_WORK_GROUPS}`);
   }
 
-  close(): Promise<void> {
-    return this.#workers.close(() => [
+  async close(): Promise<void> {
+    await Promise.all([
       ...Array.from(this.#durableSubscriptions, (subscription) => subscription.return()),
       this.closeBackend(),
     ]);
@@ -185,24 +162,4 @@ export abstract class AbstractBus implements RawBus {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
-}
-
-/** Converts the times in the options to the form of `formatTime`. */
-function normalizeTimes(options: RawSubscribeOptions): RawSubscribeOptions {
-  const { from, until } = options;
-  let normalized = options;
-  if (typeof from === "object" && "since" in from) {
-    normalized = { ...normalized, from: { since: normalizeTimeOrThrow(from.since) } };
-  }
-  if (typeof until === "object") normalized = { ...normalized, until: { before: normalizeTimeOrThrow(until.before) } };
-  return normalized;
-}
-
-function normalizeTimeOrThrow(text: string): string {
-  const time = normalizeTime(text);
-  if (time !== undefined) return time;
-  throw new BusError(
-    "invalid",
-    `cannot subscribe: ${JSON.stringify(text)} is not a time; write one such as 2026-12-01T08:00Z`,
-  );
 }

@@ -1,13 +1,12 @@
 /**
- * The interface of a bus, to which programs publish events and subscribe. Each backend implements it, and each server
- * takes one.
+ * The interface of a bus of topics and bytes. Each backend implements it, and each server takes one. Programs use the
+ * typed bus above it: `lib/core/typed/bus.ts`.
  *
  * @module
  */
 import type { GapError, UnreadableEventError } from "../event/errors.ts";
 import type { EventHeaders, EventKey, RawEvent } from "../event/event.ts";
-import type { GroupFilter, JobHandler, JobWorker, JobWorkerOptions } from "../work/work.ts";
-import type { Jobs, RawWorkGroups, RawWorkOptions } from "../work/work.ts";
+import type { GroupFilter, Jobs, RawWorkGroups, RawWorkOptions } from "../work/work.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
@@ -25,7 +24,7 @@ export interface Publisher extends AsyncDisposable {
    * @param payload at most 10 MiB; a string is written as UTF-8
    * @returns the id and the time that the bus gave the event
    * @throws {TopicError} If the topic breaks a rule.
-   * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`. For other values there is `publishJson`.
+   * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {BusError} If the bus did not take the event. Then no subscriber receives any of it, unless the error
    * says that it may be stored.
    */
@@ -50,7 +49,7 @@ export interface Publisher extends AsyncDisposable {
 }
 
 /**
- * A bus, to which programs publish events and subscribe. To write a bus of your own, extend {@linkcode AbstractBus}.
+ * A bus of topics and bytes. To write a bus of your own, extend {@linkcode AbstractBus}.
  */
 export interface RawBus extends Publisher {
   /**
@@ -83,17 +82,6 @@ export interface RawBus extends Publisher {
   publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]>;
 
   /**
-   * Publishes a value as JSON. {@linkcode RawEvent.json} reads it.
-   *
-   * @param value anything that `JSON.stringify` takes
-   * @returns the id and the time that the bus gave the event
-   * @throws {TopicError} If the topic breaks a rule.
-   * @throws {TypeError} If the value has no JSON, as `undefined` and functions have none.
-   * @throws {BusError} If the bus did not take the event.
-   */
-  publishJson(topic: string, value: unknown, options?: RawPublishOptions): Promise<Published>;
-
-  /**
    * Subscribes to the events that match any of the filters. Each event is delivered once, however many filters match.
    *
    * @param filter one filter or several, such as `session.*.state`
@@ -112,19 +100,8 @@ export interface RawBus extends Publisher {
   select(options?: Pick<RawSubscribeOptions, "signal" | "onGap" | "onUnreadable" | "onIdle">): Selection;
 
   /**
-   * Calls a function for the jobs of a work group. Each event is a job for one worker of each group. A job that fails,
-   * or whose worker vanishes, is tried again. Closing the bus waits for the running jobs.
-   *
-   * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
-   * @param filter the events of the group, 100 filters at most, the same for all its workers
-   * @param handler runs one job. With `reply: true`, its result answers a request: text and bytes as they are,
-   *   `undefined` as an empty payload, and any other value as JSON
-   * @throws {FilterError} If one of the filters is invalid.
-   * @throws {BusError} If the name or an option is invalid, there are too many filters, or the bus has no work groups.
-   */
-  work(group: string, filter: GroupFilter, handler: JobHandler, options?: JobWorkerOptions): JobWorker;
-  /**
-   * Returns the jobs of a work group, for a loop that answers each of them itself.
+   * Returns the jobs of a work group, for a loop that answers each of them. Each event is a job for one worker of each
+   * group. A job that fails, or whose worker vanishes, is tried again.
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
    * @param filter the events of the group, 100 filters at most, the same for all its workers `@default the group's
@@ -236,6 +213,11 @@ export interface RawPublishOptions {
    * needs the capability `scheduling`, and a process that runs then: a server, a subscriber, or `ollie tick`.
    */
   readonly due?: string;
+  /**
+   * Whether `due` stands for a delay on the clock of this process. A client of a hub then sends the time that remains,
+   * since the clock of a page may be wrong by hours.
+   */
+  readonly isDelay?: boolean;
   /**
    * A cron expression, such as `0 3 * * *`. The event is then published at each of its times, as a delayed event is,
    * until {@linkcode RawBus.later} cancels it. `publish` returns its id there, and its next time. Without a

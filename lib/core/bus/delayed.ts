@@ -5,13 +5,18 @@
  */
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { createIncreasingClock, systemClock } from "../../platform/time/clock.ts";
-import type { EventHead, EventParts } from "../event/event.ts";
+import type { EventParts } from "../event/event.ts";
 
 /**
- * A delayed or recurring event that is not due yet. Its `time` is when it is due next. The published event gets another
- * id and time.
+ * A delayed or recurring event that is not due yet. The published event gets another id and time.
  */
-export interface DelayedEvent extends EventHead {
+export interface DelayedEvent {
+  /** The id that `publish` has returned. */
+  readonly id: string;
+  /** When the event is due next: ISO 8601, UTC. */
+  readonly time: string;
+  /** Topic of the event. */
+  readonly topic: string;
   /** The cron expression, if the event recurs. Its id then stays the same from one occurrence to the next. */
   readonly cron?: string;
   /** The time zone of the cron expression. */
@@ -55,6 +60,9 @@ export interface DelayedEvents {
    * @throws {BusError} If the event cannot be removed.
    */
   cancel(id: string): Promise<boolean>;
+
+  /** Cancels the event that was scheduled with a topic and a `key`, as {@linkcode DelayedEvents.cancel} does. */
+  cancelKey(topic: string, key: string): Promise<boolean>;
 
   /**
    * Publishes the events that are due at the call. Only a directory, a database and `mem:` have this method.

@@ -118,27 +118,28 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
  * Answers a request.
  *
  * @param bus the bus or the `Spoke` that has received the request
- * @param event the request; an event without a valid {@linkcode REPLY_TO} that begins with `reply.` gets no answer
+ * @param event the request; an event without a valid header `reply-to` that begins with `reply.` gets no answer
+ * @param value the value of the answer
  * @param error the reason for the failure, if the request has failed
  * @returns whether the event asked for an answer
  * @throws {BusError} If the bus did not take the answer.
  *
  * @example
  * ```ts
- * import { MemoryBus, reply } from "@ollie/ollie";
+ * import { openBus, reply } from "@ollie/ollie";
  * import assert from "node:assert/strict";
  *
- * await using bus = new MemoryBus();
+ * await using bus = await openBus<{ double: [number: number] }>("mem:");
  * await using questions = bus.subscribe("double");
- * questions.next().then(({ value }) => value && reply(bus, value, String(2 * Number(value.text()))));
- * const answer = await bus.request("double", "21");
- * assert.equal(answer.text(), "42");
+ * questions.next().then(({ value }) => value && reply(bus, value, 2 * value.detail));
+ * const answer = await bus.request("double", 21);
+ * assert.equal(answer.detail, 42);
  * ```
  */
-export async function reply<Payload>(
-  bus: { publish(topic: `reply.${string}`, payload: Payload, options: { headers?: EventHeaders }): Promise<unknown> },
-  event: Pick<EventParts, "headers">,
-  payload: NoInfer<Payload>,
+export async function reply<Value>(
+  bus: { publish(topic: `reply.${string}`, value: Value, options: { headers?: EventHeaders }): Promise<unknown> },
+  event: { readonly headers?: EventHeaders },
+  value: NoInfer<Value>,
   error?: string,
 ): Promise<boolean> {
   const topic = event.headers?.[REPLY_TO];
@@ -149,7 +150,7 @@ export async function reply<Payload>(
   const headers = reason === undefined ? undefined : { [REPLY_ERROR]: reason };
   const ttlMs = readTtlMs(event.headers);
   try {
-    await bus.publish(topic, payload, { headers: addTtlHeader(headers, ttlMs && ttlMs + ANSWER_GRACE_MS) });
+    await bus.publish(topic, value, { headers: addTtlHeader(headers, ttlMs && ttlMs + ANSWER_GRACE_MS) });
   } catch (error) {
     // A requester can write any text as the topic, and must not be able to stop the responder.
     if (error instanceof TopicError) return false;

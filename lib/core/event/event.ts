@@ -36,18 +36,16 @@ export interface EventParts {
 const utf8 = new TextDecoder();
 
 /**
- * One event, as every bus delivers it. Subscribers share it, so none of them may write into its payload.
+ * One event, as every backend delivers it. Subscribers share it, so none of them may write into its payload.
  *
  * @example
  * ```ts
- * import { BusEvent } from "@ollie/ollie";
+ * import { RawEvent } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
- * const payload = new TextEncoder().encode('{"light":"red"}');
- * const event = new BusEvent({ id: "1", time: "2026-05-08T12:34:56.123456789Z", topic: "crossing", payload });
- * assert.equal(event.text(), '{"light":"red"}');
- * assert.equal(event.json<{ light: string }>().light, "red");
- * assert.deepEqual(event.value(), { light: "red" });
+ * const payload = new TextEncoder().encode("red");
+ * const event = new RawEvent({ id: "1", time: "2026-05-08T12:34:56.123456789Z", topic: "crossing", payload });
+ * assert.equal(event.text(), "red");
  * ```
  */
 export class RawEvent implements EventParts {
@@ -79,29 +77,6 @@ export class RawEvent implements EventParts {
    */
   text(): string {
     return utf8.decode(this.payload);
-  }
-
-  /**
-   * Parses the payload as JSON.
-   *
-   * @returns the value; whether it is a `Value` is not checked
-   * @throws {SyntaxError} If the payload is not JSON.
-   */
-  json<Value = unknown>(): Value {
-    return JSON.parse(this.text());
-  }
-
-  /**
-   * Returns the value that was published, as `SpokeEvent.detail` has it. Unlike {@linkcode RawEvent.json}, it follows
-   * the `content-type`, and never throws.
-   *
-   * @returns a JSON value or a string; `null` for bytes that are not UTF-8, and for JSON that is too complex. Whether
-   * it is a `Value` is not checked
-   */
-  value<Value = unknown>(): Value {
-    const readable = readPayload(this.payload, this.headers);
-    // Only the caller knows the type of its events.
-    return (readable?.json === undefined ? readable?.text ?? null : readable.json.value) as Value;
   }
 
   /**

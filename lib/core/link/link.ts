@@ -12,7 +12,9 @@ import { computeBackoffMs, waitAtMost, waitForAbort } from "../../platform/async
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import type { RawBus, RawSubscribeOptions } from "../bus/bus.ts";
+import { type BusHandle, unwrapBus } from "../bus/handle.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
+import type { CursorStore } from "../bus/position/cursor_store.ts";
 import { limitDeduplication } from "../bus/publish/options.ts";
 import type { DurableOptions } from "../bus/subscription/durable.ts";
 import type { RawEvent } from "../event/event.ts";
@@ -24,7 +26,7 @@ import { Transfers } from "./transfers.ts";
 /** A bus, and its name in the messages of {@linkcode link}. */
 export interface LinkEnd {
   /** The bus. */
-  readonly bus: RawBus;
+  readonly bus: BusHandle;
   /** The name of the bus in errors and in the log, such as its address. */
   readonly name: string;
   /**
@@ -45,10 +47,10 @@ export interface LinkOptions {
    */
   readonly filter?: string | readonly string[];
   /**
-   * Keeps the position between runs, as {@linkcode RawSubscribeOptions.cursor} does. A link with a new cursor begins with
+   * Keeps the position between runs, as the `cursor` of a subscription does. A link with a new cursor begins with
    * the stored events. A link without a cursor copies the events published from now on.
    */
-  readonly cursor?: RawSubscribeOptions["cursor"];
+  readonly cursor?: string | CursorStore;
   /** Closes the link when aborted, also one that has not begun. */
   readonly signal?: AbortSignal;
   /** Receives messages for the operator, such as that a bus is unreachable. `@default {console.error}` */
@@ -93,11 +95,11 @@ const DRAIN_TIMEOUT_MS = 5000;
  *
  * @example
  * ```ts
- * import { link, MemoryBus } from "@ollie/ollie";
+ * import { link, openBus } from "@ollie/ollie";
  * import assert from "node:assert/strict";
  *
- * await using from = new MemoryBus();
- * await using to = new MemoryBus();
+ * await using from = await openBus("mem:");
+ * await using to = await openBus("mem:");
  * await using _link = await link(from, to, { filter: "color" });
  *
  * await using colors = to.subscribe("color");
@@ -105,7 +107,11 @@ const DRAIN_TIMEOUT_MS = 5000;
  * assert.equal((await colors.next()).value?.text(), "red");
  * ```
  */
-export async function link(from: RawBus | LinkEnd, to: RawBus | LinkEnd, options: LinkOptions = {}): Promise<Link> {
+export async function link(
+  from: BusHandle | LinkEnd,
+  to: BusHandle | LinkEnd,
+  options: LinkOptions = {},
+): Promise<Link> {
   const source = toLinkEnd(from, "the source bus");
   const target = toLinkEnd(to, "the target bus");
   const stop = new AbortController();
@@ -131,15 +137,20 @@ export async function link(from: RawBus | LinkEnd, to: RawBus | LinkEnd, options
   return { finished, close, [Symbol.asyncDispose]: close };
 }
 
-function toLinkEnd(end: RawBus | LinkEnd, name: string): LinkEnd {
-  return "subscribe" in end ? { bus: end, name } : end;
+/** One end of a link that runs. */
+interface RawLinkEnd extends LinkEnd {
+  readonly bus: RawBus;
+}
+
+function toLinkEnd(end: BusHandle | LinkEnd, name: string): RawLinkEnd {
+  return "bus" in end ? { ...end, bus: unwrapBus(end.bus) } : { bus: unwrapBus(end), name };
 }
 
 /**
  * Whether the source and the target are the same bus. Asking a bus for its identity creates the bus, but `link` must
  * not create the source: that is left to its first event.
  */
-async function isSameBus(source: LinkEnd, target: LinkEnd): Promise<boolean> {
+async function isSameBus(source: RawLinkEnd, target: RawLinkEnd): Promise<boolean> {
   if (source.exists?.() === false) {
     await target.bus.identity();
     // If the source still does not exist, the target is another bus.
@@ -158,7 +169,7 @@ interface CopyOptions extends LinkOptions {
 }
 
 /** Copies events until the signal is aborted. */
-async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): Promise<void> {
+async function copyAll(source: RawLinkEnd, target: RawLinkEnd, options: CopyOptions): Promise<void> {
   const { cursor, log, onLoss } = options;
   const failure = new AbortController();
   const signal = AbortSignal.any([options.signal, failure.signal]);
@@ -190,7 +201,7 @@ async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): 
  *
  * @returns whether the link has stopped with a backlog of unread events
  */
-async function followSource(source: LinkEnd, transfers: Transfers, options: CopyOptions): Promise<boolean> {
+async function followSource(source: RawLinkEnd, transfers: Transfers, options: CopyOptions): Promise<boolean> {
   const { filter = ">", cursor, signal, onReady, log, onLoss } = options;
   const aborted = waitForAbort(signal);
   const report = ({ message }: BusError) => onLoss(message);
@@ -249,7 +260,12 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
 }
 
 /** Publishes an event on the target, unless the event has been there. */
-async function copyEvent(event: RawEvent, source: LinkEnd, target: LinkEnd, checkOrder: () => void): Promise<void> {
+async function copyEvent(
+  event: RawEvent,
+  source: RawLinkEnd,
+  target: RawLinkEnd,
+  checkOrder: () => void,
+): Promise<void> {
   // Ask each time: another bus may have taken over an address.
   const from = await source.bus.identity();
   const to = await target.bus.identity();

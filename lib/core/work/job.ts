@@ -119,7 +119,7 @@ const MAX_REASON_LENGTH = 4000;
 
 const EMPTY_PAYLOAD = new Uint8Array();
 
-/** Options of {@linkcode RawJob.retry} and {@linkcode RawJob.release}. */
+/** Options of the methods `retry` and `release` of a job. */
 export interface RetryOptions {
   /**
    * Time until a worker may have the job again, in milliseconds.
@@ -155,16 +155,21 @@ export interface JobOwner {
  * worker that vanishes gives its jobs back.
  *
  * Each job takes one answer: {@linkcode RawJob.ack}, {@linkcode RawJob.retry}, {@linkcode RawJob.fail} or
- * {@linkcode RawJob.release}. A handler need not give one: returning acknowledges the job, and throwing retries it.
+ * {@linkcode RawJob.release}.
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
+ * import { MemoryBus } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * await using bus = new MemoryBus();
- * await bus.work("resize", "image.>", (job) => `${job.text()} in attempt ${job.attempt}`, { reply: true }).ready;
- * assert.equal((await bus.request("image.new", "cat.png")).text(), "cat.png in attempt 1");
+ * await using jobs = bus.work("resize", "image.>");
+ * await bus.publish("image.new", "cat.png");
+ * for await (const job of jobs) {
+ *   assert.deepEqual([job.text(), job.attempt], ["cat.png", 1]);
+ *   await job.ack();
+ *   break;
+ * }
  * ```
  */
 export class RawJob extends RawEvent {

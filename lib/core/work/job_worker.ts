@@ -1,114 +1,140 @@
 /**
- * Workers that call a function for each job. Buses, the `Spoke` and `ollie work` share them.
+ * Workers that take the jobs of a group and pass each to a function. The typed bus and `ollie work` share them.
  *
  * @module
  */
-import { waitForAbort } from "../../platform/async/timers.ts";
+import { sleep, waitForAbort } from "../../platform/async/timers.ts";
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
-import { errorMessage, errorStack, warn } from "../../platform/runtime/errors.ts";
-import type { RawBus } from "../bus/bus.ts";
-import { reply, REPLY_TO } from "../bus/request.ts";
-import { isLost, type JobAnswer, type RawJob, shortenReason } from "./job.ts";
-import { computeJobBackoffMs, type JobHandler, type Jobs, type JobWorker, type JobWorkerOptions } from "./work.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
+import { REPLY_TO } from "../bus/request.ts";
+import { isLost, type JobAnswer, type RawJob } from "./job.ts";
+import { computeJobBackoffMs, type Jobs, type WorkerSettings } from "./work.ts";
 
-/** Publishes the answer to a request: a value, or the reason why there is none. */
-type SendReply = (job: RawJob, value: unknown, error?: string) => unknown;
-
-/** The end of an attempt: the answer to the job, and the value for its requester. */
-export type JobResult = { readonly answer: JobAnswer; readonly value?: unknown };
+/** First and longest time between two checks whether a group is drained, in milliseconds. */
+const DRAIN_POLL_RANGE_MS = [5, 500] as const;
 
 const RELEASE = { type: "release" } as const;
 
-/** Returns the function that answers requests on a bus: with text and bytes as they are, and other values as JSON. */
-export function createReplier(bus: RawBus): SendReply {
-  return (job, value = "", error) =>
-    reply(bus, job, typeof value === "string" || value instanceof Uint8Array ? value : JSON.stringify(value), error);
+/** The end of an attempt. */
+export interface JobResult {
+  readonly answer: JobAnswer;
+  /** The result for a requester. */
+  readonly value?: unknown;
+  /** The reason for a requester, if it must not read the one in `answer`. */
+  readonly publicReason?: string;
 }
 
-/** The workers of one bus or one `Spoke`. */
-export class JobWorkers {
-  readonly #workers = new Set<JobWorker>();
-  readonly #sendReply: SendReply;
+/** Options of a {@linkcode JobWorker}. */
+export interface JobWorkerOptions extends Pick<WorkerSettings, "retries"> {
+  /** Maximum number of jobs at once. `@default {1}` */
+  readonly concurrency?: number;
+  /** Closes the worker when it is aborted. */
+  readonly signal?: AbortSignal;
+  /** Handles one job. `closing` is aborted when the worker begins to close. If it throws, the worker fails. */
+  handle(job: RawJob, closing: AbortSignal): Promise<JobResult>;
+  /**
+   * Publishes the answer to a request: a value, or the reason why there is none. Without it, the worker answers none.
+   * Any publisher can ask for an answer, so that alone must not make a worker disclose its results.
+   */
+  readonly sendReply?: (job: RawJob, value: unknown, reason?: string) => Promise<unknown>;
+}
 
-  constructor(sendReply: SendReply) {
-    this.#sendReply = sendReply;
+/** A worker. It owns its jobs, and fails if the group cannot record an answer. */
+export class JobWorker {
+  /** Resolves once the worker has left its group. Rejects if it has failed. */
+  readonly closed: Promise<void>;
+  /** Resolves once the worker has left its group, for whichever reason. */
+  readonly left: Promise<void>;
+  readonly #jobs: Jobs;
+  readonly #options: JobWorkerOptions;
+  /** The handlers that run, and the answers that the group has yet to record. */
+  readonly #running = new Set<Promise<void>>();
+  readonly #errors: unknown[] = [];
+  readonly #closing = new AbortController();
+  readonly #stop = (): void => this.#closing.abort();
+  #takenCount = 0;
+
+  constructor(jobs: Jobs, options: JobWorkerOptions) {
+    this.#jobs = jobs;
+    this.#options = options;
+    this.left = this.#leaveWhenClosing();
+    this.closed = this.left.then(() => this.#errors.length > 0 ? Promise.reject(this.#errors[0]) : undefined);
+    options.signal?.addEventListener("abort", this.#stop);
+    if (options.signal?.aborted) this.#stop();
+    for (let slot = 0; slot < (options.concurrency ?? 1); slot++) this.#takeJob();
   }
 
-  /** Implements both forms of `work`. The signal of a handler's worker must not cancel its running jobs. */
-  work(join: (options: JobWorkerOptions) => Jobs, handler: JobHandler | JobWorkerOptions, options?: JobWorkerOptions) {
-    if (typeof handler !== "function") return join(handler);
-    return this.start(join({ ...options, signal: undefined }), (job) => runHandler(job, handler), options ?? {});
-  }
-
-  /** Starts a worker that owns the jobs. It fails if `handle` throws, or the group cannot record an answer. */
-  start(jobs: Jobs, handle: (job: RawJob) => Promise<JobResult>, options: JobWorkerOptions): JobWorker {
-    /** The handlers that run, and the answers that the group has yet to record. */
-    const running = new Set<Promise<void>>();
-    const errors: unknown[] = [];
-    const stopping = new AbortController();
-    const stop = () => stopping.abort();
-    const fail = (error: unknown) => {
-      errors.push(error);
-      stop();
-    };
-    const takeJob = () => {
-      if (!stopping.signal.aborted) jobs.next().then(({ value }) => value ? run(value) : stop(), fail);
-    };
-    const run = (job: RawJob) => {
-      const answered = answerJob(job).catch(fail).finally(() => running.delete(answered));
-      running.add(answered);
-    };
-    const answerJob = async (job: RawJob) => {
-      // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
-      const result = stopping.signal.aborted || job.signal.aborted ? { answer: RELEASE } : await handle(job);
-      // Any publisher can add the header, so it alone must not make a worker disclose its results.
-      const sendsReply = options.reply === true && REPLY_TO in (job.headers ?? {});
-      const answer = sendsReply ? await this.#answerRequest(job, result, options) : result.answer;
-      // Ask before answering: the claim of the next job then shares the answer's commit, or its message to a hub.
-      takeJob();
-      // The group gives a lost job to another worker.
-      if (!isLost(job)) await job.perform(job.answer ?? answer).catch((error) => job.signal.aborted || fail(error));
-    };
-    const left = waitForAbort(stopping.signal).then(async () => {
-      while (running.size > 0) await Promise.all(running);
-      await jobs.return().catch(fail);
-      options.signal?.removeEventListener("abort", stop);
-      this.#workers.delete(worker);
+  /** Resolves once the group exists. A caller that learns of a failure here need not handle it in `closed`, too. */
+  get ready(): Promise<void> {
+    return this.#jobs.ready.catch((error) => {
+      this.closed.catch(() => {});
+      throw error;
     });
-    const closed = left.then(() => errors.length > 0 ? Promise.reject(errors[0]) : undefined);
-    const close = () => {
-      stop();
-      // A failure from before the call is not one of closing.
-      return errors.length > 0 ? left : closed;
-    };
-    const worker: JobWorker = {
-      get ready() {
-        // A caller that learns of a failure here need not handle it in `closed`, too.
-        return jobs.ready.catch((error) => {
-          closed.catch(() => {});
-          throw error;
-        });
-      },
-      closed,
-      close,
-      [Symbol.asyncDispose]: close,
-    };
-    this.#workers.add(worker);
-    options.signal?.addEventListener("abort", stop);
-    if (options.signal?.aborted) stop();
-    for (let slot = 0; slot < (options.concurrency ?? 1); slot++) takeJob();
-    return worker;
+  }
+
+  /** Takes no more jobs, and waits for the running ones. A failure from before the call is not one of closing. */
+  close(): Promise<void> {
+    this.#stop();
+    return this.#errors.length > 0 ? this.left : this.closed;
   }
 
   /**
-   * Closes the workers, and then their bus or `Spoke`, which running jobs still need. Without workers, that begins
-   * before this method returns.
+   * Waits until the group is drained. Asks only while the worker is idle, since counting jobs is slow.
+   *
+   * @param check returns `undefined` while the group has work
+   * @returns the result of `check`; `undefined` if the worker closes first
    */
-  async close(closeHost: () => Promise<unknown>[]): Promise<void> {
-    const closing = Array.from(this.#workers, (worker) => worker.close());
-    if (closing.length > 0) await Promise.allSettled(closing);
-    await Promise.all(closeHost());
-    await Promise.all(closing);
+  async drain<Result>(check: () => Promise<Result | undefined>): Promise<Result | undefined> {
+    await this.ready;
+    const { signal } = this.#closing;
+    const [minDelayMs, maxDelayMs] = DRAIN_POLL_RANGE_MS;
+    for (let delayMs: number = minDelayMs; !signal.aborted;) {
+      await Promise.all(this.#running);
+      const countBefore = this.#takenCount;
+      const isIdle = () => this.#takenCount === countBefore && this.#running.size === 0 && !signal.aborted;
+      await sleep(delayMs, signal);
+      const result = isIdle() ? await check() : undefined;
+      // A job that has arrived meanwhile is not a part of the result.
+      if (result !== undefined && isIdle()) return result;
+      delayMs = isIdle() ? Math.min(2 * delayMs, maxDelayMs) : minDelayMs;
+    }
+  }
+
+  async #leaveWhenClosing(): Promise<void> {
+    await waitForAbort(this.#closing.signal);
+    while (this.#running.size > 0) await Promise.all(this.#running);
+    await this.#jobs.return().catch((error) => this.#fail(error));
+    this.#options.signal?.removeEventListener("abort", this.#stop);
+  }
+
+  #fail(error: unknown): void {
+    this.#errors.push(error);
+    this.#stop();
+  }
+
+  #takeJob(): void {
+    if (this.#closing.signal.aborted) return;
+    this.#jobs.next().then(({ value }) => value ? this.#run(value) : this.#stop(), (error) => this.#fail(error));
+  }
+
+  #run(job: RawJob): void {
+    this.#takenCount++;
+    const answered = this.#answerJob(job).catch((error) => this.#fail(error))
+      .finally(() => this.#running.delete(answered));
+    this.#running.add(answered);
+  }
+
+  async #answerJob(job: RawJob): Promise<void> {
+    const { signal: closing } = this.#closing;
+    // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
+    const result = closing.aborted || job.signal.aborted
+      ? { answer: RELEASE }
+      : await this.#options.handle(job, closing);
+    const answer = REPLY_TO in (job.headers ?? {}) ? await this.#answerRequest(job, result) : result.answer;
+    // Ask before answering: the claim of the next job then shares the answer's commit, or its message to a hub.
+    this.#takeJob();
+    // The group gives a lost job to another worker.
+    if (!isLost(job)) await job.perform(job.answer ?? answer).catch((error) => job.signal.aborted || this.#fail(error));
   }
 
   /**
@@ -116,35 +142,20 @@ export class JobWorkers {
    *
    * @returns the answer to the job, which has failed if the bus did not take its value
    */
-  async #answerRequest(job: RawJob, { answer, value }: JobResult, options: JobWorkerOptions): Promise<JobAnswer> {
-    const isLast = computeJobBackoffMs(job.attempt, options) === undefined;
+  async #answerRequest(job: RawJob, { answer, value, publicReason }: JobResult): Promise<JobAnswer> {
+    const { sendReply } = this.#options;
+    const isLast = computeJobBackoffMs(job.attempt, this.#options) === undefined;
     const isDead = answer.type === "fail" || (answer.type === "retry" && isLast);
-    if (isLost(job) || !(isDead || answer.type === "done")) return answer;
+    if (sendReply === undefined || isLost(job) || !(isDead || answer.type === "done")) return answer;
     try {
-      const sent = this.#sendReply(job, value, isDead ? answer.reason || "the job is dead" : undefined);
+      const sent = sendReply(job, value, isDead ? (publicReason ?? answer.reason) || "the job is dead" : undefined);
       // A publisher waits for as long as its hub is away. The job is lost by then, and must not keep its worker open.
       await Promise.race([sent, waitForAbort(job.signal)]);
       return answer;
     } catch (error) {
       // The bus would refuse the value of another attempt, too, for example because it is too long.
       const type = error instanceof RefusedEventError && error.code === "refused" ? "fail" : "retry";
-      return isDead ? answer : this.#answerRequest(job, { answer: { type, reason: errorMessage(error) } }, options);
+      return isDead ? answer : this.#answerRequest(job, { answer: { type, reason: errorMessage(error) } });
     }
-  }
-}
-
-/** Calls the handler of a program. An answer that it gives to the job itself stands. */
-async function runHandler(job: RawJob, handler: JobHandler): Promise<JobResult> {
-  try {
-    const value = await handler(job);
-    return { answer: job.answer ?? { type: "done" }, value };
-  } catch (error) {
-    // The stack is for the operator. A requester gets only the reason.
-    job.log(`${errorStack(error)}\n`);
-    const reason = shortenReason(errorMessage(error));
-    if (job.answer === undefined) return { answer: job.signal.aborted ? RELEASE : { type: "retry", reason } };
-    warn({ message: `the handler of the group ${job.group} has thrown after it answered its job: ${reason}` });
-    // No attempt follows an acknowledged one, so a requester gets the error now.
-    return { answer: job.answer.type === "done" ? { type: "fail", reason } : job.answer };
   }
 }

@@ -46,8 +46,8 @@ export interface GroupSettings {
   readonly history?: number;
 }
 
-/** Options of a worker. */
-export interface RawWorkOptions extends GroupSettings {
+/** The options of a worker that its group applies. */
+export interface WorkerSettings extends GroupSettings {
   /**
    * Where a new group starts: with all stored events, or with those published from now on. An existing group resumes at
    * its position.
@@ -83,17 +83,21 @@ export interface RawWorkOptions extends GroupSettings {
    */
   readonly worker?: string;
   /**
+   * Whether the answer to a job waits until it would survive a power cut, in a directory or a database. With `false`, a
+   * cut can repeat the last jobs. `@default {true}`
+   */
+  readonly sync?: boolean;
+}
+
+/** Options of a worker that reads its jobs in a loop. */
+export interface RawWorkOptions extends WorkerSettings {
+  /**
    * Time that the worker needs to stop its jobs, in milliseconds. If its process dies, or leaves without having
    * answered a job, no other worker gets that job for so long.
    *
    * @default {0}
    */
   readonly graceMs?: number;
-  /**
-   * Whether the answer to a job waits until it would survive a power cut, in a directory or a database. With `false`, a
-   * cut can repeat the last jobs. `@default {true}`
-   */
-  readonly sync?: boolean;
   /**
    * Whether the worker only passes its jobs on to clients, as a hub does. Then no job can have killed it: if its
    * process dies, the attempts do not count. `@default {false}`
@@ -107,41 +111,6 @@ export interface RawWorkOptions extends GroupSettings {
 
 /** The events of a group: one filter or several. `undefined` keeps the group's existing filters. */
 export type GroupFilter = string | readonly string[] | undefined;
-
-/** Options of a worker that calls a function. */
-export interface JobWorkerOptions extends RawWorkOptions {
-  /** Maximum number of jobs that the worker handles at once; at least 1. `@default {1}` */
-  readonly concurrency?: number;
-  /**
-   * Whether the worker answers requests: with the handler's result, or with its error's message once the job is dead.
-   * Each client that may publish the group's events can then read both. `@default {false}`
-   */
-  readonly reply?: boolean;
-}
-
-/**
- * Handles one job. Returning acknowledges the job. Throwing fails the attempt, and the group records the error. A
- * requester gets the result or the error only with {@linkcode JobWorkerOptions.reply}.
- *
- * A handler may also answer the job itself, as with `job.fail()`. That answer stands.
- */
-export type JobHandler<Taken = RawJob> = (job: Taken) => unknown;
-
-/** A worker that calls a {@linkcode JobHandler} for each job. */
-export interface JobWorker extends AsyncDisposable {
-  /** Resolves once the group exists, so that it receives each later event. Rejects if the worker could not join. */
-  readonly ready: Promise<void>;
-  /**
-   * Resolves once the worker has closed. Rejects if it cannot continue, for example because its token was revoked.
-   * Like any rejection, that ends the process unless the program handles it.
-   */
-  readonly closed: Promise<void>;
-  /**
-   * Takes no more jobs, and resolves once the running ones have ended and their answers are recorded. So a handler
-   * that calls this method must not await it. Aborting the worker's signal and closing its bus do the same.
-   */
-  close(): Promise<void>;
-}
 
 /** A request to join a group. */
 export interface WorkRequest {
@@ -162,7 +131,7 @@ export type WorkOrder = "none" | "topic" | "id";
  * jobs and aborting the signal all cancel the worker. Each job that it has received and not answered has then
  * failed an attempt. To give a job back without that, call `job.release()` first.
  */
-export interface Jobs<Taken = RawJob> extends AsyncIterableIterator<Taken, undefined>, AsyncDisposable {
+export interface Jobs extends AsyncIterableIterator<RawJob, undefined>, AsyncDisposable {
   /**
    * Resolves once the group exists, so that it receives each event published from then on. No job comes before. Rejects
    * if the worker could not begin.
@@ -173,11 +142,11 @@ export interface Jobs<Taken = RawJob> extends AsyncIterableIterator<Taken, undef
    *
    * @throws {BusError} If the worker cannot continue.
    */
-  next(): Promise<IteratorResult<Taken, undefined>>;
+  next(): Promise<IteratorResult<RawJob, undefined>>;
   /** Cancels the worker. Resolves once its jobs have been given back. */
-  return(): Promise<IteratorResult<Taken, undefined>>;
+  return(): Promise<IteratorResult<RawJob, undefined>>;
   /** Returns the jobs. */
-  [Symbol.asyncIterator](): Jobs<Taken>;
+  [Symbol.asyncIterator](): Jobs;
 }
 
 /** The state of an unfinished job: it waits for a worker, has one, waits for an attempt, or for an operator. */
@@ -266,7 +235,7 @@ export type ListedJob = JobStatus & { readonly preview?: string };
 /** One attempt of a job. */
 export interface Attempt {
   /**
-   * Number of the attempt among all attempts of the job, from 1. Unlike `RawJob.attempt`, this also counts released ones.
+   * Number of the attempt among all attempts of the job, from 1. Unlike `Job.attempt`, this also counts released ones.
    */
   readonly number: number;
   /** Name of the worker that made the attempt. */
@@ -294,9 +263,7 @@ export interface JobDetails extends JobStatus {
 }
 
 /** The work groups of a bus, as an operator sees them. A method that a backend lacks rejects with a `BusError`. */
-export interface RawWorkGroups {
-  /** Returns the names of the groups, in order. Missing where that takes as long as {@linkcode RawWorkGroups.list}. */
-  names?(): Promise<readonly string[]>;
+export interface WorkGroups {
   /** Lists the groups by name. */
   list(): Promise<readonly GroupStatus[]>;
   /**
@@ -329,22 +296,6 @@ export interface RawWorkGroups {
    */
   payload(group: string, id: string): Promise<Uint8Array | undefined>;
   /**
-   * Reads the payloads of many jobs in their order, without looking each job up again.
-   *
-   * @param jobs jobs that {@linkcode RawWorkGroups.jobs} has returned for this group
-   * @returns each job with its payload, which is `undefined` if the event is removed or unreadable
-   * @throws {BusError} If there is no such group.
-   */
-  payloads(group: string, jobs: readonly JobStatus[]): AsyncIterable<[JobStatus, Uint8Array | undefined]>;
-  /**
-   * Performs an action on a job under a lease. The result is `lost` if the lease has ended, or has never existed.
-   *
-   * @param lease the lease, from any process
-   * @param action the action; `extend` begins the lease again
-   * @throws {BusError} If there is no such group.
-   */
-  settle(group: string, lease: JobLease, action: LeaseAction): Promise<SettleResult>;
-  /**
    * Cancels jobs that are waiting, running or retrying. A running job's `signal` is aborted. That job is cancelled once
    * its worker answers or vanishes, unless the worker acknowledges it.
    *
@@ -354,7 +305,7 @@ export interface RawWorkGroups {
    */
   cancel(group: string, ids: readonly string[]): Promise<number>;
   /**
-   * Pauses a group: no attempt begins until {@linkcode RawWorkGroups.resume}. Running jobs continue.
+   * Pauses a group: no attempt begins until {@linkcode WorkGroups.resume}. Running jobs continue.
    *
    * @throws {BusError} If there is no such group.
    */
@@ -390,6 +341,28 @@ export interface RawWorkGroups {
   delete(group: string): Promise<void>;
 }
 
+/** The work groups of a bus, with the methods that servers need. */
+export interface RawWorkGroups extends WorkGroups {
+  /** Returns the names of the groups, in order. Missing where that takes as long as {@linkcode WorkGroups.list}. */
+  names?(): Promise<readonly string[]>;
+  /**
+   * Reads the payloads of many jobs in their order, without looking each job up again.
+   *
+   * @param jobs jobs that {@linkcode WorkGroups.jobs} has returned for this group
+   * @returns each job with its payload, which is `undefined` if the event is removed or unreadable
+   * @throws {BusError} If there is no such group.
+   */
+  payloads(group: string, jobs: readonly JobStatus[]): AsyncIterable<[JobStatus, Uint8Array | undefined]>;
+  /**
+   * Performs an action on a job under a lease. The result is `lost` if the lease has ended, or has never existed.
+   *
+   * @param lease the lease, from any process
+   * @param action the action; `extend` begins the lease again
+   * @throws {BusError} If there is no such group.
+   */
+  settle(group: string, lease: JobLease, action: LeaseAction): Promise<SettleResult>;
+}
+
 /** Returns the names of a bus's groups, in order, in the fastest way that it has. */
 export async function listGroupNames(groups: RawWorkGroups): Promise<readonly string[]> {
   return await groups.names?.() ?? (await groups.list()).map(({ name }) => name);
@@ -417,14 +390,14 @@ export function checkGroupName(name: string): void {
 }
 
 /**
- * Checks the name and the settings of a group, and the concurrency of its worker.
+ * Checks the name and the settings of a group.
  *
  * @throws {BusError} If the name is invalid, or a number is out of its range.
  */
-export function checkGroupSettings(group: string, { rate, limit, history, concurrency }: JobWorkerOptions): void {
+export function checkGroupSettings(group: string, { rate, limit, history }: GroupSettings): void {
   checkGroupName(group);
   const createError = (reason: string) => new BusError("invalid", `cannot work on the group ${group}: ${reason}`);
-  for (const [name, value] of Object.entries({ "rate.jobs": rate?.jobs, limit, history, concurrency })) {
+  for (const [name, value] of Object.entries({ "rate.jobs": rate?.jobs, limit, history })) {
     const min = name === "history" ? 0 : 1;
     if (value === undefined || value === null || (Number.isSafeInteger(value) && value >= min)) continue;
     throw createError(`${name} takes a whole number from ${min} on, not ${value}`);
@@ -450,7 +423,7 @@ const MAX_DOUBLINGS = 50;
  */
 export function computeJobBackoffMs(
   failures: number,
-  { retries = DEFAULT_RETRIES, backoffMs: [first, longest] = DEFAULT_BACKOFF_MS }: RawWorkOptions,
+  { retries = DEFAULT_RETRIES, backoffMs: [first, longest] = DEFAULT_BACKOFF_MS }: WorkerSettings,
 ): number | undefined {
   // After a thousand failures, the power would be infinite, and its product with 0 not a number.
   return failures > retries ? undefined : Math.min(longest, first * 2 ** Math.min(failures - 1, MAX_DOUBLINGS));

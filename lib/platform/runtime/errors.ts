@@ -52,16 +52,31 @@ export function createSystemError(kind: keyof typeof SYSTEM_ERROR_CODES, message
   return Object.assign(new Error(message), { code: SYSTEM_ERROR_CODES[kind][0] });
 }
 
+/** Maximum number of errors in a chain of causes, which may be a cycle. */
+const MAX_CAUSES = 10;
+
 /**
- * Returns the codes and messages of a thrown value and of its causes, a line for each. `fetch` and libraries report the
- * reason of a failure only in a cause.
+ * Returns a thrown value and its causes. `fetch` and libraries report the reason of a failure only in a cause. The
+ * first error of an `AggregateError` counts as its cause: Node has one without a message for a refused connection.
  */
+export function listCauses(thrown: unknown): unknown[] {
+  const chain = [thrown];
+  for (let error = thrown; chain.length < MAX_CAUSES;) {
+    // Not `instanceof`: the errors of Node come from another realm than the code of a test.
+    const { cause, errors } = Object(error);
+    error = cause ?? (Array.isArray(errors) ? errors[0] : undefined);
+    if (error === undefined || chain.includes(error)) break;
+    chain.push(error);
+  }
+  return chain;
+}
+
+/** Returns the codes and messages of a thrown value and of its causes, a line for each. */
 export function formatCauseChain(thrown: unknown): string {
-  if (!(thrown instanceof Error)) return errorMessage(thrown);
-  const line = "code" in thrown && typeof thrown.code === "string"
-    ? `${thrown.code} ${thrown.message}`
-    : thrown.message;
-  return thrown.cause === undefined ? line : `${line}\n${formatCauseChain(thrown.cause)}`;
+  return listCauses(thrown).map((error) => {
+    const { code } = Object(error);
+    return typeof code === "string" ? `${code} ${errorMessage(error)}` : errorMessage(error);
+  }).join("\n");
 }
 
 /**

@@ -72,25 +72,29 @@ export function isRecord(value: unknown): value is Readonly<Record<string, unkno
  * Checks the names and the values of options.
  *
  * @param action what fails in the error, such as `call publish`
+ * @param hint a further remedy, for options that are not a misspelling of any
  * @throws {BusError} With the code `invalid`, if an option is unknown or has a wrong value.
  */
-export function checkOptions(action: string, options: unknown, rules: Readonly<Record<string, OptionRule>>): void {
-  const problem = findProblem(options, rules);
-  if (problem !== undefined) throw new BusError("invalid", `cannot ${action}: ${problem}`);
-}
-
-function findProblem(options: unknown, rules: Readonly<Record<string, OptionRule>>): string | undefined {
-  if (!isRecord(options)) return `its options are ${describeValue(options)}; pass an object`;
+export function checkOptions(
+  action: string,
+  options: unknown,
+  rules: Readonly<Record<string, OptionRule>>,
+  hint?: string,
+): void {
+  const refuse = (problem: string) => new BusError("invalid", `cannot ${action}: ${problem}`);
+  if (!isRecord(options)) throw refuse(`its options are ${describeValue(options)}; ${hint ?? "pass an object"}`);
   for (const name in options) {
     if (!Object.hasOwn(rules, name)) {
       const names = Object.keys(rules);
       const suggestion = findClosestMatch(name, names);
-      const remedy = suggestion === undefined ? `the options are ${names.join(", ")}` : `did you mean ${suggestion}?`;
-      return `the option ${name} is unknown; ${remedy}`;
+      const remedy = suggestion === undefined
+        ? `the options are ${names.join(", ")}${hint === undefined ? "" : `; ${hint}`}`
+        : `did you mean ${suggestion}?`;
+      throw refuse(`the option ${name} is unknown; ${remedy}`);
     }
     const value = options[name];
     if (value !== undefined && !rules[name].accepts(value)) {
-      return `the option ${name} takes ${rules[name].expected}, not ${describeValue(value)}`;
+      throw refuse(`the option ${name} takes ${rules[name].expected}, not ${describeValue(value)}`);
     }
   }
 }

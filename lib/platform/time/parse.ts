@@ -77,7 +77,7 @@ export function parseEpochNs(time: string): bigint {
 }
 
 /** Maximum delay in milliseconds: a hundred years, so that each date is valid. */
-const MAX_DELAY_MS = 36_500 * 86_400_000;
+export const MAX_DELAY_MS = 36_500 * 86_400_000;
 
 /**
  * Reads when an event is due, as the clients of all interfaces write it.

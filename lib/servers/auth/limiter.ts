@@ -38,10 +38,10 @@ export const FIND_USAGE: unique symbol = Symbol("findUsage");
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
+ * import { openBus } from "@ollie/ollie";
  * import { ClientLimiter, serveHub, Tokens } from "@ollie/ollie/hub";
  *
- * await using bus = new MemoryBus();
+ * await using bus = await openBus("mem:");
  * const tokens = await Tokens.parse("s3cret ann pub=chat:garden\nt0ken importer pub=order.>");
  * const limiter = new ClientLimiter({ events: 20, names: { importer: { events: Infinity } } });
  * await using served = await serveHub(bus, { port: 0, tokens, limiter });

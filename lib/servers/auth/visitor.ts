@@ -304,7 +304,6 @@ export class Visitor {
     const fullRule = this.isRestricted ? this.#bus.findFullRule?.(topic) : undefined;
     if (fullRule !== undefined) throw new LimitError(`cannot publish ${JSON.stringify(topic)}: ${fullRule}`);
     const { key, producer } = options;
-    const scope = (key: string) => this.#access === undefined ? key : scopeKey(this, key);
     return {
       topic,
       payload,
@@ -312,10 +311,15 @@ export class Visitor {
         ...options,
         headers: setAuthor(options.headers, this.#bus.capabilities.publishedBy ? this.#name : undefined),
         time: this.#mayLink ? options.time : undefined,
-        key: key && scope(key),
-        producer: producer && { ...producer, id: scope(producer.id) },
+        key: key && this.#scope(key),
+        producer: producer && { ...producer, id: this.#scope(producer.id) },
       },
     };
+  }
+
+  /** Keeps the keys and the producers of one user apart from those of the others. */
+  #scope(key: string): string {
+    return this.#access === undefined ? key : scopeKey(this, key);
   }
 
   /** Sends admitted events within the limits of the client's user. */
@@ -392,6 +396,13 @@ export class Visitor {
   mayReadSchedule({ topic, headers }: EventParts): boolean {
     const author = headers?.[PUBLISHED_BY];
     return this.mayManage(author) && (author === this.#name || this.mayRead(topic));
+  }
+
+  /** Cancels the event that the client's user has scheduled with a topic and a key. Returns whether there was one. */
+  async cancelSchedule(topic: string, key: string): Promise<boolean> {
+    // Clients without a name share their keys.
+    if (this.isRestricted && this.#name === undefined) return false;
+    return await this.#bus.later?.cancelKey(topic, this.#scope(key)) ?? false;
   }
 
   // Work groups.

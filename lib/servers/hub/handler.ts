@@ -6,6 +6,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import type { RawBus } from "../../core/bus/bus.ts";
+import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { ByteStream } from "../../platform/network/byte_stream.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
@@ -60,7 +61,8 @@ export interface HubHandler extends HubControls {
  * Starts a hub for a server of your own. The handler has all routes of `ollie hub`, and checks tokens and origins. It
  * needs no permission. In Node and Bun, only its `handleUpgrade` opens WebSockets.
  *
- * The hub cannot know who can reach your server, so it needs `tokens` or `anonymous: true`.
+ * The hub cannot know who can reach your server, so it needs `tokens` or `anonymous: true`. It has a dashboard only
+ * with `dashboard: true`.
  *
  * @param bus the bus to serve; the caller closes it
  * @returns a promise of the handler, which resolves once its clients can miss no event
@@ -83,8 +85,12 @@ export interface HubHandler extends HubControls {
  * assert.equal((await remote.publish("color", "red")).id, "1");
  * ```
  */
-export async function createHubHandler(bus: RawBus, options: HubHandlerOptions = {}): Promise<HubHandler> {
-  const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
+export async function createHubHandler(
+  bus: BusHandle,
+  options: HubHandlerOptions & ({ readonly tokens: TokenVerifier } | { readonly anonymous: true }),
+): Promise<HubHandler> {
+  // A program in JavaScript may pass no options.
+  const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options ?? {};
   if (tokens === undefined && !anonymous) {
     throw new BusError(
       "invalid",
@@ -93,7 +99,7 @@ export async function createHubHandler(bus: RawBus, options: HubHandlerOptions =
   }
   const { maxMessageBytes = 1024 * 1024, log } = guardCallbacks(options);
   const policy = new OriginPolicy({ loopback: false, addressesOnly: anonymous, allowed });
-  const server = await startServer(bus, policy, options);
+  const server = await startServer(unwrapBus(bus), policy, options);
   const { handle, prefix } = server;
   let closed: Promise<void> | undefined;
   let mounted: Promise<MountedHandler> | undefined;

@@ -22,6 +22,7 @@
  *
  * @module
  */
+import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
 import type { Published, RawBus, RawPublishOptions } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import { type BatchEvent, type BatchOptions, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
@@ -65,11 +66,11 @@ const MIN_BACKLOG_QUEUES = 4;
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
+ * import { openBus } from "@ollie/ollie";
  * import { Hub } from "@ollie/ollie/hub";
  * import assert from "node:assert/strict";
  *
- * await using bus = new MemoryBus();
+ * await using bus = await openBus("mem:");
  * const hub = new Hub(bus);
  * await hub.ready;
  *
@@ -109,9 +110,10 @@ export class Hub {
   /**
    * Creates a hub, which subscribes to the bus at once.
    *
-   * @param bus the bus to serve; the caller closes it
+   * @param served the bus to serve; the caller closes it
    */
-  constructor(bus: RawBus, hubOptions: HubOptions = {}) {
+  constructor(served: BusHandle, hubOptions: HubOptions = {}) {
+    const bus = unwrapBus(served);
     const options = guardCallbacks(hubOptions);
     const { maxQueueBytes = 1024 * 1024, maxMessageBytes = 1024 * 1024, maxSubscriptions = 10_000 } = options;
     const backlogBudget = new BacklogBudget(Math.max(MAX_BACKLOG_BYTES, MIN_BACKLOG_QUEUES * maxQueueBytes));

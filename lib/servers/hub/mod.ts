@@ -1,7 +1,7 @@
 /**
  * A bus for browsers and services, over WebSocket and HTTP. {@linkcode serveHub} does what `ollie hub` does.
  * {@linkcode createHubHandler} puts the same routes into a server of your own. A {@linkcode Hub} takes the WebSockets
- * of any other server. {@linkcode HubBus} is the bus of a client of a hub.
+ * of any other server.
  *
  * ```ts
  * import { openBus } from "@ollie/ollie";
@@ -23,11 +23,6 @@ export type { AddConnectionOptions, HubConnection, HubHandlerOptions, HubOptions
 export type { HubStats } from "./stats.ts";
 export type { LatencyStats } from "../shared/latency_histogram.ts";
 export type { ConnectionKind, ConnectionStatus } from "../shared/connection_status.ts";
-export type { AddEventListener, HubSocket, SocketMessage, TextSocket } from "./transports/socket.ts";
+export type { HubSocket } from "./transports/socket.ts";
 export { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
-export { HubBus, type HubBusOptions } from "../../backends/hub/hub_bus.ts";
-export type { ClientSocket, Transport } from "../../backends/hub/transport.ts";
-export type { HubResponse } from "../../backends/hub/http_request.ts";
-export type { ByteStream, DuplexStream } from "../../platform/network/byte_stream.ts";
-export type { TokenProvider, TokenSource } from "../../backends/hub/token_source.ts";
 export type { NodeWorker, Port, WebPort } from "../../platform/network/port.ts";

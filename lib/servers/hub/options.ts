@@ -132,9 +132,9 @@ export interface HubHandlerOptions extends HubOptions {
    */
   readonly maxConnections?: number;
   /**
-   * Whether to serve the dashboard at `/`.
+   * Whether to serve the dashboard at the prefix.
    *
-   * @default {true}
+   * @default {false}
    */
   readonly dashboard?: boolean;
   /** Called with the reason when the hub refuses a `Host`, an `Origin`, or the credentials of a publisher. */

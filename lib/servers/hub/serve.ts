@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { RawBus } from "../../core/bus/bus.ts";
+import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
@@ -25,6 +25,12 @@ import {
 
 /** Options of {@linkcode serveHub}. */
 export interface ServeHubOptions extends HubHandlerOptions {
+  /**
+   * Whether to serve the dashboard at `/`.
+   *
+   * @default {true}
+   */
+  readonly dashboard?: boolean;
   /**
    * The server below the routes. `deno` is `Deno.serve`, which speaks HTTP/2 over TLS. `ws` is `node:http` with the npm
    * package `ws`, which withstands hostile clients: it limits the size of a message, and closes the connection of a
@@ -65,7 +71,7 @@ export interface ServeHubOptions extends HubHandlerOptions {
 
 /** A hub that {@linkcode serveHub} has started. */
 export interface ServedHub extends HubControls {
-  /** Where the hub listens, such as `http://127.0.0.1:8080`. For `openBus`, replace `http` by `ws`. */
+  /** Where the hub listens, such as `http://127.0.0.1:8080`. `openBus` and `Spoke` take it. */
   readonly url: string;
   /** The transport that the hub runs on. */
   readonly transport: HubTransport;
@@ -108,11 +114,11 @@ const HANDOVER_MS = 3000;
  *
  * @example
  * ```ts
- * import { MemoryBus, openBus } from "@ollie/ollie";
+ * import { openBus } from "@ollie/ollie";
  * import { serveHub, Tokens } from "@ollie/ollie/hub";
  * import assert from "node:assert/strict";
  *
- * await using bus = new MemoryBus();
+ * await using bus = await openBus("mem:");
  * const tokens = await Tokens.parse("s3cret alice\n");
  * await using served = await serveHub(bus, { port: 0, tokens });
  *
@@ -127,7 +133,7 @@ const HANDOVER_MS = 3000;
  * assert.equal(refused.status, 401);
  * ```
  */
-export async function serveHub(bus: RawBus, options: ServeHubOptions = {}): Promise<ServedHub> {
+export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): Promise<ServedHub> {
   const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [] } = options;
   const { log } = guardCallbacks(options);
   const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;
@@ -144,7 +150,7 @@ export async function serveHub(bus: RawBus, options: ServeHubOptions = {}): Prom
       "cannot serve a hub behind a proxy: other machines can reach it; pass tokens, or anonymous: true",
     );
   }
-  const server = await startServer(bus, policy, options);
+  const server = await startServer(unwrapBus(bus), policy, { ...options, dashboard: options.dashboard ?? true });
   const { hub, handle } = server;
   const address = { hostname, port, tls, reusePort };
   const serverOptions = { ...address, handle, log, maxMessageBytes, maxConnections: maxTcpConnections };

@@ -1,6 +1,6 @@
 /**
  * A hub over Iroh: QUIC between peers that need no public address. {@linkcode serveIroh} does what `ollie hub --iroh`
- * does, and {@linkcode irohTransport} connects a `Spoke` or a `HubBus` to such a hub. Importing this module also lets
+ * does, and {@linkcode irohTransport} connects a `Spoke` to such a hub. Importing this module also lets
  * `openBus` open `iroh://…`.
  *
  * This module brings the native library of Iroh, which needs `--allow-ffi`. The library can use the network even if the
@@ -25,6 +25,5 @@ import * as library from "../../backends/iroh/package.ts";
 export { irohTransport } from "../../backends/iroh/client.ts";
 export { type ServedIroh, serveIroh, type ServeIrohOptions } from "./serve.ts";
 export type { ServedHub } from "../hub/serve.ts";
-export type { Transport } from "../../backends/hub/transport.ts";
 
 registerIroh(() => Promise.resolve(library));

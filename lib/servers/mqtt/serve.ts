@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { RawBus } from "../../core/bus/bus.ts";
+import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { EVICTION_REASON, runAcceptLoop, throttleLog } from "../../platform/network/accept.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
@@ -72,23 +72,24 @@ const TIMEOUT_CHECK_INTERVAL_MS = 1000;
  * Serves a bus over MQTT 3.1.1 and 5, as `ollie hub --mqtt` does. The topic `home.kitchen` is `home/kitchen` there.
  * After a client has subscribed, it first receives the last retained event of each topic.
  *
- * @param bus the bus to serve; the caller closes it
+ * @param served the bus to serve; the caller closes it
  * @returns a promise of the server, which resolves once clients can connect
  * @throws {BusError} If the server cannot listen there, if the bus cannot be subscribed to, or if other machines could
  * use the server without a password and `anonymous` does not allow it.
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
+ * import { openBus } from "@ollie/ollie";
  * import { serveMqtt } from "@ollie/ollie/mqtt";
  * import assert from "node:assert/strict";
  *
- * await using bus = new MemoryBus();
+ * await using bus = await openBus("mem:");
  * await using served = await serveMqtt(bus, { port: 0 });
  * assert.match(served.url, /^mqtt:\/\/127\.0\.0\.1:\d+$/);
  * ```
  */
-export async function serveMqtt(bus: RawBus, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
+export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
+  const bus = unwrapBus(served);
   const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false } = options;
   const { log, onReport } = guardCallbacks(options);
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;

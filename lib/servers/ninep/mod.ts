@@ -1,6 +1,5 @@
 /**
- * A bus as files, over 9P: {@linkcode serveNinep} serves one to mounts and to 9P clients. {@linkcode NinepBus} is the
- * bus of a client of such a server.
+ * A bus as files, over 9P: {@linkcode serveNinep} serves one to mounts and to 9P clients.
  *
  * ```ts
  * import { openBus } from "@ollie/ollie";
@@ -13,5 +12,4 @@
  *
  * @module
  */
-export { NinepBus } from "../../backends/ninep/ninep_bus.ts";
 export { type ServedNinep, serveNinep, type ServeNinepOptions } from "./serve.ts";

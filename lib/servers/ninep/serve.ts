@@ -4,6 +4,7 @@
  * @module
  */
 import type { RawBus } from "../../core/bus/bus.ts";
+import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { runAcceptLoop } from "../../platform/network/accept.ts";
 import { isLoopback } from "../../platform/network/address.ts";
@@ -74,11 +75,11 @@ export interface ServedNinep extends AsyncDisposable {
  *
  * @example
  * ```ts
- * import { MemoryBus, openBus } from "@ollie/ollie";
+ * import { openBus } from "@ollie/ollie";
  * import { serveNinep } from "@ollie/ollie/ninep";
  * import assert from "node:assert/strict";
  *
- * await using bus = new MemoryBus();
+ * await using bus = await openBus("mem:");
  * await using served = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
  *
  * // In another program, or as a mount.
@@ -89,9 +90,10 @@ export interface ServedNinep extends AsyncDisposable {
  * assert.equal((await colors.next()).value?.text(), "red");
  * ```
  */
-export async function serveNinep(bus: RawBus, options: ServeNinepOptions): Promise<ServedNinep> {
+export async function serveNinep(bus: BusHandle, options: ServeNinepOptions): Promise<ServedNinep> {
   if (!isDeno) throw new BusError("unsupported", "cannot serve 9P: that needs Deno; run ollie serve9p");
   const { listen, mode = 0o600 } = options;
+  const raw = unwrapBus(bus);
   const listening: NinepListener[] = [];
   try {
     for (const text of typeof listen === "string" ? [listen] : listen) {
@@ -105,7 +107,7 @@ export async function serveNinep(bus: RawBus, options: ServeNinepOptions): Promi
     listening.forEach((listener) => listener[Symbol.dispose]());
     throw error;
   }
-  return serveOnListeners(bus, listening, options);
+  return serveOnListeners(raw, listening, options);
 }
 
 /**

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { RawBus } from "../../core/bus/bus.ts";
+import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
@@ -26,18 +26,18 @@ export type ServedNtfy = Served;
 /**
  * Serves a bus to ntfy clients, as `ollie hub --ntfy` does: they publish and subscribe to its topics over HTTP.
  *
- * @param bus the bus to serve; the caller closes it
+ * @param served the bus to serve; the caller closes it
  * @returns the server, which is already listening
  * @throws {BusError} If the server cannot listen there, or if other machines could use it without a token and
  * `anonymous` does not allow it.
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
+ * import { openBus } from "@ollie/ollie";
  * import { serveNtfy } from "@ollie/ollie/ntfy";
  * import assert from "node:assert/strict";
  *
- * await using bus = new MemoryBus();
+ * await using bus = await openBus("mem:");
  * await using served = serveNtfy(bus, { port: 0 });
  * await using alerts = bus.subscribe("backup");
  * await alerts.ready;
@@ -47,7 +47,8 @@ export type ServedNtfy = Served;
  * assert.deepEqual([value?.text(), value?.headers], ["done", { title: "Backup" }]);
  * ```
  */
-export function serveNtfy(bus: RawBus, options: ServeNtfyOptions = {}): ServedNtfy {
+export function serveNtfy(served: BusHandle, options: ServeNtfyOptions = {}): ServedNtfy {
+  const bus = unwrapBus(served);
   const { hostname = "127.0.0.1", port = 2586, tls, tokens, anonymous = false } = options;
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, log, onReport = () => {} } = guardCallbacks(options);
   const originPolicy = createOriginPolicy("ntfy", { ...options, hostname, port });

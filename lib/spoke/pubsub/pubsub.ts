@@ -1,5 +1,5 @@
 /**
- * GraphQL Yoga's `PubSub` over a `Spoke` or a `Bus`.
+ * GraphQL Yoga's `PubSub` over a `Bus`.
  *
  * Yoga's own `createPubSub` talks to an `EventTarget`, which has no way to report a refusal or a gap. It also joins the
  * type and the id, so that the id `*` would be a wildcard. This one has the same methods, and returns the same
@@ -7,24 +7,16 @@
  *
  * @module
  */
-import type { Published, RawBus } from "../../core/bus/bus.ts";
-import { jsonToPayload, markText, type RawEvent } from "../../core/event/event.ts";
-import { topicToTypeAndId } from "../../core/event/topic.ts";
-import {
-  type AnyEvents,
-  type EventArguments,
-  type EventMap,
-  eventNameToFilter,
-  type ExtractPayload,
-  parsePublishArguments,
-  parseSubscribeArguments,
-  type SubscribeArguments,
-} from "../../core/event/typed_events.ts";
+import type { Published } from "../../core/bus/bus.ts";
+import type { Bus, SubscribeOptions, Subscription } from "../../core/typed/bus.ts";
+import type { AnyEvents, DeclaredValue, EventArguments, EventMap } from "../../core/typed/names.ts";
+import { nameToFilter } from "../../core/typed/names.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
-import type { SpokeEvent } from "../event.ts";
-import type { Spoke } from "../full_spoke.ts";
-import type { SpokeSubscribeOptions } from "../subscription.ts";
 import { Repeater } from "./library.ts";
+
+/** The arguments of Yoga's `subscribe` after the type: the id, if the type has one, and options. */
+type SubscribeArguments<Arguments> = Arguments extends [infer Id, unknown] ? [id: Id, options?: SubscribeOptions]
+  : [options?: SubscribeOptions];
 
 /**
  * The payloads of a subscription: a `Repeater`. As in Yoga, the subscription begins with the first call of `next()`.
@@ -49,7 +41,7 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
    * @param args the event's id, if the type has one, and its payload
    * @returns the id and the time that the bus gave the event
    * @throws {TopicError} If the type breaks a rule of topics, or the id is too long.
-   * @throws {TypeError} If the payload is not a JSON value.
+   * @throws {TypeError} If the payload has no JSON, as a `Map` has none.
    * @throws {BusError} If the bus does not take the event.
    */
   publish<Type extends keyof Events & string>(type: Type, ...args: Events[Type]): Promise<Published>;
@@ -62,8 +54,8 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
    */
   subscribe<Type extends keyof Events & string>(
     type: Type,
-    ...args: SubscribeArguments<Events[Type], SpokeSubscribeOptions>
-  ): Payloads<ExtractPayload<Events[Type]>>;
+    ...args: SubscribeArguments<Events[Type]>
+  ): Payloads<DeclaredValue<Events[Type]>>;
 }
 
 /**
@@ -73,11 +65,11 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
  *
  * @example
  * ```ts
- * import { MemoryBus } from "@ollie/ollie";
+ * import { openBus } from "@ollie/ollie";
  * import { createPubSub, map, pipe } from "@ollie/ollie/pubsub";
  * import assert from "node:assert/strict";
  *
- * await using bus = new MemoryBus();
+ * await using bus = await openBus("mem:");
  * const pubSub = createPubSub<{ said: [room: string, payload: { text: string }] }>(bus);
  * const said = pubSub.subscribe("said", "Living Room");
  * await said.ready;
@@ -88,26 +80,19 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
  * }
  * ```
  */
-export function createPubSub<Events extends EventMap<Events> = AnyEvents>(
-  source: Spoke<Events> | Spoke | RawBus,
-): PubSub<Events>;
-export function createPubSub(source: Spoke | RawBus): Record<keyof PubSub, unknown> {
+export function createPubSub<Events extends EventMap<Events> = AnyEvents>(bus: Bus<Events> | Bus): PubSub<Events>;
+export function createPubSub(bus: Bus): Record<keyof PubSub, unknown> {
   return {
-    async publish(type: string, ...args: EventArguments): Promise<Published> {
-      const { topic, json } = parsePublishArguments(type, args);
-      if (!("publishJson" in source)) return await source.publish(topicToTypeAndId(topic), args.at(-1));
-      // The event is the one that a hub stores for the same payload.
-      const value: unknown = JSON.parse(json);
-      const headers = source.capabilities.headers ? markText(value) : undefined;
-      return await source.publish(topic, jsonToPayload(value, headers), { headers });
+    publish(type: string, ...args: EventArguments): Promise<Published> {
+      return args.length === 2 ? bus.publish({ type, id: args[0] }, args[1]) : bus.publish(type, args[0]);
     },
 
-    subscribe(type: string, ...args: SubscribeArguments<EventArguments, SpokeSubscribeOptions>): Payloads<unknown> {
-      const { name, options } = parseSubscribeArguments<SpokeSubscribeOptions>(type, args);
-      const filter = eventNameToFilter(name);
-      const onGap = options?.onGap ?? throwError;
-      if (!("publishJson" in source)) return createPayloadRepeater(() => source.subscribe(name, { ...options, onGap }));
-      return createPayloadRepeater(() => source.subscribe(filter, { ...options, onGap, onUnreadable: onGap }));
+    subscribe(type: string, first?: string | number | SubscribeOptions, second?: SubscribeOptions): Payloads<unknown> {
+      const hasId = first !== undefined && (typeof first !== "object" || first === null);
+      const [name, options] = hasId ? [{ type, id: first }, second] : [type, first ?? second];
+      // An invalid name must fail at this call, although the subscription begins later.
+      nameToFilter(name);
+      return createPayloadRepeater(() => bus.subscribe(name, { ...options, onGap: options?.onGap ?? throwError }));
     },
   };
 }
@@ -116,19 +101,13 @@ function throwError(error: BusError): never {
   throw error;
 }
 
-/** A subscription of a `Spoke` or a `Bus`. */
-interface SourceSubscription extends AsyncIterable<SpokeEvent | RawEvent> {
-  readonly ready: Promise<unknown>;
-  return(): Promise<unknown>;
-}
-
 /** Subscribes only on demand: an operator that was never read does not cancel its source. */
-function createPayloadRepeater(subscribe: () => SourceSubscription): Payloads<unknown> {
-  let subscription: SourceSubscription | undefined;
+function createPayloadRepeater(subscribe: () => Subscription): Payloads<unknown> {
+  let subscription: Subscription | undefined;
   const ensureSubscribed = () => subscription ??= subscribe();
   return new class extends Repeater<unknown> {
     get ready(): Promise<void> {
-      return ensureSubscribed().ready.then(() => {});
+      return ensureSubscribed().ready;
     }
 
     // A `Repeater` that was never read does not report that it has stopped.
@@ -138,7 +117,7 @@ function createPayloadRepeater(subscribe: () => SourceSubscription): Payloads<un
     }
   }(async (push, stop) => {
     try {
-      for await (const event of ensureSubscribed()) await push("detail" in event ? event.detail : event.value());
+      for await (const event of ensureSubscribed()) await push(event.detail);
     } finally {
       // A loop does not cancel a subscription whose `next()` has rejected.
       subscription?.return();

@@ -229,7 +229,7 @@ export class JobRecords {
    */
   #parseRecord(event: RawEvent): JobRecord | undefined {
     return tryOrUndefined(() => {
-      const record: JobRecord = event.json();
+      const record: JobRecord = JSON.parse(event.text());
       return parseEventId(record.id).streamId === this.#busStream.id ? record : undefined;
     });
   }

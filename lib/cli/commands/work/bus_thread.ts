@@ -7,19 +7,16 @@
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import type { RawBus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
+import { reply } from "../../../core/bus/request.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts";
-import { createReplier, type JobResult, JobWorkers } from "../../../core/work/job_worker.ts";
+import { type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
-import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../../platform/network/accept.ts";
 import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
 import type { Handler } from "./handler.ts";
-
-/** First and longest time between two checks whether a group is drained, in milliseconds. */
-const DRAIN_POLL_RANGE_MS = [10, 500] as const;
 
 /** Time for which a job waits if the bus has not reported its identity, in milliseconds. */
 const IDENTITY_RETRY_DELAY_MS = 1000;
@@ -102,35 +99,18 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
     return result;
   }
 
-  /**
-   * Stops the worker when its group is drained. Asks the group only while the worker is idle, since counting jobs is
-   * slow.
-   */
-  async function stopWhenDrained(countDeadJobs: CountDeadJobs): Promise<number | undefined> {
-    await worker.ready;
-    const [minDelayMs, maxDelayMs] = DRAIN_POLL_RANGE_MS;
-    for (let delayMs: number = minDelayMs; !stopping.signal.aborted;) {
-      const countBefore = takenCount;
-      await sleep(delayMs);
-      const isIdle = () => takenCount === countBefore && pending.size === 0;
-      const died = isIdle() ? await countDeadJobs() : undefined;
-      // A job that has arrived meanwhile is not a part of the result.
-      if (died !== undefined && isIdle()) return died;
-      delayMs = takenCount === countBefore ? Math.min(2 * delayMs, maxDelayMs) : minDelayMs;
-    }
-  }
-
-  const workers = new JobWorkers(createReplier(bus));
-  const jobs = bus.work(group, filters, options);
-  const worker = workers.start(jobs, relayJob, {
-    ...options,
+  const sendReply = (job: RawJob, output: unknown, reason?: string) =>
+    reply(bus, job, output instanceof Uint8Array ? output : "", reason);
+  const worker = new JobWorker(bus.work(group, filters, options), {
+    retries: options.retries,
     concurrency,
-    reply: sendsReplies,
     signal: stopping.signal,
+    handle: relayJob,
+    sendReply: sendsReplies ? sendReply : undefined,
   });
   // A failure reaches `closed`, too.
   worker.ready.then(() => postReport(port, { type: "ready" }), () => {});
-  const drained = countDeadJobs && stopWhenDrained(countDeadJobs).finally(() => stopping.abort());
+  const drained = countDeadJobs && worker.drain(countDeadJobs).finally(() => stopping.abort());
   const [died] = await Promise.all([drained, worker.closed.finally(() => stopping.abort())]);
   return died;
 }

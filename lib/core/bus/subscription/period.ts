@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { parseTime } from "../../../platform/time/parse.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { normalizeTime, parseTime } from "../../../platform/time/parse.ts";
 import type { RawSubscribeOptions } from "../bus.ts";
 import type { StartPosition } from "../position/position.ts";
 
@@ -87,4 +88,30 @@ export function formatStart(
   return from.before === undefined || from.last === 0
     ? { replay: from.last }
     : { replay: from.last, before: from.before };
+}
+
+/**
+ * Checks the period of a subscription, and converts its times to the form of `formatTime`.
+ *
+ * @throws {BusError} If a time is invalid, or the start and the end do not go together.
+ */
+export function normalizePeriod(options: RawSubscribeOptions): RawSubscribeOptions {
+  const conflict = findPeriodConflict(options);
+  if (conflict !== undefined) throw new BusError("invalid", `cannot subscribe: ${conflict}`);
+  const { from, until } = options;
+  let normalized = options;
+  if (typeof from === "object" && "since" in from) {
+    normalized = { ...normalized, from: { since: normalizeTimeOrThrow(from.since) } };
+  }
+  if (typeof until === "object") normalized = { ...normalized, until: { before: normalizeTimeOrThrow(until.before) } };
+  return normalized;
+}
+
+function normalizeTimeOrThrow(text: string): string {
+  const time = normalizeTime(text);
+  if (time !== undefined) return time;
+  throw new BusError(
+    "invalid",
+    `cannot subscribe: ${JSON.stringify(text)} is not a time; write one such as 2026-12-01T08:00Z`,
+  );
 }

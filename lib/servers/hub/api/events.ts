@@ -499,10 +499,15 @@ export const CANCEL_DELAYED = {
   path: "/later",
   tag: "events",
   summary: "Cancel a delayed or a recurring event",
-  description: "Only its author and a full token may.",
-  query: v.object({ id: describe(v.string(), "The id that publishing has returned.") }),
+  description:
+    "Name it by `id`, or by `topic` and `key`. Only its author may cancel it, and by its id also a full token.",
+  query: v.object({
+    id: describeOptional(v.string(), "The id that publishing has returned."),
+    topic: describeOptional(v.string(), "The topic of the event, with `key`."),
+    key: describeOptional(v.string(), "The idempotency key with which this token's user has published the event."),
+  }),
   responses: { 204: { description: "The event is cancelled." } },
-  errors: { ...BUS_ERRORS, 404: "No event with this id waits." },
+  errors: { ...BUS_ERRORS, 404: "No such event waits." },
 } satisfies Operation;
 
 const DELAYED_SUMMARY = defineModel(
@@ -560,7 +565,7 @@ export const GET_DELAYED = {
   operationId: "getDelayedEvent",
   path: "/later/event",
   summary: "Read a delayed or a recurring event",
-  query: CANCEL_DELAYED.query,
+  query: v.object({ id: describe(v.string(), "The id that publishing has returned.") }),
   responses: { 200: { description: "The event.", content: { "application/json": DELAYED_DETAILS } } },
   errors: CANCEL_DELAYED.errors,
 } satisfies Operation;

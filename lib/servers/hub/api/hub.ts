@@ -163,11 +163,13 @@ export const GET_DASHBOARD_FILE: Readonly<Partial<Record<string, Operation>>> = 
   "page.js": defineFile("/page/page.js", "getDashboardScript", "text/javascript", "Load the dashboard's script"),
 };
 
-/** Defines the `GET` of a client script. For `spoke.js`, its id is `getSpoke`. */
-export function defineClientScript(name: string): Operation {
-  const words = name.replace(/\.js$/, "").split("-").map((word) => word[0].toUpperCase() + word.slice(1));
-  return defineFile(`/${name}`, `get${words.join("")}`, "text/javascript", "Load a client for pages, as a module");
-}
+/** `GET /spoke.js`. */
+export const GET_SPOKE: Operation = defineFile(
+  "/spoke.js",
+  "getSpoke",
+  "text/javascript",
+  "Load the client for pages, as a module",
+);
 
 function defineFile(path: string, operationId: string, type: string, summary: string): Operation {
   const responses = {

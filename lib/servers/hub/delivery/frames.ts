@@ -4,6 +4,7 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
+import { decodeValue } from "../../../core/typed/values.ts";
 import { needsTextMark, type RawEvent, removeTextMark, TEXT_MARK } from "../../../core/event/event.ts";
 import { computeRemainingMs, findExpiry, hasPassed, isRetained, RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
@@ -149,7 +150,7 @@ class EncodedEvent {
     const { topic, payload, headers } = this.event;
     const type = headers?.["content-type"];
     if (type ? type !== TEXT_MARK : payload[0] !== QUOTE) return undefined;
-    const value = this.event.value();
+    const value = decodeValue(this.event);
     if (!needsTextMark(value)) return undefined;
     const envelope = formatJsonEnvelope(sanitizeTopic(topic), JSON.stringify(value), removeTextMark(headers));
     return addRefresh(createFrame(envelope, this.#time), this.#expires, this.event);

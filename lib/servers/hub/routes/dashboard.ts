@@ -7,7 +7,7 @@
 import served from "../../../dashboard/served.json" with { type: "json" };
 import { decodeBase64 } from "../../../platform/encoding/base64.ts";
 import { createFileHandler } from "../../http/static_file.ts";
-import { defineClientScript, GET_DASHBOARD_FILE } from "../api/hub.ts";
+import { GET_DASHBOARD_FILE, GET_SPOKE } from "../api/hub.ts";
 import type { Router } from "./router.ts";
 
 const { "spoke.js.br": SPOKE_BROTLI, ...FILES } = served;
@@ -35,10 +35,10 @@ const CONTENT_SECURITY_POLICY = [
 ].join("; ");
 
 /**
- * Adds the routes of the static files: the dashboard and the client scripts.
+ * Adds the routes of the static files: the dashboard and the client.
  *
  * @param prefix the path under which the routes are, without a last slash
- * @param hasDashboard `false` serves only the client scripts
+ * @param hasDashboard `false` serves only the client
  */
 export function addStaticRoutes(router: Router, prefix: string, hasDashboard: boolean): void {
   // The page names its files relative to itself. Without the last slash, they need the last segment of the prefix. A
@@ -49,7 +49,7 @@ export function addStaticRoutes(router: Router, prefix: string, hasDashboard: bo
     if (!hasDashboard && name in GET_DASHBOARD_FILE) continue;
     const serveFile = createHandler(name, text);
     router.addUnauthenticated(
-      GET_DASHBOARD_FILE[name] ?? defineClientScript(name),
+      GET_DASHBOARD_FILE[name] ?? GET_SPOKE,
       ({ req: { raw } }) => new URL(raw.url).pathname === prefix ? servePageAtPrefix(raw) : serveFile(raw),
     );
   }

@@ -39,7 +39,12 @@ export function addDelayedRoutes(router: Router): void {
     return createJsonResponse<typeof DELAYED_PAGE>(page);
   });
   router.add(GET_DELAYED, (context, { query }) => readDelayed(context, query.id));
-  router.add(CANCEL_DELAYED, (context, { query }) => cancelDelayed(context, query.id));
+  router.add(CANCEL_DELAYED, async (context, { query: { id, topic, key } }) => {
+    if (id !== undefined && (topic ?? key) === undefined) await cancelById(context, id);
+    else if (id === undefined && topic !== undefined && key !== undefined) await cancelByKey(context, topic, key);
+    else throw new HttpError(400, "cannot cancel a delayed event: name it by id=ID, or by topic=TOPIC&key=KEY");
+    return new Response(null, { status: 204 });
+  });
 }
 
 async function readDelayed(context: RequestContext, id: string): Promise<Response> {
@@ -63,10 +68,16 @@ function createNotFoundError(verb: string, id: string): HttpError {
   );
 }
 
-async function cancelDelayed(context: RequestContext, id: string): Promise<Response> {
+async function cancelById(context: RequestContext, id: string): Promise<void> {
   const mayCancel = !context.visitor.isRestricted || await readVisibleEvent(context, id) !== undefined;
   if (!mayCancel || !await requireDelayedEvents(context).cancel(id)) throw createNotFoundError("cancel", id);
-  return new Response(null, { status: 204 });
+}
+
+async function cancelByKey(context: RequestContext, topic: string, key: string): Promise<void> {
+  requireDelayedEvents(context);
+  if (await context.visitor.cancelSchedule(topic, key)) return;
+  const reason = "you have no delayed event with this topic and key; GET /later lists the ids";
+  throw new HttpError(404, `cannot cancel ${JSON.stringify(key)} of ${JSON.stringify(topic)}: ${reason}`);
 }
 
 async function readPage(context: RequestContext, query: DelayedPageQuery): Promise<DelayedPage> {

@@ -156,7 +156,7 @@ export class HubServer {
     router.add(GET_ACCESS, (context) => this.#describeAccess(context));
     router.addUnauthenticated(LOG_IN, ({ req }) => this.#login(req.raw));
     router.addUnauthenticated(LOG_OUT, ({ req }) => createLoginResponse(req.raw, undefined));
-    addStaticRoutes(router, this.prefix, this.#options.dashboard ?? true);
+    addStaticRoutes(router, this.prefix, this.#options.dashboard ?? false);
     router.mount(app);
     app.all("*", ({ req }) => {
       const hint = req.path.startsWith("/work/")

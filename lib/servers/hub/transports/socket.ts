@@ -9,7 +9,7 @@ import { MAX_SOCKET_BYTES } from "../../../platform/runtime/memory_budget.ts";
 import { splitMessage } from "../../../protocols/hub/framing.ts";
 import { formatHubMessage } from "../../../protocols/hub/message.ts";
 
-/** A message to send. Other sockets may get the same object. */
+/** A message to send. Other sockets may get the same object. @internal */
 export interface SocketMessage {
   /** The whole text of the message. */
   readonly text: string;
@@ -17,7 +17,11 @@ export interface SocketMessage {
   readonly fragments?: readonly string[];
 }
 
-/** A socket that sends text. */
+/**
+ * A socket that sends text.
+ *
+ * @internal
+ */
 export interface TextSocket {
   /** Sends one frame. */
   send(text: string): unknown;
@@ -39,10 +43,10 @@ export interface TextSocket {
   addEventListener?: AddEventListener;
 }
 
-/** Any socket that a hub accepts. A port does not report unsent bytes, so the hub notices no slow reader there. */
+/** Any `WebSocket`, also of `ws` or Bun, or a port. A port does not report unsent bytes, so the hub notices no slow reader there. */
 export type HubSocket = TextSocket | Port;
 
-/** The type of `addEventListener` on all platforms. */
+/** The type of `addEventListener` on all platforms. @internal */
 // deno-lint-ignore no-explicit-any -- each platform has its own type of event, and a listener for one of them takes no other
 export type AddEventListener = (type: any, listener: (event: any) => void, options?: { once: true }) => unknown;
 

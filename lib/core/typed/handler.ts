@@ -1,0 +1,126 @@
+/**
+ * Runs the handler of a program for one attempt: with its timeouts, and with a record and a report of its error.
+ *
+ * @module
+ */
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { runGuarded } from "../../platform/runtime/callbacks.ts";
+import { errorMessage, errorStack, listCauses, warn } from "../../platform/runtime/errors.ts";
+import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
+import { type RawJob, shortenReason } from "../work/job.ts";
+import type { JobResult } from "../work/job_worker.ts";
+import type { WorkOptions } from "./bus.ts";
+import { type Job, TypedJob } from "./event.ts";
+
+/** Time that a handler gets to end once its worker has aborted it, in milliseconds. */
+const STOP_TIMEOUT_MS = 1000;
+
+/** How a handler has ended. */
+type Outcome = { readonly value: unknown } | { readonly error: unknown };
+
+/**
+ * Calls a handler, and returns the answer to its job. An answer that the handler gives itself stands.
+ *
+ * @param closing aborted when the worker begins to close
+ */
+export async function runHandler(
+  raw: RawJob,
+  handler: (job: Job) => unknown,
+  options: WorkOptions,
+  closing: AbortSignal,
+): Promise<JobResult> {
+  const deadline = (options.timeoutMs ?? options.closeTimeoutMs) === undefined
+    ? undefined
+    : new Deadline(raw, options, closing);
+  const job = new TypedJob(raw, deadline?.signal);
+  const handled = callHandler(handler, job);
+  const outcome = await (deadline === undefined ? handled : deadline.race(handled));
+  if (outcome instanceof BusError) {
+    // A function cannot be killed. It may also return early, with its work unfinished, so its result does not count.
+    await waitAtMost(STOP_TIMEOUT_MS, handled);
+    if (raw.answer !== undefined) return { answer: raw.answer };
+    if (outcome.code === "closed") return { answer: { type: "release", reason: outcome.message } };
+    reportError(outcome, job, options);
+    return { answer: { type: "retry", reason: outcome.message } };
+  }
+  if ("value" in outcome) return { answer: raw.answer ?? { type: "done" }, value: outcome.value };
+
+  const { error } = outcome;
+  raw.log(`${formatStacks(error)}\n`);
+  if (raw.answer === undefined && raw.signal.aborted) return { answer: { type: "release" } };
+  reportError(error, job, options);
+  // The causes and the stack are for the operator. A requester gets only the message.
+  const failure = { reason: shortenReason(formatMessages(error)), publicReason: errorMessage(error) };
+  return toFailedResult(raw, failure);
+}
+
+async function callHandler(handler: (job: Job) => unknown, job: Job): Promise<Outcome> {
+  try {
+    return { value: await handler(job) };
+  } catch (error) {
+    return { error };
+  }
+}
+
+function toFailedResult(raw: RawJob, { reason, publicReason }: { reason?: string; publicReason: string }): JobResult {
+  if (raw.answer === undefined) return { answer: { type: "retry", reason }, publicReason };
+  // No attempt follows an acknowledged one, so a requester gets the error now.
+  return raw.answer.type === "done" ? { answer: { type: "fail", reason }, publicReason } : { answer: raw.answer };
+}
+
+/** Passes the error of an attempt to `onError`, whose own errors are printed. */
+export function reportError(error: unknown, job: Job, { onError = printError }: WorkOptions): void {
+  runGuarded((message) => warn({ message: `ollie: ${message}` }), () => onError(error, job), "onError failed");
+}
+
+function printError(error: unknown, { group, topic, id, attempt }: Job): void {
+  warn({ message: `ollie: ${group}: attempt ${attempt} of ${topic} ${id} failed: ${formatStacks(error)}` });
+}
+
+function formatMessages(error: unknown): string {
+  return listCauses(error).map(errorMessage).filter((message) => message !== "").join(": ");
+}
+
+function formatStacks(error: unknown): string {
+  return listCauses(error).map(errorStack).join("\nCaused by: ");
+}
+
+/** The timers that end an attempt: `timeoutMs` from its start, and `closeTimeoutMs` from the close of its worker. */
+class Deadline {
+  readonly #controller = new AbortController();
+  /** Aborted at the deadline, and with the job's own signal. */
+  readonly signal = this.#controller.signal;
+  readonly #passed = Promise.withResolvers<BusError>();
+  readonly #timers: Timer[] = [];
+  readonly #job: RawJob;
+  readonly #closing: AbortSignal;
+  readonly #onClose: () => void;
+
+  constructor(job: RawJob, { timeoutMs, closeTimeoutMs }: WorkOptions, closing: AbortSignal) {
+    this.#job = job;
+    this.#closing = closing;
+    this.#onClose = () => this.#startTimer(closeTimeoutMs, "closed", "the worker has closed");
+    job.signal.addEventListener("abort", () => this.#controller.abort(job.signal.reason));
+    closing.addEventListener("abort", this.#onClose);
+    this.#startTimer(timeoutMs, "timeout", `the handler took more than ${timeoutMs} ms`);
+  }
+
+  /** Returns the outcome of the handler, or the reason with which it was aborted before. */
+  async race(handled: Promise<Outcome>): Promise<Outcome | BusError> {
+    const outcome = await Promise.race([this.#passed.promise, handled]);
+    this.#timers.forEach((timer) => clearTimeout(timer));
+    this.#closing.removeEventListener("abort", this.#onClose);
+    return outcome;
+  }
+
+  #startTimer(delayMs: number | undefined, code: "timeout" | "closed", reason: string): void {
+    if (delayMs === undefined || delayMs > MAX_TIMER_MS) return;
+    this.#timers.push(setTimeout(() => {
+      // A job that was cancelled or lost has not failed.
+      const error = new BusError(this.#job.signal.aborted ? "closed" : code, reason);
+      this.#passed.resolve(error);
+      this.#controller.abort(error);
+    }, delayMs));
+  }
+}

@@ -1,0 +1,211 @@
+/**
+ * The one implementation of {@linkcode Bus}. It checks the calls, converts names and values, and runs the handlers. A
+ * {@linkcode Source} carries the events: any backend, or the connection of a `Spoke`.
+ *
+ * @module
+ */
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { checkOptions } from "../../platform/runtime/options.ts";
+import type { Published, RawBus, RawPublishOptions, RawSubscribeOptions, RequestOptions } from "../bus/bus.ts";
+import type { DelayedEvents } from "../bus/delayed.ts";
+import { reply, request } from "../bus/request.ts";
+import { normalizeHeaders } from "../event/headers.ts";
+import type { RawJob } from "../work/job.ts";
+import { JobWorker } from "../work/job_worker.ts";
+import { NO_WORK_GROUPS } from "../work/rules.ts";
+import type { Jobs, RawWorkGroups, RawWorkOptions, WorkGroups } from "../work/work.ts";
+import type { Bus, Later, PublishOptions, SubscribeOptions, Subscription, Worker, WorkOptions } from "./bus.ts";
+import { type BusEvent, type Job, type SourceEvent, TypedEvent, TypedJob } from "./event.ts";
+import { reportError, runHandler } from "./handler.ts";
+import { type AnyName, type EventMap, namesToFilters, nameToFilter, nameToTopic } from "./names.ts";
+import { ID_HINT, KEY_RULE, REQUEST_RULES, SUBSCRIBE_RULES, toRawPublishOptions, WORK_RULES } from "./options.ts";
+import { type FollowLatest, type State, TopicState } from "./state.ts";
+import { type EncodedValue, encodeValue } from "./values.ts";
+
+/** The operations of a backend that a {@linkcode TypedBus} needs. Topics and filters are valid. */
+export interface Source extends Pick<RawBus, "inbox" | "groups" | "later" | "close"> {
+  publish(topic: string, value: EncodedValue, options?: RawPublishOptions): Promise<Published>;
+  subscribe(filter: string | readonly string[], options: RawSubscribeOptions): Subscription<SourceEvent>;
+  readonly followLatest: FollowLatest;
+  work(group: string, filters: readonly string[], options: RawWorkOptions): Jobs;
+}
+
+/** A bus for events of any type. The types of an application's events exist only for its compiler. */
+export class TypedBus implements Record<keyof Bus, unknown> {
+  readonly later: Later;
+  readonly jobs: WorkGroups;
+  readonly #source: Source;
+  readonly #workers = new Set<JobWorker>();
+
+  constructor(source: Source) {
+    this.#source = source;
+    this.later = createLater(() => source.later ?? throwUnsupported("use delayed events", NO_DELAYED_EVENTS));
+    this.jobs = createWorkGroups(() => source.groups ?? throwUnsupported("use jobs", NO_WORK_GROUPS));
+  }
+
+  async publish(name: AnyName, value?: unknown, options?: PublishOptions): Promise<Published> {
+    const topic = nameToTopic(name);
+    const checked = options === undefined ? undefined : toRawPublishOptions(topic, options);
+    return await this.#source.publish(topic, encodeValue(topic, value, checked?.headers), checked);
+  }
+
+  subscribe(names: AnyName | readonly AnyName[], options: SubscribeOptions = {}): Subscription {
+    checkOptions("subscribe", options, SUBSCRIBE_RULES, ID_HINT);
+    const rawOptions = { ...options, onUnreadable: options.onGap, resumable: true };
+    return new TypedSubscription(this.#source.subscribe(namesToFilters(names), rawOptions));
+  }
+
+  state(name: AnyName): State {
+    // An `EventTarget` is typed for listeners that take any `Event`.
+    return new TopicState(nameToFilter(name), this.#source.followLatest) as State;
+  }
+
+  async request<Answer>(name: AnyName, value?: unknown, options: RequestOptions = {}): Promise<BusEvent<Answer>> {
+    checkOptions("send a request", options, REQUEST_RULES, ID_HINT);
+    const topic = nameToTopic(name);
+    const headers = normalizeHeaders(topic, options.headers);
+    const answer = await request(this.#source, topic, encodeValue(topic, value, headers), { ...options, headers });
+    // The caller has declared the type of the answer.
+    return new TypedEvent(answer) as BusEvent<Answer>;
+  }
+
+  work(group: string, names: AnyName | readonly AnyName[], handler: (job: Job) => unknown, options: WorkOptions = {}) {
+    const action = `work on the group ${group}`;
+    if (typeof handler !== "function") {
+      throw new BusError("invalid", `cannot ${action}: it has no handler; call work(group, filter, handler, options)`);
+    }
+    checkOptions(action, options, WORK_RULES);
+    const { concurrency, timeoutMs: _, closeTimeoutMs: __, onError: ___, reply: replies, signal, ...settings } =
+      options;
+    const sendReply = (job: RawJob, value: unknown, reason?: string) =>
+      reply<unknown>(this, job, value, reason).catch((error) => {
+        if (reason === undefined) reportError(error, new TypedJob(job), options);
+        throw error;
+      });
+    const worker = new JobWorker(this.#source.work(group, namesToFilters(names), settings), {
+      retries: settings.retries,
+      concurrency,
+      signal,
+      handle: (job, closing) => runHandler(job, handler, options, closing),
+      sendReply: replies ? sendReply : undefined,
+    });
+    this.#workers.add(worker);
+    worker.left.then(() => this.#workers.delete(worker));
+    return {
+      get ready() {
+        return worker.ready;
+      },
+      closed: worker.closed,
+      close: () => worker.close(),
+      drain: async () => {
+        const counts = await worker.drain(async () => {
+          const { jobs } = (await this.jobs.list()).find(({ name }) => name === group) ?? {};
+          return jobs && jobs.waiting + jobs.running + jobs.retrying === 0 ? { dead: jobs.dead } : undefined;
+        });
+        if (counts !== undefined) return counts;
+        throw new BusError("closed", `cannot drain the group ${group}: its worker has closed; drain before closing`);
+      },
+      [Symbol.asyncDispose]: () => worker.close(),
+    } satisfies Worker;
+  }
+
+  async close(): Promise<void> {
+    // Running jobs still need the source. Without workers, it begins to close before this method returns.
+    const closing = Array.from(this.#workers, (worker) => worker.close());
+    if (closing.length > 0) await Promise.allSettled(closing);
+    await this.#source.close();
+    await Promise.all(closing);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+}
+
+/** Creates a bus with the types of an application's events. */
+export function createBus<Events extends EventMap<Events>>(source: Source): Bus<Events>;
+export function createBus(source: Source): Record<keyof Bus, unknown> {
+  return new TypedBus(source);
+}
+
+/** Gives the events of a subscription their names and values. */
+class TypedSubscription implements Subscription {
+  readonly #events: Subscription<SourceEvent>;
+
+  constructor(events: Subscription<SourceEvent>) {
+    this.#events = events;
+  }
+
+  get ready(): Promise<void> {
+    return this.#events.ready;
+  }
+
+  get position(): Subscription["position"] {
+    return this.#events.position;
+  }
+
+  async next(): Promise<IteratorResult<BusEvent, undefined>> {
+    const result = await this.#events.next();
+    return result.done ? result : { done: false, value: new TypedEvent(result.value) };
+  }
+
+  async return(): Promise<IteratorResult<BusEvent, undefined>> {
+    await this.#events.return();
+    return { done: true, value: undefined };
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return();
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+}
+
+const NO_DELAYED_EVENTS =
+  "this bus cannot list or cancel them; use a directory, a database, NATS with a stream, or a hub on one of them";
+
+function throwUnsupported(action: string, reason: string): never {
+  throw new BusError("unsupported", `cannot ${action}: ${reason}`);
+}
+
+function createLater(getEvents: () => DelayedEvents): Later {
+  return {
+    list: async () => await getEvents().list(),
+    async read(id) {
+      const event = await getEvents().read(id);
+      return event && new TypedEvent(event);
+    },
+    async cancel(event) {
+      if (typeof event === "string") return await getEvents().cancel(event);
+      if (!KEY_RULE.accepts(event?.key)) {
+        const remedy = "pass the id that publish has returned, or { name, key }";
+        throw new BusError("invalid", `cannot cancel a delayed event: it has neither an id nor a key; ${remedy}`);
+      }
+      return await getEvents().cancelKey(nameToTopic(event.name), event.key);
+    },
+  };
+}
+
+function createWorkGroups(getGroups: () => RawWorkGroups): WorkGroups {
+  return {
+    list: async () => await getGroups().list(),
+    workers: async (group) => await getGroups().workers(group),
+    jobs: async (group, states) => await getGroups().jobs(group, checkList("states", states)),
+    job: async (group, id) => await getGroups().job(group, id),
+    payload: async (group, id) => await getGroups().payload(group, id),
+    cancel: async (group, ids) => await getGroups().cancel(group, checkList("ids", ids)),
+    retry: async (group, ids) => await getGroups().retry(group, checkList("ids", ids)),
+    drop: async (group, ids) => await getGroups().drop(group, checkList("ids", ids)),
+    pause: async (group) => await getGroups().pause(group),
+    resume: async (group) => await getGroups().resume(group),
+    delete: async (group) => await getGroups().delete(group),
+  };
+}
+
+/** Refuses one string in the place of a list, whose characters would count as its items. */
+function checkList<List extends readonly string[] | undefined>(name: string, list: List): List {
+  if (list === undefined || Array.isArray(list)) return list;
+  throw new BusError("invalid", `cannot select jobs: their ${name} are not an array; write [${name.slice(0, -1)}]`);
+}

@@ -1,0 +1,106 @@
+/**
+ * The typed bus over any backend.
+ *
+ * @module
+ */
+import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
+import type { RawBus, RawSubscribeOptions } from "../bus/bus.ts";
+import { adaptTextMark } from "../event/event.ts";
+import type { Bus } from "./bus.ts";
+import type { AnyEvents, EventMap } from "./names.ts";
+import type { FollowLatest } from "./state.ts";
+import { type Source, TypedBus } from "./typed_bus.ts";
+import { toEventContent } from "./values.ts";
+
+/**
+ * A bus that this process has opened with `openBus`. Servers take one.
+ *
+ * @typeParam Events the id and the value of each type
+ */
+export interface OpenedBus<Events extends EventMap<Events> = AnyEvents> extends Bus<Events> {
+  /**
+   * Checks that the bus can be used now, without publishing. It may wait for as long as a server is unreachable.
+   *
+   * @throws {BusError} If the server, the stream or the files of the bus are unavailable.
+   */
+  ping(): Promise<void>;
+  /** The same bus in topics and bytes, with the features that only servers need. It is outside semantic versioning. */
+  readonly raw: RawBus;
+}
+
+class WrappedBus extends TypedBus {
+  readonly raw: RawBus;
+
+  constructor(raw: RawBus) {
+    super(createSource(raw));
+    this.raw = raw;
+  }
+
+  ping(): Promise<void> {
+    return this.raw.ping();
+  }
+}
+
+/**
+ * Gives a backend the typed API. Closing the result closes the backend.
+ *
+ * @typeParam Events the id and the value of each type
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus, wrapBus } from "@ollie/ollie/unstable/backend";
+ *
+ * await using bus = wrapBus<{ color: [color: string] }>(new MemoryBus({ maxQueueBytes: 1_000_000 }));
+ * await bus.publish("color", "red");
+ * ```
+ */
+export function wrapBus<Events extends EventMap<Events> = AnyEvents>(raw: RawBus): OpenedBus<Events>;
+export function wrapBus(raw: RawBus): Record<keyof OpenedBus, unknown> {
+  return new WrappedBus(raw);
+}
+
+function createSource(raw: RawBus): Source {
+  return {
+    publish(topic, value, options) {
+      const content = toEventContent(value, options?.headers);
+      if (content.headers === undefined) return raw.publish(topic, content.payload, options);
+      const { payload, headers } = adaptTextMark(content, raw.capabilities);
+      return raw.publish(topic, payload, { ...options, headers });
+    },
+    subscribe: (filter, options) => raw.subscribe(filter, options),
+    followLatest: (...args) => followLatest(raw, ...args),
+    work: (group, filters, options) => raw.work(group, filters, options),
+    inbox: raw.inbox?.bind(raw),
+    get groups() {
+      return raw.groups;
+    },
+    get later() {
+      return raw.later;
+    },
+    close: () => raw.close(),
+  };
+}
+
+/** Reads the last events to their end, which makes a state ready, and then follows the bus from there. */
+function followLatest(
+  raw: RawBus,
+  ...[filter, onEvent, onFailure]: Parameters<FollowLatest>
+): ReturnType<FollowLatest> {
+  const stop = new AbortController();
+  const read = async (options: RawSubscribeOptions) => {
+    const events = raw.subscribe(filter, { ...options, includeExpired: true, resumable: true, signal: stop.signal });
+    for await (const event of events) onEvent(event);
+    return events.position;
+  };
+  const createClosedError = () => new BusError("closed", "the state was closed");
+  const stored = read({ from: "latest", until: "now" });
+  stored.then((after) => stop.signal.aborted ? undefined : read({ from: after ? { after } : "latest" })).then(
+    () => onFailure(createClosedError()),
+    (error) => onFailure(error instanceof BusError ? error : wrapError(error, errorMessage(error))),
+  );
+  const ready = stored.then(() => stop.signal.aborted ? Promise.reject(createClosedError()) : undefined);
+  // `onFailure` reports the same error.
+  ready.catch(() => {});
+  return { ready, close: () => stop.abort() };
+}
