@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { globSync } from "node:fs";
 import { posix } from "node:path";
 import { Node, Project, type SourceFile, type Symbol as CompilerSymbol, SyntaxKind } from "ts-morph";
 import { ROOT } from "./program.ts";
@@ -27,6 +28,18 @@ const PREAMBLE = '/// <reference lib="esnext.disposable" />';
  * @throws {Error} If Deno fails.
  */
 export async function emitDeclarations(entries: readonly string[]): Promise<Map<string, string>> {
+  const reached = findReachedNodes(await loadDeclarations(entries));
+  const files = new Set(reached.values().map((node) => node.getSourceFile()));
+  return new Map(files.values().map((file) => [posix.relative("/", file.getFilePath()), print(file, reached)]));
+}
+
+/**
+ * Returns the declarations of some modules, without the members that have the tag `@ignore`. The root of the project is
+ * `/` in their paths.
+ *
+ * @throws {Error} If Deno fails.
+ */
+export async function loadDeclarations(entries: readonly string[]): Promise<SourceFile[]> {
   const directory = await Deno.makeTempDir({ prefix: "ollie-types-" });
   try {
     const { success, stderr } = await new Deno.Command(Deno.execPath(), {
@@ -35,25 +48,35 @@ export async function emitDeclarations(entries: readonly string[]): Promise<Map<
       stdin: "null",
     }).output();
     if (!success) throw new Error(`cannot write the types of the package: ${new TextDecoder().decode(stderr)}`);
-    const project = new Project({ skipLoadingLibFiles: true });
-    project.addSourceFilesAtPaths(`${directory}/**/*.d.ts`);
-    const modules = entries.map((path) => project.getSourceFileOrThrow(`${directory}/${path.replace(/ts$/, "d.ts")}`));
-    const reached = findReachedNodes(modules);
-    const files = new Set(reached.values().map((node) => node.getSourceFile()));
-    return new Map(files.values().map((file) => [posix.relative(directory, file.getFilePath()), print(file, reached)]));
+    const project = new Project({ skipLoadingLibFiles: true, useInMemoryFileSystem: true });
+    for (const path of globSync("**/*.d.ts", { cwd: directory })) {
+      removeIgnoredMembers(project.createSourceFile(`/${path}`, Deno.readTextFileSync(`${directory}/${path}`)));
+    }
+    return entries.map((path) => project.getSourceFileOrThrow(posix.join("/", path.replace(/ts$/, "d.ts"))));
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
 }
 
-/** Returns the statements, and the names in imports and exports, that some modules refer to, directly or not. */
-function findReachedNodes(modules: readonly SourceFile[]): Set<Node> {
+function removeIgnoredMembers(file: SourceFile): void {
+  for (const member of [...file.getClasses(), ...file.getInterfaces()].flatMap((type) => [...type.getMembers()])) {
+    if (member.getLeadingCommentRanges().some((comment) => comment.getText().includes("@ignore"))) member.remove();
+  }
+}
+
+/**
+ * Returns the statements, and the names in imports and exports, that some modules refer to, directly or not.
+ *
+ * @param isExcluded leaves out a statement, and those that only it refers to
+ */
+export function findReachedNodes(modules: readonly SourceFile[], isExcluded = (_: Node) => false): Set<Node> {
   const reached = new Set<Node>(modules);
   function addDeclarations(symbol: CompilerSymbol | undefined): void {
     for (const node of symbol?.getDeclarations() ?? []) {
       if (node.getSourceFile().isInNodeModules()) continue;
       const isWhole = Node.isSourceFile(node) || Node.isImportSpecifier(node) || Node.isExportSpecifier(node);
-      reached.add(isWhole ? node : [node, ...node.getAncestors()].at(-2) ?? node);
+      const statement = isWhole ? node : [node, ...node.getAncestors()].at(-2) ?? node;
+      if (!isExcluded(statement)) reached.add(statement);
     }
     if (symbol?.isAlias()) addDeclarations(symbol.getImmediatelyAliasedSymbol());
   }

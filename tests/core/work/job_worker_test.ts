@@ -1,7 +1,8 @@
 /** Workers that call a function, and loops that leave a job unanswered: on a bus, and through a hub. */
 import assert from "node:assert/strict";
-import { HubBus, MemoryBus, type RawBus, type RawJob } from "../../../lib/backends/mod.ts";
+import { HubBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import type { Job, OpenedBus } from "../../../mod.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { until, within } from "../../support/deadline.ts";
 import { takeJob } from "../../support/reading.ts";
@@ -15,15 +16,15 @@ async function openStore(): Promise<MemoryBus> {
 }
 
 /** Runs a test on a bus and on its hub's client. `store` is the bus that has the group. */
-function test(name: string, run: (bus: RawBus, store: MemoryBus) => Promise<void>): void {
+function test(name: string, run: (bus: OpenedBus, store: MemoryBus) => Promise<void>): void {
   Deno.test(`on a bus, ${name}`, async () => {
     await using store = await openStore();
-    await run(store, store);
+    await run(wrapBus(store), store);
   });
   Deno.test(`through a hub, ${name}`, async () => {
     await using store = await openStore();
     await using hub = await serveHub(store, { port: 0, dashboard: false });
-    await using bus = new HubBus(hub.url.replace("http", "ws"));
+    await using bus = wrapBus(new HubBus(hub.url));
     await run(bus, store);
   });
 }
@@ -31,8 +32,8 @@ function test(name: string, run: (bus: RawBus, store: MemoryBus) => Promise<void
 /** Returns a handler that runs until `finish` is called. `full` resolves once it has that many jobs. */
 function holdJobs(count: number) {
   const [full, finished] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  const jobs: RawJob[] = [];
-  async function handler(job: RawJob): Promise<string> {
+  const jobs: Job[] = [];
+  async function handler(job: Job): Promise<string> {
     if (jobs.push(job) === count) full.resolve();
     await finished.promise;
     job.signal.throwIfAborted();
@@ -60,7 +61,11 @@ for (const cause of ["close", "signal"]) {
 
 test("a worker outlasts a handler that throws a value without a text", async (bus) => {
   const thrown = [Object.create(null), Object.assign(new Error(), { message: 404 })];
-  await using worker = bus.work("g", "n", () => Promise.reject(thrown.shift()), { reply: true, retries: 0 });
+  await using worker = bus.work("g", "n", () => Promise.reject(thrown.shift()), {
+    reply: true,
+    retries: 0,
+    onError() {},
+  });
   await worker.ready;
   await assert.rejects(bus.request("n", "x"), /failed: an object without a text$/);
   await assert.rejects(bus.request("n", "x"), /failed: 404$/);
@@ -74,7 +79,8 @@ test("a bus that closes waits until a running job is answered and recorded", asy
   const closing = bus.close();
   finish();
   await closing;
-  assert.deepEqual(jobs[0].answer, { type: "done" });
+  // A repeated answer returns the result of the first.
+  await jobs[0].ack();
 });
 
 test("a job that arrives while its worker closes goes back without an attempt", async (bus, store) => {
@@ -95,7 +101,7 @@ test("a handler's error is the reason of its attempt, and its stack is the outpu
   const worker = bus.work("g", "n", function resize() {
     worker.close();
     throw new Error("no disk");
-  });
+  }, { onError() {} });
   await worker.closed;
   const { state, reason, attempts = [] } = await store.groups.job("g", id) ?? {};
   assert.deepEqual([state, reason], ["retrying", "no disk"]);
@@ -112,9 +118,15 @@ test("the answer that a handler gives itself stands, and a requester learns of a
 });
 
 test("a result that cannot be sent fails its job and the request", async (bus) => {
-  await using worker = bus.work("g", "n", () => 1n, { reply: true, retries: 0 });
+  const errors: unknown[] = [];
+  await using worker = bus.work("g", "n", () => 1n, {
+    reply: true,
+    retries: 0,
+    onError: (error) => errors.push(error),
+  });
   await worker.ready;
   await assert.rejects(bus.request("n", "x"), /failed: .*BigInt/);
+  assert.match(errors.join(), /^TypeError: .*BigInt$/);
 });
 
 test("a handler that throws because its job is cancelled has not failed", async (bus, store) => {
@@ -133,11 +145,11 @@ test("a handler that throws because its job is cancelled has not failed", async 
 test("a worker that cannot join rejects ready and closed, and one of them is enough to handle", async (bus) => {
   await using first = bus.work("g", "n", () => {});
   await first.ready;
-  await using second = bus.work("g", "b", () => {});
-  await assert.rejects(second.ready, /the group has n/);
-  await assert.rejects(bus.work("g", "b", () => {}).closed, /the group has n/);
+  await using second = bus.work("g", "n", () => {}, { order: "id" });
+  await assert.rejects(second.ready, /the group has "none"/);
+  await assert.rejects(bus.work("g", "n", () => {}, { order: "id" }).closed, /the group has "none"/);
   for (const concurrency of [0, 1.5, NaN, Infinity]) {
-    assert.throws(() => bus.work("g", "n", () => {}, { concurrency }), /concurrency takes a whole number from 1 on/);
+    assert.throws(() => bus.work("g", "n", () => {}, { concurrency }), /concurrency takes a whole number from 1/);
   }
 });
 
@@ -146,9 +158,9 @@ test("a loop that throws at each of eight starts advances the attempts until its
   const attempts: number[] = [];
   for (let starts = 0; starts < 8; starts++) {
     await assert.rejects(async () => {
-      for await (const job of bus.work("g", "n", { retries: 7, backoffMs: [0, 0] })) {
+      for await (const job of bus.raw.work("g", "n", { retries: 7, backoffMs: [0, 0] })) {
         attempts.push(job.attempt);
-        job.json();
+        JSON.parse(job.text());
       }
     }, SyntaxError);
   }
@@ -159,7 +171,7 @@ test("a loop that throws at each of eight starts advances the attempts until its
 test("a job that a loop has asked for and not received does not count", async (bus, store) => {
   await bus.publish("n", "x");
   for (let turns = 0; turns < 5; turns++) {
-    const jobs = bus.work("g", "n");
+    const jobs = bus.raw.work("g", "n");
     await jobs.ready;
     const next = jobs.next();
     await jobs.return();
@@ -170,7 +182,7 @@ test("a job that a loop has asked for and not received does not count", async (b
 
 test("a proxy that leaves returns its jobs without counting the attempt", async (bus, store) => {
   await bus.publish("n", "x");
-  const jobs = bus.work("g", "n", { proxy: true });
+  const jobs = bus.raw.work("g", "n", { proxy: true });
   await takeJob(jobs);
   await jobs.return();
   assert.equal((await store.groups.jobs("g"))[0].failures, 0);
@@ -180,7 +192,7 @@ Deno.test("a worker goes on after it has lost a job with its connection", async 
   await using store = await openStore();
   await using hub = await serveHub(store, { port: 0, dashboard: false });
   await using network = new Switchboard(Number(new URL(hub.url).port));
-  await using bus = new HubBus(`ws://127.0.0.1:${network.port}`);
+  await using bus = wrapBus(new HubBus(`ws://127.0.0.1:${network.port}`));
   await using worker = bus.work("g", "n", async ({ attempt, signal }) => {
     if (attempt > 1) return "second";
     network.disconnect();
