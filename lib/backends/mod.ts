@@ -32,7 +32,7 @@ export type { GroupFilter, Jobs, RawWorkGroups, RawWorkOptions } from "../core/w
 // The backends that need no package. `openRawBus` opens the others.
 export { DirectoryBus, type DirectoryBusOptions } from "./directory/directory_bus.ts";
 export { HubBus } from "./hub/hub_bus.ts";
-export type { ClientSocket, Transport } from "./hub/transport.ts";
+export type { ClientSocket, HubBusOptions, Transport } from "./hub/transport.ts";
 export { MemoryBus, type MemoryBusOptions } from "./memory/memory_bus.ts";
 export { NinepBus } from "./ninep/ninep_bus.ts";
 export { SqliteBus, type SqliteBusOptions } from "./sqlite/sqlite_bus.ts";

@@ -41,7 +41,11 @@ export interface Transport {
   readonly proxy?: string;
   /** Whether another connection can follow one that has closed. */
   readonly canReconnect: boolean;
-  /** The source of the transport's tokens, if they change. Connections and requests use the current one. */
+  /**
+   * The source of the transport's tokens, if they change. Connections and requests use the current one.
+   *
+   * @ignore
+   */
   readonly tokens?: TokenSource;
   /**
    * Returns the socket of a connection, which may still have to open.
@@ -69,6 +73,8 @@ export interface Transport {
    *
    * @param path a path relative to the hub's address
    * @throws If there is no answer.
+   *
+   * @ignore
    */
   request?(method: string, path: string, body?: string): Promise<HubResponse>;
   /**

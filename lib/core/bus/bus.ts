@@ -295,7 +295,9 @@ export interface BatchOptions {
 export type PublishResult = Published | Error;
 
 /** Options of a request. */
-export interface RequestOptions extends Pick<RawPublishOptions, "headers"> {
+export interface RequestOptions {
+  /** Metadata of the request, such as its `content-type`. */
+  readonly headers?: EventHeaders;
   /**
    * Timeout for the answer, in milliseconds. It includes the time to reach the bus. The request expires then.
    * `@default {30_000}`

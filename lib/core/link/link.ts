@@ -11,6 +11,16 @@ import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { computeBackoffMs, waitAtMost, waitForAbort } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
+import {
+  anyOf,
+  checkOptions,
+  FUNCTION,
+  OBJECT,
+  type OptionRules,
+  SIGNAL,
+  TEXT,
+  TEXT_LIST,
+} from "../../platform/runtime/options.ts";
 import type { RawBus, RawSubscribeOptions } from "../bus/bus.ts";
 import { type BusHandle, unwrapBus } from "../bus/handle.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
@@ -63,6 +73,14 @@ export interface LinkOptions {
   readonly onLoss?: (message: string) => void;
 }
 
+const RULES: OptionRules<LinkOptions> = {
+  filter: anyOf(TEXT, TEXT_LIST),
+  cursor: anyOf(TEXT, OBJECT),
+  signal: SIGNAL,
+  log: FUNCTION,
+  onLoss: FUNCTION,
+};
+
 /** A running copy from one bus to another. */
 export interface Link extends AsyncDisposable {
   /**
@@ -112,6 +130,7 @@ export async function link(
   to: BusHandle | LinkEnd,
   options: LinkOptions = {},
 ): Promise<Link> {
+  checkOptions("link two buses", options, RULES);
   const source = toLinkEnd(from, "the source bus");
   const target = toLinkEnd(to, "the target bus");
   const stop = new AbortController();

@@ -5,7 +5,11 @@
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
 
-/** A connection, such as a `Deno.Conn`. */
+/**
+ * A connection, such as a `Deno.Conn`.
+ *
+ * @internal
+ */
 export interface ByteStream {
   /** The address of the peer. A connection that does not use IP has no `hostname`. */
   readonly remoteAddr?: { readonly transport: string; readonly hostname?: string };
@@ -17,7 +21,11 @@ export interface ByteStream {
   close(): void;
 }
 
-/** A connection that supports half-close. */
+/**
+ * A connection that supports half-close.
+ *
+ * @internal
+ */
 export interface DuplexStream extends ByteStream {
   /**
    * How long the peer of a WebSocket may be silent, in milliseconds. A stream sets this if the system takes long to

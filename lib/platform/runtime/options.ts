@@ -29,6 +29,7 @@ export const TEXT_LIST: OptionRule = {
   expected: "an array of strings",
   accepts: (value) => Array.isArray(value) && value.every(TEXT.accepts),
 };
+export const NUMBER: OptionRule = { expected: "a number", accepts: (value) => typeof value === "number" };
 export const MILLISECONDS: OptionRule = {
   expected: "a number of milliseconds from 0",
   accepts: (value) => typeof value === "number" && value >= 0,
@@ -97,6 +98,13 @@ export function checkOptions(
       throw refuse(`the option ${name} takes ${rules[name].expected}, not ${describeValue(value)}`);
     }
   }
+}
+
+/** Returns the options that have a rule, for a function that would refuse the others. */
+export function pickOptions<Options extends object>(options: Options, rules: OptionRules<Options>): Partial<Options> {
+  const picked: Partial<Options> = {};
+  for (const name in rules) picked[name] = options[name];
+  return picked;
 }
 
 /** Describes a value. It shows no members of an object, which may hold a secret. */

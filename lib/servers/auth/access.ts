@@ -8,6 +8,15 @@ import { MAX_PRIORITY } from "../../core/event/headers.ts";
 import { DIRECT_TOPIC, REPLY_PREFIX, RESERVED_PREFIX, typeAndIdToTopic } from "../../core/event/topic.ts";
 import { compileFilters, filterCovers, toFilterList } from "../../core/filter/filter.ts";
 import { findAnnouncedTopic, isAnnouncement } from "../../core/work/announcements.ts";
+import {
+  BOOLEAN,
+  checkOptions,
+  NUMBER,
+  type OptionRule,
+  type OptionRules,
+  TEXT,
+  TEXT_LIST,
+} from "../../platform/runtime/options.ts";
 
 /** Options of {@linkcode Access}. The client may do only what they list. */
 export interface AccessOptions {
@@ -84,32 +93,24 @@ const INBOX_FILTER = /^reply\.(?![*>](?:\.|$))/;
 /** Matches a filter for private events that names a client or the start of a name, unlike `direct:*`. */
 const RECIPIENT_FILTER = /^direct:(?!\*(?:\.|$)|$)/;
 
-const LIST = "an array of strings";
-
-const OPTION_TYPES: Readonly<Record<string, string | undefined>> = {
-  name: "a string",
-  publish: LIST,
-  schedule: LIST,
-  priority: "a number",
-  subscribe: LIST,
-  work: LIST,
-  link: "a boolean",
-  expires: "a number",
-  secrets: LIST,
-} satisfies Record<keyof AccessOptions, string>;
-
 /** In JavaScript, a wrong type could allow more: the string `"mail-eu"` includes the group `mail`. */
-function checkOptionTypes(options: AccessOptions): void {
-  for (const [option, value] of Object.entries(options)) {
-    const expected = OPTION_TYPES[option];
-    const isList = Array.isArray(value) && value.every((item) => typeof item === "string");
-    if (value === undefined || expected === (isList ? LIST : `a ${typeof value}`)) continue;
-    const reason = expected === undefined
-      ? `is unknown; use ${Object.keys(OPTION_TYPES).join(", ")}`
-      : `has the wrong type; pass ${expected}`;
-    throw new TypeError(`cannot create an Access: the option ${JSON.stringify(option)} ${reason}`);
-  }
-}
+const ACCESS_RULES: OptionRules<AccessOptions> = {
+  name: TEXT,
+  publish: TEXT_LIST,
+  schedule: TEXT_LIST,
+  priority: NUMBER,
+  subscribe: TEXT_LIST,
+  work: TEXT_LIST,
+  link: BOOLEAN,
+  expires: NUMBER,
+  secrets: TEXT_LIST,
+};
+
+/** The rule for the option `tokens` of a server. */
+export const TOKENS_RULE: OptionRule = {
+  expected: "the result of await Tokens.parse(text), or another object with a method authenticate",
+  accepts: (value) => typeof Object(value).authenticate === "function",
+};
 
 /**
  * Returns the only client that may read a topic, as {@linkcode Access.recipient} has it; `undefined` if the topic is
@@ -137,15 +138,27 @@ function parseRecipient(topic: string): string | undefined {
 export class Access {
   /** The name of the client, if it is known. */
   readonly name: string | undefined;
-  /** The name as it is written in a topic, such as `Ann%20Lee`. An anonymous client has none. */
+  /**
+   * The name as it is written in a topic, such as `Ann%20Lee`. An anonymous client has none.
+   *
+   * @ignore
+   */
   readonly recipient: string | undefined;
   /** Whether the client may report the buses that an event has been on. */
   readonly mayLink: boolean;
   /** When the permissions end, in milliseconds since 1970; `undefined` if they do not. */
   readonly expires: number | undefined;
-  /** Whether the client may do everything, also report the buses that an event has been on. It has no limits. */
+  /**
+   * Whether the client may do everything, also report the buses that an event has been on. It has no limits.
+   *
+   * @ignore
+   */
   readonly mayDoEverything: boolean;
-  /** The highest priority that the client may give an event. */
+  /**
+   * The highest priority that the client may give an event.
+   *
+   * @ignore
+   */
   readonly maxPriority: number;
   readonly #mayPublish: (topic: string) => boolean;
   readonly #maySchedule: (topic: string) => boolean;
@@ -158,11 +171,11 @@ export class Access {
   /**
    * Checks and compiles the filters.
    *
-   * @throws {TypeError} If an option is unknown, or has another type.
+   * @throws {BusError} If an option is unknown, or has another type.
    * @throws {FilterError} If one of the filters is invalid.
    */
   constructor(options: AccessOptions) {
-    checkOptionTypes(options);
+    checkOptions("create an Access", options, ACCESS_RULES);
     const { name, publish = [], subscribe = [], schedule = [], work = [], link = false, expires, secrets = [] } =
       options;
     this.name = name;
@@ -189,12 +202,20 @@ export class Access {
     return new Access({ ...options, ...ALL_PERMISSIONS });
   }
 
-  /** The secrets with which the client signs its webhooks. A getter keeps them out of JSON and logs. */
+  /**
+   * The secrets with which the client signs its webhooks. A getter keeps them out of JSON and logs.
+   *
+   * @ignore
+   */
   get secrets(): readonly string[] {
     return this.#secrets;
   }
 
-  /** Whether the client must sign each event. */
+  /**
+   * Whether the client must sign each event.
+   *
+   * @ignore
+   */
   get mustSign(): boolean {
     return this.#secrets.length > 0;
   }
@@ -202,13 +223,17 @@ export class Access {
   /**
    * Whether the client may publish on a topic.
    *
-   * @param isSigned whether the event is signed with one of the {@linkcode Access.secrets}
+   * @param isSigned whether the event is signed with one of its secrets
    */
   mayPublish(topic: string, isSigned = false): boolean {
     return (isSigned || !this.mustSign) && this.#mayPublish(topic);
   }
 
-  /** Whether the client has no filter to subscribe to, no work group, and may not link buses. */
+  /**
+   * Whether the client has no filter to subscribe to, no work group, and may not link buses.
+   *
+   * @ignore
+   */
   get mayOnlyPublish(): boolean {
     return this.#subscribeFilters.length === 0 && this.#groups.length === 0 && !this.mayLink;
   }
@@ -221,6 +246,8 @@ export class Access {
   /**
    * The prefix of the topics of the answers to this client. It has a hash of the name, so that it is the same on each
    * hub, fits in a topic, and does not begin another inbox. Anonymous clients share one. It needs `node:crypto`.
+   *
+   * @ignore
    */
   get inbox(): string {
     return this.#inbox ??= REPLY_PREFIX +
@@ -240,7 +267,11 @@ export class Access {
     return this.#subscribeFilters.some((allowed) => filterCovers(allowed, filter));
   }
 
-  /** Names the filters that the client may subscribe to, as the end of an error about one that it may not. */
+  /**
+   * Names the filters that the client may subscribe to, as the end of an error about one that it may not.
+   *
+   * @ignore
+   */
   suggestFilters(filter: string): string {
     if (filter.startsWith(REPLY_PREFIX)) return `; the topics of its answers begin with ${this.inbox}`;
     // `direct:NAME` needs other rights than a filter, so a list of filters would not help.
@@ -257,6 +288,8 @@ export class Access {
    *
    * @param payload the event's payload. Without it, only a client that may subscribe to `>` may receive an
    *   announcement. Pass `"lost"` for the report of a gap or of an unreadable event, which shows no payload
+   *
+   * @ignore
    */
   mayReceive(topic: string, payload?: Uint8Array | "lost"): boolean {
     if (payload !== "lost" && isAnnouncement(topic) && !this.maySubscribe(">")) {
@@ -273,14 +306,22 @@ export class Access {
     return this.#groups.includes("*") || this.#groups.includes(group);
   }
 
-  /** Filters that match every event that the client may read outside its inbox, and perhaps others. */
+  /**
+   * Filters that match every event that the client may read outside its inbox, and perhaps others.
+   *
+   * @ignore
+   */
   get readable(): readonly string[] {
     return this.recipient === undefined
       ? this.#subscribeFilters
       : [...this.#subscribeFilters, `direct:${this.recipient}`];
   }
 
-  /** Whether the client may read an event: one of its filters matches it, and it may receive it. */
+  /**
+   * Whether the client may read an event: one of its filters matches it, and it may receive it.
+   *
+   * @ignore
+   */
   mayRead(topic: string, payload?: Uint8Array | "lost"): boolean {
     if (this.#isInInbox(topic)) return true;
     return (parseRecipient(topic) !== undefined || this.#maySubscribeTo(topic)) && this.mayReceive(topic, payload);

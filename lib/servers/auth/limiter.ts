@@ -4,6 +4,7 @@
  * @module
  */
 import { throttleLog } from "../../platform/network/accept.ts";
+import { checkOptions, FUNCTION, NUMBER, OBJECT, type OptionRules } from "../../platform/runtime/options.ts";
 import { type ClientLimits, DEFAULT_CONNECTIONS, Usage } from "./usage.ts";
 
 /** Options of a {@linkcode ClientLimiter}: the default limits of each user, and exceptions. */
@@ -15,6 +16,15 @@ export interface ClientLimiterOptions extends ClientLimits {
   /** Receives a message when a user hits a limit, at most once a minute for each limit. */
   readonly log?: (message: string) => void;
 }
+
+const LIMIT_RULES: OptionRules<ClientLimits> = {
+  events: NUMBER,
+  bytes: NUMBER,
+  connections: NUMBER,
+  schedules: NUMBER,
+  scheduledBytes: NUMBER,
+  cpu: NUMBER,
+};
 
 /** For each limit: its word on the command line and in metrics, and its unit. */
 const LIMITS = {
@@ -61,7 +71,9 @@ export class ClientLimiter {
    * @throws {RangeError} If a limit is not a positive number.
    */
   constructor(options: ClientLimiterOptions = {}) {
+    checkOptions("create a limiter", options, { ...LIMIT_RULES, names: OBJECT, maxConnections: NUMBER, log: FUNCTION });
     const { names = {}, maxConnections = Infinity, log = () => {} } = options;
+    for (const [name, limits] of Object.entries(names)) checkOptions(`limit ${name}`, limits, LIMIT_RULES);
     const connections = Math.min(DEFAULT_CONNECTIONS, Math.max(1, Math.floor(maxConnections / 4)));
     const bytes = 1024 * 1024;
     const defaults = { events: 1000, bytes, connections, schedules: 100, scheduledBytes: bytes, cpu: 50 };

@@ -8,14 +8,14 @@ import type { Duplex } from "node:stream";
 import type { RawBus } from "../../core/bus/bus.ts";
 import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import type { ByteStream } from "../../platform/network/byte_stream.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
+import { checkOptions } from "../../platform/runtime/options.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 import { createDenoPeer } from "../http/transports/deno.ts";
 import type { MountedHandler } from "../http/transports/mounted.ts";
 import type { Hub } from "./hub.ts";
-import { DRAIN_TIMEOUT_MS, type HubHandlerOptions } from "./options.ts";
+import { DRAIN_TIMEOUT_MS, HANDLER_RULES, type HubHandlerOptions } from "./options.ts";
 import type { HubServer } from "./routes/server.ts";
 
 /** The controls of a hub that runs. */
@@ -43,7 +43,10 @@ export interface HubHandler extends HubControls {
    *   Hono's `mount` makes
    * @param info the second argument of a handler of `Deno.serve`, which Hono calls `env`. It has the client's address
    */
-  (request: Request, info?: Pick<ByteStream, "remoteAddr">): Promise<Response>;
+  (
+    request: Request,
+    info?: { readonly remoteAddr?: { readonly transport: string; readonly hostname?: string } },
+  ): Promise<Response>;
   /**
    * Responds to a request of `node:http` or Express, unless a middleware has responded. No middleware may have read its
    * body. The promise never rejects: `log` receives an internal error, and the client a status of 500.
@@ -90,6 +93,7 @@ export async function createHubHandler(
   options: HubHandlerOptions & ({ readonly tokens: TokenVerifier } | { readonly anonymous: true }),
 ): Promise<HubHandler> {
   // A program in JavaScript may pass no options.
+  checkOptions("create a hub's handler", options ?? {}, HANDLER_RULES);
   const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options ?? {};
   if (tokens === undefined && !anonymous) {
     throw new BusError(

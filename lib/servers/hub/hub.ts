@@ -34,6 +34,7 @@ import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { createDropLog } from "../../platform/network/drop_log.ts";
 import { guardCallbacks, runGuarded } from "../../platform/runtime/callbacks.ts";
 import { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
+import { checkOptions } from "../../platform/runtime/options.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { Access } from "../auth/access.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
@@ -47,7 +48,13 @@ import { FanOut } from "./delivery/fan_out.ts";
 import { BatchCache, FrameCache } from "./delivery/frames.ts";
 import { Scheduler } from "./delivery/scheduler.ts";
 import { BacklogBudget } from "./delivery/send_queue.ts";
-import type { AddConnectionOptions, HubConnection, HubOptions } from "./options.ts";
+import {
+  type AddConnectionOptions,
+  CONNECTION_RULES,
+  HUB_RULES,
+  type HubConnection,
+  type HubOptions,
+} from "./options.ts";
 import { Presence } from "./presence.ts";
 import { ClientRequests } from "./session/requests.ts";
 import { ClientSession } from "./session/session.ts";
@@ -114,6 +121,7 @@ export class Hub {
    */
   constructor(served: BusHandle, hubOptions: HubOptions = {}) {
     const bus = unwrapBus(served);
+    checkOptions("create a hub", hubOptions, HUB_RULES);
     const options = guardCallbacks(hubOptions);
     const { maxQueueBytes = 1024 * 1024, maxMessageBytes = 1024 * 1024, maxSubscriptions = 10_000 } = options;
     const backlogBudget = new BacklogBudget(Math.max(MAX_BACKLOG_BYTES, MIN_BACKLOG_QUEUES * maxQueueBytes));
@@ -167,6 +175,7 @@ export class Hub {
    * @param socket an open socket
    */
   addConnection(socket: HubSocket, options: AddConnectionOptions = {}): HubConnection {
+    checkOptions("add a connection", options, CONNECTION_RULES);
     this.removeConnection(socket);
     const { access, address, link, renewToken } = options;
     const protocol = options.protocol ?? ("protocol" in socket ? socket.protocol : undefined);
@@ -250,6 +259,8 @@ export class Hub {
   /**
    * Resolves when the bus has taken or refused the events of a socket that has closed. Until then,
    * {@linkcode Hub.changeAccess} still applies to those that wait for the client's rate.
+   *
+   * @ignore
    */
   async waitUntilPublished(socket: HubSocket): Promise<void> {
     await this.#findClient(socket)?.waitUntilPublished();
@@ -287,13 +298,19 @@ export class Hub {
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {BusError} If the payload is longer than 10 MiB, or the bus did not take the event in time.
+   *
+   * @ignore
    */
   async publish(topic: string, payload: Uint8Array | string, options?: RawPublishOptions): Promise<Published> {
     const [result] = await this.publishBatch([{ topic, payload: validatePayload(topic, payload), options }]);
     return unwrapResult(result);
   }
 
-  /** Publishes events as {@linkcode RawBus.publishBatch} does, and waits as {@linkcode Hub.publish} does. */
+  /**
+   * Publishes events as {@linkcode RawBus.publishBatch} does, and waits as {@linkcode Hub.publish} does.
+   *
+   * @ignore
+   */
   publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]> {
     const bytes = events.reduce((sum, { payload }) => sum + measureMessage(payload) + EVENT_OVERHEAD_BYTES, 0);
     return this.#fanOut.publishBatch(events, bytes, options);
@@ -304,12 +321,20 @@ export class Hub {
     return Array.from(this.#clients.values(), ({ status }) => status);
   }
 
-  /** Whether the hub has received events over a connection that the bus has yet to store, within rate limits. */
+  /**
+   * Whether the hub has received events over a connection that the bus has yet to store, within rate limits.
+   *
+   * @ignore
+   */
   get isPublishing(): boolean {
     return this.#listClients().some((client) => client.isPublishing);
   }
 
-  /** Number of events that the bus has yet to store, and that their clients sent without asking for an answer. */
+  /**
+   * Number of events that the bus has yet to store, and that their clients sent without asking for an answer.
+   *
+   * @ignore
+   */
   get unconfirmedCount(): number {
     return this.#listClients().reduce((sum, client) => sum + client.unconfirmedCount, 0);
   }
@@ -318,7 +343,11 @@ export class Hub {
     return [...this.#clients.values(), ...this.#drainingClients];
   }
 
-  /** Why the hub cannot use its bus now, as `GET /readyz` reports it; `undefined` if it can. It names no address. */
+  /**
+   * Why the hub cannot use its bus now, as `GET /readyz` reports it; `undefined` if it can. It names no address.
+   *
+   * @ignore
+   */
   get outage(): string | undefined {
     return this.#context.monitor.outage;
   }
@@ -345,7 +374,11 @@ export class Hub {
     };
   }
 
-  /** The position after all events that the hub has received; `undefined` if its bus keeps no events. */
+  /**
+   * The position after all events that the hub has received; `undefined` if its bus keeps no events.
+   *
+   * @ignore
+   */
   get position(): Position | undefined {
     return this.#fanOut.position;
   }

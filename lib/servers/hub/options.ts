@@ -5,7 +5,17 @@
  */
 import { isLoopback } from "../../platform/network/address.ts";
 import { isDeno } from "../../platform/runtime/system.ts";
-import type { Access, TokenVerifier } from "../auth/access.ts";
+import {
+  BOOLEAN,
+  FUNCTION,
+  integerFrom,
+  MILLISECONDS,
+  OBJECT,
+  type OptionRules,
+  TEXT,
+  TEXT_LIST,
+} from "../../platform/runtime/options.ts";
+import { type Access, TOKENS_RULE, type TokenVerifier } from "../auth/access.ts";
 import type { ClientLimiter } from "../auth/limiter.ts";
 import type { HubSocket } from "./transports/socket.ts";
 
@@ -97,6 +107,20 @@ export interface HubOptions {
   readonly log?: (message: string) => void;
 }
 
+export const HUB_RULES: OptionRules<HubOptions> = {
+  maxQueueBytes: integerFrom(0),
+  maxMessageBytes: integerFrom(0),
+  maxSubscriptions: integerFrom(0),
+  stallTimeoutMs: MILLISECONDS,
+  publishTimeoutMs: MILLISECONDS,
+  limiter: OBJECT,
+  onConnect: FUNCTION,
+  onDisconnect: FUNCTION,
+  onSubscribe: FUNCTION,
+  onBackpressure: FUNCTION,
+  log: FUNCTION,
+};
+
 /** Options of a hub with its routes. */
 export interface HubHandlerOptions extends HubOptions {
   /**
@@ -141,6 +165,18 @@ export interface HubHandlerOptions extends HubOptions {
   readonly onRefused?: (reason: string) => void;
 }
 
+export const HANDLER_RULES: OptionRules<HubHandlerOptions> = {
+  ...HUB_RULES,
+  prefix: TEXT,
+  tokens: TOKENS_RULE,
+  anonymous: BOOLEAN,
+  allowedOrigins: TEXT_LIST,
+  trustedProxies: TEXT_LIST,
+  maxConnections: integerFrom(0),
+  dashboard: BOOLEAN,
+  onRefused: FUNCTION,
+};
+
 /** Options of a connection. */
 export interface AddConnectionOptions {
   /** The permissions of the client. Without them, the client may do everything. */
@@ -167,6 +203,15 @@ export interface AddConnectionOptions {
    */
   readonly protocol?: string;
 }
+
+/** A misspelt `access` would let the client do everything. */
+export const CONNECTION_RULES: OptionRules<AddConnectionOptions> = {
+  access: OBJECT,
+  renewToken: FUNCTION,
+  address: TEXT,
+  link: BOOLEAN,
+  protocol: TEXT,
+};
 
 /** Limits of each connection of a hub, in the units of {@linkcode HubOptions}. */
 export type HubLimits = Required<Pick<HubOptions, "maxQueueBytes" | "maxMessageBytes" | "maxSubscriptions">>;

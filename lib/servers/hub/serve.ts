@@ -10,6 +10,15 @@ import { closeStream, type DuplexStream } from "../../platform/network/byte_stre
 import type { Certificate } from "../../platform/network/listener.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { isDeno } from "../../platform/runtime/system.ts";
+import {
+  BOOLEAN,
+  checkOptions,
+  integerFrom,
+  OBJECT,
+  oneOf,
+  type OptionRules,
+  TEXT,
+} from "../../platform/runtime/options.ts";
 import { serveOnDeno } from "../http/transports/deno.ts";
 import type { WsConnections } from "../http/transports/ws.ts";
 import { changeCertificate, createListenError, createOriginPolicy } from "../shared/listening.ts";
@@ -18,6 +27,7 @@ import {
   chooseDefaultTransport,
   DRAIN_TIMEOUT_MS,
   EXTRA_TCP_CONNECTIONS,
+  HANDLER_RULES,
   type HubHandlerOptions,
   type HubTransport,
   MAX_CONNECTIONS,
@@ -68,6 +78,16 @@ export interface ServeHubOptions extends HubHandlerOptions {
    */
   readonly maxTcpConnections?: number;
 }
+
+const RULES: OptionRules<ServeHubOptions> = {
+  hostname: TEXT,
+  port: integerFrom(0),
+  tls: OBJECT,
+  ...HANDLER_RULES,
+  transport: oneOf("deno", "ws"),
+  reusePort: BOOLEAN,
+  maxTcpConnections: integerFrom(0),
+};
 
 /** A hub that {@linkcode serveHub} has started. */
 export interface ServedHub extends HubControls {
@@ -134,6 +154,7 @@ const HANDOVER_MS = 3000;
  * ```
  */
 export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): Promise<ServedHub> {
+  checkOptions("serve a hub", options, RULES);
   const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [] } = options;
   const { log } = guardCallbacks(options);
   const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;

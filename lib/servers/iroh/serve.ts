@@ -11,6 +11,7 @@ import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { readTrustedFile, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit } from "../../platform/files/writer.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
+import { checkOptions, integerFrom, type OptionRules, TEXT } from "../../platform/runtime/options.ts";
 import type { ServedHub } from "../hub/serve.ts";
 
 /** Options of {@linkcode serveIroh}. */
@@ -59,6 +60,8 @@ const AUTH_TIMEOUT_MS = 10_000;
 /** Maximum time for the relay to answer, in milliseconds. */
 const RELAY_TIMEOUT_MS = 10_000;
 
+const RULES: OptionRules<ServeIrohOptions> = { hostname: TEXT, port: integerFrom(0), keyFile: TEXT, relay: TEXT };
+
 const utf8 = new TextEncoder();
 
 /** Code with which the hub closes a connection that does not know the secret. */
@@ -94,6 +97,7 @@ const WRONG_SECRET_CODE = 401n;
  * ```
  */
 export async function serveIroh(hub: Pick<ServedHub, "accept">, options: ServeIrohOptions = {}): Promise<ServedIroh> {
+  checkOptions("serve Iroh", options, RULES);
   const { hostname, port = 0, keyFile, relay } = options;
   const library = await loadIroh();
   const key = keyFile === undefined ? crypto.getRandomValues(new Uint8Array(32)) : await readKeyFile(keyFile);

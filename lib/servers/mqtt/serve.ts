@@ -14,6 +14,7 @@ import { ServerListener } from "../../platform/network/listener.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
+import { checkOptions, integerFrom } from "../../platform/runtime/options.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
 import { Authenticator } from "../auth/authenticator.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
@@ -23,6 +24,7 @@ import { FilterQuota } from "../shared/filter_quota.ts";
 import {
   changeCertificate,
   createOriginPolicy,
+  SERVE_RULES,
   type Served,
   type ServeOptions,
   startListening,
@@ -90,6 +92,7 @@ const TIMEOUT_CHECK_INTERVAL_MS = 1000;
  */
 export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
   const bus = unwrapBus(served);
+  checkOptions("serve MQTT", options, { ...SERVE_RULES, maxSubscriptions: integerFrom(0) });
   const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false } = options;
   const { log, onReport } = guardCallbacks(options);
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;

@@ -10,6 +10,16 @@ import { runAcceptLoop } from "../../platform/network/accept.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { isDeno } from "../../platform/runtime/system.ts";
+import {
+  anyOf,
+  BOOLEAN,
+  checkOptions,
+  FUNCTION,
+  integerFrom,
+  type OptionRules,
+  TEXT,
+  TEXT_LIST,
+} from "../../platform/runtime/options.ts";
 import { formatNinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { listenAt, type NinepListener } from "./server/listen.ts";
 import { NinepServer, type NinepServerOptions } from "./server/server.ts";
@@ -53,6 +63,15 @@ export interface ServeNinepOptions {
   readonly log?: (message: string) => void;
 }
 
+const RULES: OptionRules<ServeNinepOptions> = {
+  listen: anyOf(TEXT, TEXT_LIST),
+  anonymous: BOOLEAN,
+  mode: integerFrom(0),
+  maxConnections: integerFrom(0),
+  maxFids: integerFrom(0),
+  log: FUNCTION,
+};
+
 /** A bus that {@linkcode serveNinep} serves. */
 export interface ServedNinep extends AsyncDisposable {
   /**
@@ -92,6 +111,7 @@ export interface ServedNinep extends AsyncDisposable {
  */
 export async function serveNinep(bus: BusHandle, options: ServeNinepOptions): Promise<ServedNinep> {
   if (!isDeno) throw new BusError("unsupported", "cannot serve 9P: that needs Deno; run ollie serve9p");
+  checkOptions("serve 9P", options, RULES);
   const { listen, mode = 0o600 } = options;
   const raw = unwrapBus(bus);
   const listening: NinepListener[] = [];

@@ -6,11 +6,13 @@
 import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
+import { checkOptions } from "../../platform/runtime/options.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
 import { serveOnWs } from "../http/transports/ws.ts";
 import {
   changeCertificate,
   createOriginPolicy,
+  SERVE_RULES,
   type Served,
   type ServeOptions,
   startListening,
@@ -49,6 +51,7 @@ export type ServedNtfy = Served;
  */
 export function serveNtfy(served: BusHandle, options: ServeNtfyOptions = {}): ServedNtfy {
   const bus = unwrapBus(served);
+  checkOptions("serve ntfy", options, SERVE_RULES);
   const { hostname = "127.0.0.1", port = 2586, tls, tokens, anonymous = false } = options;
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, log, onReport = () => {} } = guardCallbacks(options);
   const originPolicy = createOriginPolicy("ntfy", { ...options, hostname, port });

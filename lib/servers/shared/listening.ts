@@ -9,7 +9,16 @@ import { isLoopback, joinHostPort } from "../../platform/network/address.ts";
 import { explainOwnCertificateError } from "../../platform/network/certificates.ts";
 import type { Certificate, ListenOptions } from "../../platform/network/listener.ts";
 import { errorReason, hasCode } from "../../platform/runtime/errors.ts";
-import type { TokenVerifier } from "../auth/access.ts";
+import {
+  BOOLEAN,
+  FUNCTION,
+  integerFrom,
+  OBJECT,
+  type OptionRules,
+  TEXT,
+  TEXT_LIST,
+} from "../../platform/runtime/options.ts";
+import { TOKENS_RULE, type TokenVerifier } from "../auth/access.ts";
 import type { ClientLimiter } from "../auth/limiter.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 
@@ -67,6 +76,20 @@ export interface ServeOptions {
   /** Receives a sentence when the server refuses something that a client sends. */
   readonly onReport?: (message: string) => void;
 }
+
+export const SERVE_RULES: OptionRules<ServeOptions> = {
+  hostname: TEXT,
+  port: integerFrom(0),
+  tls: OBJECT,
+  tokens: TOKENS_RULE,
+  anonymous: BOOLEAN,
+  allowedOrigins: TEXT_LIST,
+  maxConnections: integerFrom(0),
+  maxMessageBytes: integerFrom(0),
+  limiter: OBJECT,
+  log: FUNCTION,
+  onReport: FUNCTION,
+};
 
 /** A server that listens. */
 export interface Served extends AsyncDisposable {

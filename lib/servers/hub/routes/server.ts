@@ -17,6 +17,7 @@ import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
+import { pickOptions } from "../../../platform/runtime/options.ts";
 import {
   createLoginResponse,
   readHeaderToken,
@@ -56,7 +57,13 @@ import {
 import type { Output } from "../api/schemas.ts";
 import { JOB_ACTIONS } from "../api/work.ts";
 import { Hub } from "../hub.ts";
-import { type AddConnectionOptions, type HubHandlerOptions, MAX_CONNECTIONS } from "../options.ts";
+import {
+  type AddConnectionOptions,
+  HUB_RULES,
+  type HubHandlerOptions,
+  type HubOptions,
+  MAX_CONNECTIONS,
+} from "../options.ts";
 import type { TextSocket } from "../transports/socket.ts";
 import { resolveClientAddress } from "./client_address.ts";
 import { addStaticRoutes } from "./dashboard.ts";
@@ -119,7 +126,7 @@ export class HubServer {
     this.#bus = bus;
     this.#options = options;
     const { maxConnections, limiter = new ClientLimiter({ maxConnections, log }) } = options;
-    this.hub = new Hub(bus, { ...options, limiter });
+    this.hub = new Hub(bus, { ...pickOptions<HubOptions>(options, HUB_RULES), limiter });
     this.#limiter = limiter;
     this.#authenticator = new Authenticator({ bus, limiter, tokens, anonymous, log });
     this.#responses = new ActiveResponses(() => this.#checkConnectionLimit(), { log });
