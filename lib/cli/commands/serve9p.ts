@@ -12,7 +12,7 @@ import { MODE_OPTION, parseListen, parseMode } from "../options/network.ts";
 import { parseCount } from "../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../options/sync.ts";
 import { LOG_OPTION, setLogFormat } from "../output/log.ts";
-import { prepareServer, runServer, SERVED_BUS_OPERAND } from "../sandbox/server.ts";
+import { prepareServer, runServer, SERVED_BUS_OPERAND } from "../server/server.ts";
 
 const options = {
   listen: {

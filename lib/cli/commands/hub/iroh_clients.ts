@@ -10,7 +10,7 @@ import { UsageError } from "../../errors.ts";
 import { importModule } from "../../modules.ts";
 import type { OptionTable } from "../../options/command.ts";
 import { parseListenPort } from "../../options/network.ts";
-import { exposeStream } from "../../sandbox/stream_port.ts";
+import { exposeStream } from "../../server/stream_port.ts";
 
 /** The options of `ollie hub` for Iroh. */
 export const IROH_OPTIONS = {

@@ -23,9 +23,9 @@ import { parseBytes, parseCount } from "../../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../../options/sync.ts";
 import { logLine } from "../../output/failure.ts";
 import { LOG_OPTION, setLogFormat } from "../../output/log.ts";
-import { parseServerBusOperand, prepareServer, runServer, SERVED_BUS_OPERAND } from "../../sandbox/server.ts";
-import { findTokenFlag, reservePort } from "../../sandbox/server_files.ts";
-import type { Listener, ServerOptions } from "../../sandbox/server_worker.ts";
+import { parseServerBusOperand, prepareServer, runServer, SERVED_BUS_OPERAND } from "../../server/server.ts";
+import { findTokenFlag, reservePort } from "../../server/server_files.ts";
+import type { Listener, ServerOptions } from "../../server/server_worker.ts";
 import { checkHealth } from "./health_check.ts";
 import { forwardIrohClients, IROH_OPTIONS, parseIrohOptions } from "./iroh_clients.ts";
 

@@ -24,9 +24,9 @@ import type { Served } from "../../servers/shared/listening.ts";
 import { CommandError } from "../errors.ts";
 import type { TcpAddress } from "../options/network.ts";
 import { logLine, printError } from "../output/failure.ts";
+import { serveSandboxed } from "../sandbox/worker.ts";
 import type { ServerFiles } from "./server_files.ts";
 import { RemoteStream } from "./stream_port.ts";
-import { serveSandboxed } from "./worker.ts";
 
 /** An address of a server, and the protocol that it speaks there. */
 export type Listener =

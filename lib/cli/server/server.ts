@@ -22,8 +22,10 @@ import { parseBusOperand } from "../options/bus.ts";
 import { readOptionalEnv } from "../options/environment.ts";
 import { logLine } from "../output/failure.ts";
 import type { LogFormat } from "../output/log.ts";
+import { dropPermissionsExcept } from "../sandbox/permissions.ts";
+import { readServedBus, runSandboxed, type ServedBusFlags } from "../sandbox/supervisor.ts";
+import type { ServedBus } from "../sandbox/worker.ts";
 import { waitForSignal } from "../signals.ts";
-import { dropPermissionsExcept } from "./permissions.ts";
 import { notifyReady } from "./sd_notify.ts";
 import {
   checkFileFlags,
@@ -36,8 +38,6 @@ import {
   reservePort,
 } from "./server_files.ts";
 import type { Listener, ReadyReport, ServerSettings } from "./server_worker.ts";
-import { readServedBus, runSandboxed, type ServedBusFlags } from "./supervisor.ts";
-import type { ServedBus } from "./worker.ts";
 
 /** The options that a server reads here. Its subcommand parses the others. */
 type ServerFlags = FileFlags & ServedBusFlags & {

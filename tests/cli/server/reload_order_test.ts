@@ -1,6 +1,6 @@
 /** `reloadOnChange`: when files are read again, and in which order. */
 import assert from "node:assert/strict";
-import { reloadOnChange } from "../../../lib/cli/sandbox/server_files.ts";
+import { reloadOnChange } from "../../../lib/cli/server/server_files.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a slow read ends before the next one begins, so that the newest stays in force", async () => {
