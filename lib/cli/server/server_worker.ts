@@ -12,10 +12,7 @@ import { trySubscribe } from "../../core/bus/subscription/probe.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { formatNinepAddress, type NinepAddress } from "../../protocols/ninep/address.ts";
-import { chainVerifiers, type TokenVerifier } from "../../servers/auth/access.ts";
 import { ClientLimiter, type ClientLimiterOptions } from "../../servers/auth/limiter.ts";
-import type { RemoteKeys } from "../../servers/auth/remote_keys.ts";
-import { parseTokenLines, Tokens, TokensError } from "../../servers/auth/tokens.ts";
 import type { Hub } from "../../servers/hub/hub.ts";
 import type { ServeHubOptions } from "../../servers/hub/serve.ts";
 import { listen, type NinepListener } from "../../servers/ninep/server/listen.ts";
@@ -27,6 +24,7 @@ import { logLine, printError } from "../output/failure.ts";
 import { serveSandboxed } from "../sandbox/worker.ts";
 import type { ServerFiles } from "./server_files.ts";
 import { RemoteStream } from "./stream_port.ts";
+import { TokenLoader } from "./token_loader.ts";
 
 /** An address of a server, and the protocol that it speaks there. */
 export type Listener =
@@ -69,11 +67,13 @@ const PROBE_TOPIC = "ollie";
 /** Time between two reports that a stopped server still stores events, in milliseconds. */
 const STOP_REPORT_INTERVAL_MS = 1000;
 
-/** The keys at the URL of `--jwks`. They outlive a reload, which may happen while the URL is down. */
-let remoteKeys: RemoteKeys | undefined;
-
 /** Applies changed files to a running server. If they have an error, logs it, and the server keeps the old contents. */
-function applyFileChanges(commandName: string, interfaces: readonly Served[], settings: ServerSettings): void {
+function applyFileChanges(
+  commandName: string,
+  interfaces: readonly Served[],
+  tokenLoader: TokenLoader,
+  settings: ServerSettings,
+): void {
   let { tls } = settings.files;
   const tryApply = async (apply: () => void | Promise<void>, successMessage: string) => {
     try {
@@ -88,7 +88,7 @@ function applyFileChanges(commandName: string, interfaces: readonly Served[], se
     const tokens = [files.tokens, files.jwks, files.jwtSecret].flatMap((source) => source?.file ?? []);
     if (tokens.length > 0) {
       await tryApply(async () => {
-        const changed = await readTokens(commandName, { ...settings, files });
+        const changed = await tokenLoader.load(files);
         if (changed !== undefined) await Promise.all(interfaces.map((served) => served.changeTokens(changed)));
       }, `reloaded ${tokens.join(" and ")}`);
     }
@@ -109,69 +109,10 @@ function applyFileChanges(commandName: string, interfaces: readonly Served[], se
   };
 }
 
-/**
- * Parses the file of `--tokens`, and the keys of JSON Web Tokens. Logs if the file has no token.
- *
- * @returns `undefined` if the server asks for no token
- * @throws {CommandError} If a file has an error.
- */
-async function readTokens(commandName: string, settings: ServerSettings): Promise<TokenVerifier | undefined> {
-  const { files: { tokens, jwks, jwtSecret, jwtClaims }, keysCa, verbose } = settings;
-  const verifiers: TokenVerifier[] = [];
-  if (tokens !== undefined) {
-    const parsed = await parseTokenSource(`--tokens ${tokens.file}`, () => Tokens.parse(tokens.text));
-    if (parsed.size === 0) logLine(commandName, `--tokens ${tokens.file} has no token; ollie token add writes one`);
-    verifiers.push(parsed);
-  }
-  if (jwks !== undefined || jwtSecret !== undefined) {
-    // Load the library only if it is needed. The worker may read no modules, so write the name as a literal: Deno then
-    // loads the module in advance.
-    const { JwtTokens } = await import("../../servers/auth/jwt_tokens.ts");
-    const { parseKeySet, parseSecret } = await import("../../servers/auth/jwt_keys.ts");
-    const { RemoteKeys } = await import("../../servers/auth/remote_keys.ts");
-    const keysText = jwks?.text;
-    if (jwks !== undefined && keysText === undefined) {
-      remoteKeys ??= new RemoteKeys(jwks.file, {
-        ca: keysCa,
-        onFailure: (reason) => logLine(commandName, `cannot read the keys of --jwks: ${reason}`, { level: "warning" }),
-      });
-      remoteKeys.markStale();
-    }
-    const options = {
-      ...jwtClaims,
-      keys: keysText === undefined
-        ? remoteKeys
-        : await parseTokenSource(`--jwks ${jwks?.file}`, () => parseKeySet(keysText)),
-      secret: jwtSecret &&
-        await parseTokenSource(`--jwt-secret-file ${jwtSecret.file}`, () => parseSecret(jwtSecret.text)),
-      reservedNames: new Set(
-        parseTokenLines(tokens?.text.split("\n") ?? []).flatMap((line) => line?.access.name ?? []),
-      ),
-      onRefused: verbose ? (reason: string) => logLine(commandName, `refused a request: ${reason}`) : undefined,
-    };
-    verifiers.push(new JwtTokens(options));
-  }
-  return verifiers.length === 0 ? undefined : chainVerifiers(verifiers);
-}
-
-/**
- * Parses a file that an option names.
- *
- * @param source the option and the file, for the error, such as `--tokens tokens`
- * @throws {CommandError} If the text has an error.
- */
-async function parseTokenSource<Parsed>(source: string, parse: () => Parsed | Promise<Parsed>): Promise<Parsed> {
-  try {
-    return await parse();
-  } catch (error) {
-    if (!(error instanceof TokensError)) throw error;
-    throw new CommandError(`${source}: ${error.message}`);
-  }
-}
-
 serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
   const { commandName } = supervisor;
-  const tokens = await readTokens(commandName, settings);
+  const tokenLoader = new TokenLoader(commandName, settings);
+  const tokens = await tokenLoader.load(settings.files);
   // Do not wait for the bus once the server is stopped, since the bus may be unreachable for long.
   const opened = await Promise.race([supervisor.openBus(), supervisor.stopped]);
   if (opened === undefined) return;
@@ -191,7 +132,7 @@ serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
   };
   const report = await Promise.race([start(), supervisor.stopped]);
   if (report === undefined) return;
-  applyFileChanges(commandName, interfaces.reloadable, settings);
+  applyFileChanges(commandName, interfaces.reloadable, tokenLoader, settings);
   supervisor.ready(report);
   // Exit with an error, so that a service manager starts the server again.
   const failure = await Promise.race([supervisor.stopped, supervisor.failed]);
