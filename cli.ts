@@ -13,9 +13,10 @@ import { cronerLoader } from "./lib/platform/time/croner_loader.ts";
 /**
  * All subcommands, in the order of the help and the manual.
  *
- * Deno loads every module that a program names in an `import()`, before it starts. That is right for `ollie pub`, which
- * starts most often. The other subcommands would delay it by a millisecond, so `importPath` hides their specifiers
- * from static analysis.
+ * Before it starts a program from source, Deno loads every module that an `import()` names, with all its imports. That
+ * is right for `ollie pub`, which starts most often. `importPath` hides the other subcommands from this analysis. With
+ * plain imports, each command from source would take 60 ms longer, and the first would download over 100 packages. The
+ * executable is a bundle, which starts as fast either way.
  */
 const SUBCOMMANDS: Subcommands = {
   pub: {
@@ -117,14 +118,6 @@ cronerLoader.load = async () => {
  * @param args the words after `ollie`
  * @returns the exit status: 0, 1 if something failed, 2 if the command line was wrong, 124 after `--timeout`, and 128
  * plus the number of a signal that has stopped the subcommand
- *
- * @example
- * ```ts
- * import { main } from "@ollie/ollie/cli";
- * import assert from "node:assert/strict";
- *
- * assert.equal(await main(["--version"]), 0);
- * ```
  */
 export async function main(args: readonly string[]): Promise<number> {
   const [name, ...rest] = args;

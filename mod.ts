@@ -33,7 +33,6 @@
  * | `@ollie/ollie/unstable/backend` | `FilterTree`, `compileFilter`: matching topics | anywhere |
  * | `@ollie/ollie/unstable/backend` | `AbstractBus`, `Log` and `LogSubscriptions`: a backend of your own | anywhere |
  * | `@ollie/ollie/unstable/conformance` | `testBackend`: the tests that a backend must pass | servers |
- * | `@ollie/ollie/cli` | `main`: the command line | Deno |
  *
  * Servers are Deno 2.9, Node 22.20 and 24.7, Bun 1.4 and later releases; Node and Bun install the package from npm.
  * Anywhere adds browsers. In Deno, a directory needs the permission to read and to write it, and a database needs both

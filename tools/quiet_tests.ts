@@ -17,7 +17,6 @@ const SLOW_PATHS = [
   "tests/stress",
   "docs",
   "lib",
-  "cli.ts",
   "mod.ts",
 ];
 

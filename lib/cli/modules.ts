@@ -10,16 +10,10 @@ import { CommandError } from "./errors.ts";
  * Returns the specifier of a module. A compiled program would look for a module that it lacks in `/tmp`, where any user
  * can put one. Its `stat` sees only the embedded files. Ollie's own bundle has an import map instead.
  *
- * @throws {CommandError} If this is a user's bundle, or a compiled program without that module.
+ * @throws {CommandError} If this is a compiled program without that module.
  */
 export function locateModule(url: URL): string {
   if (!url.pathname.endsWith(".ts")) return url.href;
-  // Beside a user's bundle, a file of that name is not Ollie's.
-  if (!import.meta.url.endsWith("/modules.ts")) {
-    throw new CommandError(
-      `cannot load ${url}: a bundler has left it out; run ollie itself, or bundle only the library`,
-    );
-  }
   try {
     if (Deno.build.standalone && url.protocol === "file:") Deno.statSync(url);
   } catch (cause) {

@@ -148,18 +148,6 @@ Deno.test("a bundled program opens NATS and Redis once it imports their subpaths
   await checkBundled("drivers.ts", [nats.url(), redis.url()], ["red", "red"]);
 });
 
-Deno.test("a user's bundle of the command line runs no module that is beside it", async () => {
-  using directory = temporaryDirectory();
-  await using server = new PackageServer();
-  const { path } = directory;
-  await says(deno("bundle", server, "--output", "app.js", `${server.url}cli.ts`), path, []);
-  Deno.mkdirSync(`${path}/lib/cli/commands`, { recursive: true });
-  Deno.writeTextFileSync(`${path}/lib/cli/commands/sub.ts`, "Deno.exit(42);");
-  const { code, errors } = await run([Deno.execPath(), "run", "--allow-all", "app.js", "sub"], path);
-  assert.equal(code, 1);
-  assert.match(errors.join(), /^ollie sub: cannot load .*: a bundler has left it out; /);
-});
-
 Deno.test("a program in Node has recurring events", async () => {
   using directory = temporaryDirectory();
   await using server = new PackageServer();
