@@ -21,7 +21,7 @@ export type {
 } from "../core/bus/bus.ts";
 export type { BatchEvent, BatchOptions, PublishResult } from "../core/bus/publish/batch.ts";
 export { type Capabilities, NO_CAPABILITIES } from "../core/bus/capabilities.ts";
-export type { BusSummary, CatalogEntry, EventCatalog, TopicCount } from "../core/bus/catalog.ts";
+export type { BusSummary, CatalogEntry, EventCatalog, RecordedCursor, TopicCount } from "../core/bus/catalog.ts";
 export type { DelayedEvents } from "../core/bus/delayed.ts";
 export { type EventHead, type EventKey, type EventParts, RawEvent } from "../core/event/event.ts";
 export { RawJob } from "../core/work/job.ts";

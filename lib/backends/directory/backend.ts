@@ -11,6 +11,13 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 export interface DirectoryOptions {
   /** The default of the option `sync`, of each event and each worker in a directory or a database. `@default {true}` */
   readonly sync?: boolean;
+  /**
+   * Receives the progress while the index is brought up to date, which takes seconds in a large directory.
+   *
+   * @param done number of files handled so far
+   * @param total total number of files, if known
+   */
+  readonly onProgress?: (phase: "listing" | "indexing", done: number, total: number | undefined) => void;
 }
 
 /** A directory as a bus. */
@@ -31,8 +38,9 @@ Only a directory and a database take --no-sync.`,
     ["ollie sub -m /tmp/a", "print all events and wait for more"],
   ],
   access: (address) => ({ files: [parseDirectoryPath(address)] }),
-  open: async (address, { sync }) =>
-    new (await import("./directory_bus.ts")).DirectoryBus(parseDirectoryPath(address), { sync }),
+  locate: async (address) => (await import("./location.ts")).locateDirectory(parseDirectoryPath(address)),
+  open: async (address, { sync, onProgress }) =>
+    new (await import("./directory_bus.ts")).DirectoryBus(parseDirectoryPath(address), { sync, onProgress }),
 };
 
 /**

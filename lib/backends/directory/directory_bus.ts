@@ -23,7 +23,7 @@ import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import { checkDirectorySupport } from "../../core/bus/address.ts";
 import type { Published, RawPublishOptions, RawSubscribeOptions, RawSubscription } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilities.ts";
-import type { BusSummary, CatalogEntry, EventCatalog } from "../../core/bus/catalog.ts";
+import type { BusSummary, CatalogEntry, EventCatalog, RecordedCursor } from "../../core/bus/catalog.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
@@ -41,7 +41,7 @@ import type { EventTable, Row } from "../store/event_table.ts";
 import { type LoadEvent, parsePosition, SharedEventCache, TableLog } from "../store/log.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
-import { EventFiles } from "./event_files.ts";
+import { EventFiles, readPayloadChunks } from "./event_files.ts";
 import type { DirectoryFollower } from "./follower.ts";
 import { readOrCreateIdentity } from "./identity.ts";
 import type { EventIndex } from "./index/event_index.ts";
@@ -51,7 +51,7 @@ import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "./name.ts";
 import { runningRetentions } from "./prune/running_retentions.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
-import { recordCursor } from "./recorded_cursors.ts";
+import { listRecordedCursors, recordCursor } from "./recorded_cursors.ts";
 import { awaitSidecars, readSidecars } from "./sidecars.ts";
 import { DirectoryHost } from "./work/directory_host.ts";
 
@@ -316,6 +316,20 @@ export class DirectoryBus extends AbstractBus {
    */
   summary(): Promise<BusSummary> {
     return this.#queryIndex((index) => index?.summary() ?? { topics: [], pruned: undefined });
+  }
+
+  /** Lists the cursors that subscribers on this machine have used, sorted by path. */
+  listCursors(): RecordedCursor[] {
+    return listRecordedCursors(this.#bus.path);
+  }
+
+  /**
+   * Reads the file of an event in chunks. A script may have written one that is too long for memory.
+   *
+   * @throws {UnreadableEventError} If the file is missing or cannot be read.
+   */
+  readPayloadChunks(id: string): Iterable<Uint8Array> {
+    return readPayloadChunks(this.#bus, id);
   }
 
   /**

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { RecordedCursor } from "../../core/bus/catalog.ts";
 import { computeHashPair } from "../../platform/encoding/hash.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { readRegularTextFile } from "../../platform/files/regular_file.ts";
@@ -30,14 +31,6 @@ const MAX_DIRECTORY_BYTES = 256 * 1024;
 
 /** Time after which the file of a missing cursor is removed, in milliseconds. The cursor may be on another machine. */
 const MISSING_CURSOR_TTL_MS = 30 * 86_400_000;
-
-/** A cursor of a subscriber. */
-export interface RecordedCursor {
-  /** The absolute path of the cursor's file. */
-  readonly path: string;
-  /** When the subscriber last acknowledged an event, or began: ISO 8601, UTC. */
-  readonly changed: string;
-}
 
 /**
  * Records a cursor, if this process may write to the bus.

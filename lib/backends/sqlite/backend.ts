@@ -25,6 +25,7 @@ It keeps all events until ollie prune or the --retention of a server removes the
     ["echo red | ollie pub sqlite:bus.db color", "publish an event"],
     ["sqlite3 bus.db 'select time, topic, payload from events'", "query the events"],
   ],
+  locate: async (address) => (await import("./location.ts")).locateDatabase(parseDatabasePath(address)),
   access(address) {
     const path = parseDatabasePath(address);
     return { files: ["", "-wal", "-shm", "-run"].map((suffix) => path + suffix) };

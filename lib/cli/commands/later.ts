@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { type DelayedEvent, formatDelayedJson } from "../../core/bus/delayed.ts";
 import { hashScheduleKey } from "../../core/bus/publish/recurrence.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
@@ -12,9 +11,10 @@ import { scopeKey } from "../../servers/auth/access.ts";
 import { UsageError } from "../errors.ts";
 import { splitAction } from "../options/action.ts";
 import { createFormatOptions, HELP_OPTION } from "../options/args.ts";
-import { parseBusArgs, parseBusOperand, resolveBus } from "../options/bus.ts";
+import { parseBusArgs, parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
+import { resolveBus } from "../options/resolve_bus.ts";
 import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
 import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.ts";
@@ -70,7 +70,7 @@ export async function run(args: readonly string[]): Promise<number> {
   if (!isCancelling && ids.length > 0) throw new UsageError(`unexpected argument ${JSON.stringify(ids[0])}`);
   const address = parseBusOperand(operand);
   const resolved = await resolveBus(address, backendFlags);
-  await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
+  await using bus = resolved.bus;
   const { later } = bus;
   if (later === undefined) {
     throw new UsageError(
@@ -80,7 +80,7 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   // NATS lists a recurring event with the module for cron expressions, which loads on demand.
   dropPermissionsExcept("read", ...resolved.permissions);
-  requireBus(resolved);
+  requireBus(resolved.location);
 
   const list = async () =>
     (await later.list({ author: values.author })).filter(({ topic }) => topic === (values.topic ?? topic));

@@ -3,9 +3,8 @@
  *
  * @module
  */
-import { hasIdentity } from "../../backends/directory/identity.ts";
-import { isBusDirectory } from "../../backends/directory/presence.ts";
-import { findBackend, locateBus } from "../../backends/registry.ts";
+import { findBackend } from "../../backends/registry.ts";
+import type { BusLocation } from "../../core/bus/backend.ts";
 import { formatMissingStream } from "../../core/bus/capabilities.ts";
 import { link } from "../../core/link/link.ts";
 import { caller, inspectPath } from "../../platform/files/trust.ts";
@@ -16,7 +15,7 @@ import { checkShared, getBackendOptions, openAnyBus, readLinkOptions } from "../
 import { parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
-import { warnIfBusMissing } from "../options/missing_bus.ts";
+import { warnIfCreatingBus, warnIfWaitingForBus } from "../options/missing_bus.ts";
 import { NO_SYNC_OPTION, parseSync } from "../options/sync.ts";
 import { logLine } from "../output/failure.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permissions.ts";
@@ -74,8 +73,9 @@ export async function run(args: readonly string[]): Promise<number> {
   if (from === to) throw new UsageError(`cannot link ${from} to itself: name two buses`);
   const filter = parseFilters(values.event);
   if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
-  const sync = parseSync(values, locateBus(to));
+  const sync = parseSync(values, findBackend(to));
   const [fromOptions, toOptions] = await readLinkOptions(from, to, backendFlags);
+  const location = await findBackend(from).locate?.(from);
   await confineIfExposed([
     ...listWrittenFiles(from, { creates: true, isSource: true, cursor: values.cursor }),
     ...listWrittenFiles(to, { creates: true }),
@@ -93,9 +93,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const opening = Promise.all([openAnyBus(from, fromOptions), openAnyBus(to, { ...toOptions, sync })]);
   const buses = await Promise.race([opening, signalled]);
   if (buses === undefined) return getExitStatus();
-  const { path, database } = locateBus(from);
-  warnIfBusMissing("ollie link", { database });
-  const source = { bus: buses[0], name: from, ...path === undefined ? {} : { exists: () => mayExist(path) } };
+  warnIfCreatingBus("ollie link", location);
+  const source = { bus: buses[0], name: from, exists: location && (() => mayExist(location)) };
   const target = { bus: buses[1], name: to };
   dropPermissionsExcept(
     ...listRequiredPermissions(await findBackend(from).access(from)),
@@ -115,7 +114,7 @@ export async function run(args: readonly string[]): Promise<number> {
     },
   });
   if (!stop.signal.aborted) {
-    warnIfBusMissing("ollie link", { path });
+    warnIfWaitingForBus("ollie link", location);
     logLine("ollie link", `copying from ${from} to ${to}`);
     const warning = formatMissingStream(target.bus.capabilities);
     if (warning !== undefined) logLine("ollie link", warning);
@@ -135,8 +134,8 @@ function sharesWriters(from: string, to: string): boolean {
   return first.gid === second.gid && ((second.mode ?? 0) & writeBits) === writeBits;
 }
 
-/** Whether a directory has a bus, or may have one. */
-function mayExist(path: string): boolean {
+/** Whether a bus or its identity exists, or may exist. */
+function mayExist(location: BusLocation): boolean {
   // After a failure, reading its identity will fail, too, and report why.
-  return tryOrUndefined(() => isBusDirectory(path) || hasIdentity(path)) ?? true;
+  return tryOrUndefined(() => location.exists() || location.hasIdentity()) ?? true;
 }

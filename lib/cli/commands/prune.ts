@@ -11,10 +11,11 @@ import type { Pruned, PruneOptions } from "../../backends/store/retention/prunin
 import { hasLimit } from "../../backends/store/retention/rules.ts";
 import { UsageError } from "../errors.ts";
 import { type BackendFlags, checkOperands, HELP_OPTION } from "../options/args.ts";
-import { parseBusArgs, resolveAddress, resolveBus } from "../options/bus.ts";
+import { parseBusArgs, resolveAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { checkRules, parseLimits, PRUNABLE_BACKENDS } from "../options/limits.ts";
+import { resolveBus } from "../options/resolve_bus.ts";
 import { print } from "../output/stdout.ts";
 import { ProgressBar } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
@@ -100,9 +101,9 @@ export async function run(args: readonly string[]): Promise<number> {
 async function pruneBus(address: string, backendFlags: BackendFlags, options: PruneOptions): Promise<Pruned> {
   const resolved = await resolveBus(address, backendFlags);
   dropPermissionsExcept(...resolved.permissions);
-  if (resolved.path !== undefined) return await pruneDirectory(resolved.path, options);
   await using bus = resolved.bus;
-  const { database } = locateBus(address);
+  const { path, database } = locateBus(address);
+  if (path !== undefined) return await pruneDirectory(path, options);
   // Only NATS is left. A check with instanceof would load its client for the other backends, too.
   return await (database === undefined ? (bus as NatsBus).prune(options) : pruneDatabase(database, options));
 }

@@ -3,16 +3,16 @@
  *
  * @module
  */
-import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { RequestError } from "../../core/bus/request.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { ERROR_CODES } from "../../platform/errors/bus_error.ts";
 import { UsageError } from "../errors.ts";
 import { printStdinHint, readInput } from "../input.ts";
 import { HELP_OPTION } from "../options/args.ts";
-import { parseBusArgs, parseTargetAddress, resolveBus } from "../options/bus.ts";
+import { parseBusArgs, parseTargetAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { parseTimeout } from "../options/quantity.ts";
+import { resolveBus } from "../options/resolve_bus.ts";
 import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
 import { TerminalHint } from "../output/terminal.ts";
@@ -58,7 +58,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const timeoutMs = parseTimeout(timeout, "--timeout");
   const headers = parseHeaders(values.header);
   const resolved = await resolveBus(address, backendFlags, { isOneShot: true, creates: true });
-  await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
+  await using bus = resolved.bus;
   dropPermissionsExcept(...resolved.permissions);
 
   if (values.data === undefined) printStdinHint("ollie request");

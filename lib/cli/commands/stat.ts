@@ -3,21 +3,20 @@
  *
  * @module
  */
-import { hasIdentity, readOrCreateIdentity } from "../../backends/directory/identity.ts";
-import { listRecordedCursors, type RecordedCursor } from "../../backends/directory/recorded_cursors.ts";
-import { findBackend } from "../../backends/registry.ts";
 import { redactSecrets } from "../../core/bus/address.ts";
+import type { RecordedCursor } from "../../core/bus/catalog.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
-import { BACKEND_OPTIONS, resolveAnyBus, type ResolvedBus } from "../options/backend.ts";
-import { parseBusOperand } from "../options/bus.ts";
+import { checkOperands, createFormatOptions, HELP_OPTION } from "../options/args.ts";
+import { parseBusArgs, parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
+import { resolveBus } from "../options/resolve_bus.ts";
 import { countByReplay, EventCounts, readSummary } from "../output/event_counts.ts";
 import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
+import { ProgressBar } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {
@@ -46,10 +45,12 @@ type Description = Readonly<Record<string, string | number | readonly RecordedCu
 
 /** Runs `ollie stat`. */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, backendFlags, operands } = parseArgs(options, args, BACKEND_OPTIONS);
+  const { values, backendFlags, operands } = await parseBusArgs(options, args);
   checkOperands(operands, 1);
   const address = parseBusOperand(operands[0]);
-  const resolved = await resolveAnyBus(address, backendFlags, { isOneShot: true });
+  const bar = new ProgressBar();
+  const resolved = await resolveBus(address, backendFlags, { isOneShot: true, onProgress: bar.show.bind(bar) });
+  await using bus = resolved.bus;
   dropPermissionsExcept(...resolved.permissions);
   let status = 0;
   const onMissing = (error: BusError) => {
@@ -62,19 +63,20 @@ export async function run(args: readonly string[]): Promise<number> {
     onMissing(error);
     return undefined;
   };
-  requireBus(resolved);
-  const summary = await readSummary(resolved);
+  requireBus(resolved.location);
+  const summary = await readSummary(bus, bar);
   const description: Description = {
     bus: redactSecrets(address),
-    kind: findBackend(address).name,
-    identity: await readIdentity(resolved),
+    kind: resolved.backend.name,
+    // Do not create the identity, as the first request for it would.
+    identity: resolved.location?.hasIdentity() === false ? undefined : await bus.identity(),
     ...describeCounts(
-      summary === undefined && resolved.path === undefined
-        ? await countByReplay(resolved.bus, [">"], onMissing).catch(reportBusError)
-        : new EventCounts(summary?.topics),
+      summary === undefined
+        ? await countByReplay(bus, [">"], onMissing).catch(reportBusError)
+        : new EventCounts(summary.topics),
     ),
     pruned: summary?.pruned,
-    cursors: resolved.path === undefined ? undefined : listRecordedCursors(resolved.path),
+    cursors: bus.listCursors?.(),
   };
   const lines = Object.entries(description).flatMap(([name, value]) => formatMember(name, value));
   await printResult(values.json ? `${formatPortableJson(description)}\n` : lines.join(""));
@@ -86,12 +88,6 @@ function formatMember(name: string, value: Description[string]): string[] {
   if (value === undefined) return [];
   if (typeof value !== "object") return [`${name.padEnd(9)} ${value}\n`];
   return value.map(({ path, changed }) => `cursor    ${changed} ${toPrintable(path)}\n`);
-}
-
-function readIdentity(resolved: ResolvedBus): Promise<string> | string | undefined {
-  if (resolved.path === undefined) return resolved.bus.identity();
-  // Do not create the identity, as the first request for it would.
-  return hasIdentity(resolved.path) ? readOrCreateIdentity(resolved.path) : undefined;
 }
 
 function describeCounts(counts: EventCounts | undefined): Description {

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION } from "../options/args.ts";
-import { parseBusArgs, parseBusOperand, resolveBus } from "../options/bus.ts";
+import { parseBusArgs, parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
+import { resolveBus } from "../options/resolve_bus.ts";
 import { printResult } from "../output/stdout.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
@@ -38,8 +38,8 @@ export async function run(args: readonly string[]): Promise<number> {
   checkOperands(operands, 1);
   const address = parseBusOperand(operands[0]);
   const resolved = await resolveBus(address, backendFlags);
-  requireBus(resolved);
-  await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
+  await using bus = resolved.bus;
+  requireBus(resolved.location);
   if (bus.later?.publishDue === undefined) {
     throw new UsageError(
       `cannot publish the delayed events of ${address}: it is not a directory or a database; ` +

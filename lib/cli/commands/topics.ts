@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import type { RawBus } from "../../core/bus/bus.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { compileFilters } from "../../core/filter/filter.ts";
@@ -12,11 +11,11 @@ import { formatTime } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
 import { UsageError } from "../errors.ts";
 import { createFormatOptions, HELP_OPTION } from "../options/args.ts";
-import type { ResolvedBus } from "../options/backend.ts";
-import { parseBusArgs, resolveBus } from "../options/bus.ts";
+import { parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters, parseSoleBusOperand } from "../options/filters.ts";
 import { requireBus } from "../options/missing_bus.ts";
+import { resolveBus } from "../options/resolve_bus.ts";
 import {
   countByReplay,
   createErrorCallbacks,
@@ -26,7 +25,7 @@ import {
 } from "../output/event_counts.ts";
 import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
-import { formatAlignedTable, formatTsv, LiveText } from "../output/terminal.ts";
+import { formatAlignedTable, formatTsv, LiveText, ProgressBar } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {
@@ -60,33 +59,39 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.watch && (values.json || !Deno.stdout.isTerminal())) {
     throw new UsageError("--watch draws on a terminal; ollie sub --monitor prints new events anywhere");
   }
-  const resolved = await resolveBus(address, backendFlags, { isOneShot: !values.watch });
+  const bar = new ProgressBar();
+  const usage = { isOneShot: !values.watch, onProgress: bar.show.bind(bar) };
+  const resolved = await resolveBus(address, backendFlags, usage);
+  await using bus = resolved.bus;
   dropPermissionsExcept(...resolved.permissions);
+  if (!values.watch) requireBus(resolved.location);
+  const summary = await readSummary(bus, bar);
+  const matches = compileFilters(filters);
+  const storedCounts = summary && new EventCounts(summary.topics.filter(({ topic }) => matches(topic)));
   let status = 0;
   const onMissing = (error: BusError) => {
     logLine("ollie topics", error.message);
     status = 1;
   };
   if (values.watch) {
-    await watchTopics(resolved, filters, onMissing);
+    await watchTopics(bus, filters, storedCounts ?? new EventCounts(), onMissing);
     return status;
   }
-  requireBus(resolved);
-  const counts = await countStored(resolved, filters) ?? await countByReplay(toBus(resolved), filters, onMissing);
+  const counts = storedCounts ?? await countByReplay(bus, filters, onMissing);
   await printResult(values.json ? formatJsonLines(counts) : formatTopicTable(counts.topics, Deno.stdout.isTerminal()));
   return status;
 }
 
-/** Shows the counts until the subscription fails. */
+/** Adds the further events to the counts, and shows those until the subscription fails. */
 async function watchTopics(
-  resolved: ResolvedBus,
+  bus: RawBus,
   filters: readonly string[],
+  counts: EventCounts,
   onMissing: (error: BusError) => void,
 ): Promise<void> {
   // The subscription continues after the events that the bus has counted.
-  const counts = await countStored(resolved, filters) ?? new EventCounts();
   const newest = counts.total?.last;
-  await using events = toBus(resolved).subscribe(filters, {
+  await using events = bus.subscribe(filters, {
     from: newest === undefined ? "start" : { since: formatTime(parseEpochNs(newest) + 1n) },
     ...createErrorCallbacks(counts, onMissing),
   });
@@ -96,17 +101,6 @@ async function watchTopics(
     counts.add(event, event.payload.length);
     table.scheduleRedraw();
   }
-}
-
-function toBus(resolved: ResolvedBus): RawBus {
-  return resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
-}
-
-/** Returns the counts that a directory or a database has; `undefined` for another bus. */
-async function countStored(resolved: ResolvedBus, filters: readonly string[]): Promise<EventCounts | undefined> {
-  const matches = compileFilters(filters);
-  const summary = await readSummary(resolved);
-  return summary && new EventCounts(summary.topics.filter(({ topic }) => matches(topic)));
 }
 
 function formatJsonLines({ topics }: EventCounts): string {

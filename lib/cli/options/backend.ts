@@ -4,8 +4,8 @@
  * @module
  */
 import { openRawBus } from "../../backends/open_raw.ts";
-import { BACKENDS, type BusFiles, type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
-import type { BackendOption } from "../../core/bus/backend.ts";
+import { BACKENDS, type BusOptions, findBackend } from "../../backends/registry.ts";
+import type { Backend, BackendOption } from "../../core/bus/backend.ts";
 import type { RawBus } from "../../core/bus/bus.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { findCaProblem } from "../../platform/network/certificates.ts";
@@ -14,8 +14,6 @@ import { preferBuiltInWebSocket } from "../../platform/network/websocket_client.
 import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { importModule } from "../modules.ts";
-import { listRequiredPermissions, type PermissionKind } from "../sandbox/permissions.ts";
-import { confineIfExposed, type FileUsage, listWrittenFiles } from "../sandbox/written_files.ts";
 import type { BackendFlags } from "./args.ts";
 import { type Command, isBusOperand, type OptionTable } from "./command.ts";
 import { readOptionalEnv } from "./environment.ts";
@@ -23,14 +21,15 @@ import { readOptionFile } from "./file.ts";
 import { OneShotBus } from "./one_shot_bus.ts";
 import { parseCount } from "./quantity.ts";
 
-/** The BUS of a command line: a directory, which the subcommand opens itself, or a bus that is open. */
-export type ResolvedBus =
-  & BusFiles
-  & { readonly permissions: readonly PermissionKind[] }
-  & ({ readonly path: string } | { readonly path?: undefined; readonly bus: RawBus });
+/** A bus whose options are read. */
+export interface PreparedBus {
+  readonly backend: Backend;
+  /** Opens the bus, with further options. */
+  readonly open: (options: BusOptions) => Promise<RawBus>;
+}
 
-/** How a subcommand uses its bus. */
-export interface ResolveBusOptions extends FileUsage {
+/** How a subcommand uses a server. */
+export interface ClientUsage {
   /**
    * Whether the subcommand fails if its server is unresponsive or unreachable, instead of waiting for it.
    * `@default {false}`
@@ -40,9 +39,15 @@ export interface ResolveBusOptions extends FileUsage {
    * Whether the subcommand publishes many events, so that their latency matters more than its start. `@default {false}`
    */
   readonly publishesMany?: boolean;
-  /** Whether published events wait for the disk of a database. `@default {true}` */
-  readonly sync?: boolean;
 }
+
+/** Loads the library of a backend, by the backend's name. The other backends import all that they need. */
+const LIBRARY_LOADERS: Readonly<Record<string, (() => Promise<unknown>) | undefined>> = {
+  sqlite: async () => provideSqlite(await import("node:sqlite")),
+  nats: () => importModule(new URL("../../backends/nats/mod.ts", import.meta.url)),
+  redis: () => importModule(new URL("../../backends/redis/mod.ts", import.meta.url)),
+  iroh: () => importModule(new URL("./iroh.ts", import.meta.url)),
+};
 
 const ALL_OPTIONS: readonly BackendOption[] = BACKENDS.flatMap(({ options }) => Object.values(options));
 
@@ -65,35 +70,33 @@ export function getBackendOptions({ operands }: Pick<Command, "operands">): Opti
   return buses === 1 ? BACKEND_OPTIONS : { ...BACKEND_OPTIONS, ...FROM_OPTIONS };
 }
 
-/** Finds the BUS of a command line on any backend, as `resolveBus` does. */
-export async function resolveAnyBus(
+/**
+ * Finds the backend of a BUS and reads its options, for `resolveBus`.
+ *
+ * @throws {UsageError} If the options do not go with the address, or no other process could open the bus.
+ */
+export async function prepareBus(
   address: string,
   backendFlags: BackendFlags,
-  usage: ResolveBusOptions = {},
-): Promise<ResolvedBus> {
+  usage: ClientUsage,
+): Promise<PreparedBus> {
   checkShared(address);
   if (!usage.publishesMany) preferBuiltInWebSocket();
-  const options = await readBusOptions(address, backendFlags);
-  const permissions = listRequiredPermissions(await findBackend(address).access(address));
-  const { path, database } = locateBus(address);
-  await confineIfExposed(listWrittenFiles(address, usage));
-  if (path !== undefined) return { permissions, path };
-  if (database !== undefined) provideSqlite(await import("node:sqlite"));
-  const open = () => openAnyBus(address, { ...options, sync: usage.sync });
-  const bus = await open();
+  const backend = findBackend(address);
+  const flagOptions = await readBusOptions(address, backendFlags);
+  const needsTimeouts = usage.isOneShot && backend.locate === undefined;
   return {
-    permissions,
-    database,
-    bus: usage.isOneShot && database === undefined ? new OneShotBus(bus, address, open) : bus,
+    backend,
+    async open(options) {
+      const open = () => openAnyBus(address, { ...flagOptions, ...options });
+      return needsTimeouts ? new OneShotBus(await open(), address, open) : await open();
+    },
   };
 }
 
-/** Imports the backend of an address, then opens the bus as {@linkcode openBus} does. */
+/** Loads the library of an address's backend, then opens the bus as {@linkcode openRawBus} does. */
 export async function openAnyBus(address: string, options: BusOptions): Promise<RawBus> {
-  const { name } = findBackend(address);
-  if (name === "nats") await importModule(new URL("../../backends/nats/mod.ts", import.meta.url));
-  if (name === "redis") await importModule(new URL("../../backends/redis/mod.ts", import.meta.url));
-  if (name === "iroh") await importModule(new URL("./iroh.ts", import.meta.url));
+  await LIBRARY_LOADERS[findBackend(address).name]?.();
   return await openRawBus(address, options);
 }
 

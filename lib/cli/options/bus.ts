@@ -1,6 +1,6 @@
 /**
- * The BUS of a command line. A directory is known by its path, since `ollie pub` and `ollie sub` start often. The
- * descriptions of the backends are loaded only for another address, or for an option of a backend.
+ * Parses the BUS of a command line. `ollie pub` and `ollie sub` start often, so the descriptions of the backends are
+ * loaded only for an option of a backend.
  *
  * @module
  */
@@ -10,9 +10,7 @@ import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { resolveParentSegments } from "../../platform/files/trust.ts";
 import { UsageError } from "../errors.ts";
 import { importModule } from "../modules.ts";
-import { confineIfExposed, listWrittenFiles } from "../sandbox/written_files.ts";
-import { type BackendFlags, findOption, parseArgs, type ParsedArgs } from "./args.ts";
-import type { ResolveBusOptions, ResolvedBus } from "./backend.ts";
+import { findOption, parseArgs, type ParsedArgs } from "./args.ts";
 import type { OptionTable } from "./command.ts";
 import { readOptionalEnv } from "./environment.ts";
 
@@ -165,24 +163,7 @@ export async function parseBusArgs<const Table extends OptionTable>(
   return parseArgs(table, args, args.every(isSubcommandArg) ? {} : (await loadBackendOptions()).BACKEND_OPTIONS);
 }
 
-/**
- * Finds the BUS of a command line.
- *
- * @throws {UsageError} If the options do not go with the address, or no other process could open the bus.
- * @throws {BusError} If the text is not an address of a bus.
- */
-export async function resolveBus(
-  address: string,
-  backendFlags: BackendFlags,
-  usage?: ResolveBusOptions,
-): Promise<ResolvedBus> {
-  if (isPath(address) && Object.keys(backendFlags).length === 0) {
-    await confineIfExposed(listWrittenFiles(address, usage));
-    return { path: address, permissions: ["read", "write"] };
-  }
-  return await (await loadBackendOptions()).resolveAnyBus(address, backendFlags, usage);
-}
-
-function loadBackendOptions(): Promise<typeof import("./backend.ts")> {
+/** Loads the options and the descriptions of all backends. */
+export function loadBackendOptions(): Promise<typeof import("./backend.ts")> {
   return importModule(new URL("./backend.ts", import.meta.url));
 }

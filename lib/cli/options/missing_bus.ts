@@ -1,27 +1,23 @@
 /**
- * A directory or a database that does not exist yet.
+ * A directory or a database that does not exist yet. Its path may have been mistyped.
  *
  * @module
  */
-import { isBusDirectory } from "../../backends/directory/presence.ts";
-import type { BusFiles } from "../../backends/registry.ts";
+import type { BusLocation } from "../../core/bus/backend.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { ignoreNotFound } from "../../platform/files/paths.ts";
-import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
 import { logLine } from "../output/failure.ts";
 
-/**
- * Reports on standard error that there is no bus. Its path may have been mistyped.
- *
- * @param commandName the program and subcommand that waits for the bus
- */
-export function warnIfBusMissing(commandName: string, { path, database }: BusFiles): void {
-  if (database !== undefined && !mayExist(database)) {
-    logLine(commandName, `there is no bus at sqlite:${database} yet: creating one`);
-  }
-  if (path !== undefined && !isBusDirectory(path)) {
-    logLine(commandName, `there is no bus at ${path} yet: waiting for one`);
-  }
+/** Reports on standard error if subscribing will create the bus. Call it before subscribing. */
+export function warnIfCreatingBus(commandName: string, location: BusLocation | undefined): void {
+  if (location === undefined || !location.isCreatedBySubscriber || location.exists()) return;
+  logLine(commandName, `there is no bus at ${location.name} yet: creating one`);
+}
+
+/** Reports on standard error if a subscription waits for its bus. Call it once the subscription is ready. */
+export function warnIfWaitingForBus(commandName: string, location: BusLocation | undefined): void {
+  if (location === undefined || location.isCreatedBySubscriber || location.exists()) return;
+  logLine(commandName, `there is no bus at ${location.name} yet: waiting for one`);
 }
 
 /**
@@ -29,17 +25,13 @@ export function warnIfBusMissing(commandName: string, { path, database }: BusFil
  *
  * @throws {BusError} If there is no bus, or the directory cannot be read.
  */
-export function requireBus({ path, database }: BusFiles): void {
+export function requireBus(location: BusLocation | undefined): void {
+  if (location === undefined) return;
   let reason = "there is no bus; check the path, or publish an event to create one";
   try {
-    if (path !== undefined ? isBusDirectory(path) : database === undefined || mayExist(database)) return;
+    if (location.exists()) return;
   } catch (error) {
-    reason = errorReason(error, path);
+    reason = errorReason(error, location.path);
   }
-  throw new BusError("not-found", `cannot read the events in ${path ?? `sqlite:${database}`}: ${reason}`);
-}
-
-/** Whether a database may exist. To open it reports other failures. */
-function mayExist(path: string): boolean {
-  return tryOrUndefined(() => ignoreNotFound(() => Deno.statSync(path)) !== undefined) ?? true;
+  throw new BusError("not-found", `cannot read the events in ${location.name}: ${reason}`);
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BusFiles } from "../../backends/registry.ts";
+import type { Backend } from "../../core/bus/backend.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
 
@@ -17,9 +17,9 @@ export const NO_SYNC_OPTION = {
  *
  * @throws {UsageError} If the option is given for another bus.
  */
-export function parseSync(values: { readonly "no-sync"?: boolean }, { path, database }: BusFiles): boolean {
+export function parseSync(values: { readonly "no-sync"?: boolean }, backend: Backend): boolean {
   if (!values["no-sync"]) return true;
-  if ((path ?? database) === undefined) {
+  if (backend.locate === undefined) {
     throw new UsageError("--no-sync needs a directory or a database: a server decides itself when it syncs");
   }
   return false;

@@ -3,13 +3,11 @@
  *
  * @module
  */
-import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import type { RawBus } from "../../core/bus/bus.ts";
 import type { BusSummary, TopicCount } from "../../core/bus/catalog.ts";
 import { OversizedEventError } from "../../core/event/errors.ts";
 import type { EventHead } from "../../core/event/event.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
-import type { ResolvedBus } from "../options/backend.ts";
 import { ProgressBar } from "./terminal.ts";
 
 /** Counts of the events of one topic, or of several together. */
@@ -102,10 +100,12 @@ export function createErrorCallbacks(counts: EventCounts, onMissing: (error: Bus
   };
 }
 
-/** Asks a directory or a database for its counts. Returns `undefined` for another bus. */
-export async function readSummary(resolved: ResolvedBus): Promise<BusSummary | undefined> {
-  if (resolved.path === undefined) return await resolved.bus.summary?.();
-  using bar = new ProgressBar();
-  await using bus = new DirectoryBus(resolved.path, { onProgress: bar.show.bind(bar) });
-  return await bus.summary();
+/**
+ * Asks a bus for its counts, and then removes the bar on which it has shown its progress.
+ *
+ * @returns `undefined` if the bus cannot count its events without sending them
+ */
+export async function readSummary(bus: RawBus, bar: ProgressBar): Promise<BusSummary | undefined> {
+  using _ = bar;
+  return await bus.summary?.();
 }

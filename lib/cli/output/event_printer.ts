@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import type { RawSubscription } from "../../core/bus/bus.ts";
 import { OversizedEventError } from "../../core/event/errors.ts";
 import type { EventHead, RawEvent } from "../../core/event/event.ts";
@@ -13,11 +12,11 @@ import type { BusError } from "../../platform/errors/bus_error.ts";
 import { UsageError } from "../errors.ts";
 import { importModule } from "../modules.ts";
 import type { BackendFlags } from "../options/args.ts";
-import { resolveBus } from "../options/bus.ts";
 import { parseRange, type RangeOptions } from "../options/event_range.ts";
 import { parseFilters } from "../options/filters.ts";
-import { requireBus, warnIfBusMissing } from "../options/missing_bus.ts";
+import { requireBus, warnIfCreatingBus, warnIfWaitingForBus } from "../options/missing_bus.ts";
 import { parseTimeout } from "../options/quantity.ts";
+import { resolveBus } from "../options/resolve_bus.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { createEventWriter, type EventWriter, type WriterOptions } from "./event_writer.ts";
 import { formatLogLine, logLine, printError } from "./failure.ts";
@@ -26,7 +25,7 @@ import { waitForStdoutClose } from "./stdout_close.ts";
 import { ProgressBar, TerminalHint } from "./terminal.ts";
 
 /** The options of `ollie sub` and `ollie events`. The latter lacks the last two. */
-export interface PrintOptions extends RangeOptions, Omit<WriterOptions, "path"> {
+export interface PrintOptions extends RangeOptions, WriterOptions {
   readonly event: readonly string[];
   readonly timeout: string | undefined;
   readonly "ready-fd"?: string;
@@ -60,25 +59,23 @@ export async function printEvents(
   const reportReady = values["ready-fd"] === undefined ? () => {} : await loadReadyNotifier(values["ready-fd"]);
   const stdoutClosed = waitForStdoutClose();
   const timedOut = timeout === undefined ? new Promise<never>(() => {}) : abortAfter(timeout, stop);
+  const bar = new ProgressBar();
   // To open a bus on NATS waits for its server.
   const resolved = await Promise.race([
     resolveBus(address, backendFlags, {
       isOneShot: isStored && timeout === undefined,
       creates: !isStored,
       cursor: values.cursor,
+      onProgress: bar.show.bind(bar),
     }),
     timedOut,
   ]);
   if (typeof resolved === "number") return resolved;
-  const { path, database } = resolved;
-  const writer = await createEventWriter(output, { ...values, path });
-  const bar = new ProgressBar();
-  let isStarting = true;
-  const onProgress: ProgressBar["show"] = (...progress) => void (isStarting && bar.show(...progress));
-  const bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path, { onProgress });
-  dropPermissionsExcept(...resolved.permissions, ...values.cursor === undefined ? [] : ["read", "write"] as const);
-  if (isStored) requireBus(resolved);
-  warnIfBusMissing(commandName, { database });
+  const { bus, location, permissions } = resolved;
+  const writer = await createEventWriter(output, bus, values);
+  dropPermissionsExcept(...permissions, ...values.cursor === undefined ? [] : ["read", "write"] as const);
+  if (isStored) requireBus(location);
+  warnIfCreatingBus(commandName, location);
 
   let isComplete = true;
   const onMissing = (error: BusError) => {
@@ -86,7 +83,7 @@ export async function printEvents(
     isComplete = false;
   };
   const subscription = bus.subscribe(filters, {
-    from: from ?? ((path ?? database) === undefined ? "now" : "start"),
+    from: from ?? (location === undefined ? "now" : "start"),
     until,
     ...values.cursor === undefined ? {} : { cursor: values.cursor, ack: "manual" },
     signal: stop.signal,
@@ -96,11 +93,8 @@ export async function printEvents(
       onMissing(error);
     },
   });
-  await subscription.ready.finally(() => {
-    isStarting = false;
-    bar[Symbol.dispose]();
-  });
-  warnIfBusMissing(commandName, { path });
+  await subscription.ready.finally(() => bar[Symbol.dispose]());
+  warnIfWaitingForBus(commandName, location);
   if (values.verbose) logLine(commandName, `subscribed to ${address}`);
   if (!stop.signal.aborted) reportReady();
   const isSingle = count === 1 && values.count === undefined;

@@ -3,12 +3,11 @@
  *
  * @module
  */
-import { readPayloadChunks } from "../../backends/directory/event_files.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { encodeEventJson } from "../../core/event/json.ts";
 import { formatEventText } from "../../core/event/text.ts";
 import { toPrintableBytes } from "../../platform/encoding/printable.ts";
-import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { UsageError } from "../errors.ts";
 import { importModule } from "../modules.ts";
 import { findClosestMatch } from "../../platform/encoding/spelling.ts";
@@ -44,8 +43,6 @@ export interface WriterOptions {
   readonly null: boolean;
   /** Whether to add a missing final newline to each payload if `--format` is not given. Implied on a terminal. */
   readonly endsLines?: boolean;
-  /** The path of the bus, if it is a directory. */
-  readonly path: string | undefined;
 }
 
 /**
@@ -55,7 +52,8 @@ export interface WriterOptions {
  */
 export async function createEventWriter(
   output: BufferedStdout,
-  { format, null: nul, endsLines, path }: WriterOptions,
+  bus: RawBus,
+  { format, null: nul, endsLines }: WriterOptions,
 ): Promise<EventWriter> {
   // A terminal would obey control characters. Only `-f raw` asks for them.
   const escapesControls = Deno.stdout.isTerminal() && format !== "raw";
@@ -68,14 +66,14 @@ export async function createEventWriter(
   const formatEvent: Formatter = isRaw
     ? ({ payload }) => [sanitize(payload), ...getTerminator(payload)]
     : await createFormatter(format, { nul, terminator, sanitize });
-  const directory = isRaw && !escapesControls && path !== undefined ? new PinnedPath(path) : undefined;
+  const readChunks = isRaw && !escapesControls ? bus.readPayloadChunks?.bind(bus) : undefined;
   return {
-    supportsOversized: directory !== undefined,
+    supportsOversized: readChunks !== undefined,
     async write(event) {
       if ("payload" in event) return await output.add(...formatEvent(event));
-      if (directory === undefined) return;
+      if (readChunks === undefined) return;
       let lastChunk: Uint8Array | undefined;
-      for (lastChunk of readPayloadChunks(directory, event.id)) await output.add(lastChunk);
+      for (lastChunk of readChunks(event.id)) await output.add(lastChunk);
       await output.add(...getTerminator(lastChunk));
     },
   };

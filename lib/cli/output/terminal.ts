@@ -103,7 +103,7 @@ const BAR_WIDTH = 30;
 /** Clears the line of the cursor. */
 const CLEAR_LINE = "\r\x1b[K";
 
-/** A line with the progress on standard error, if that is a terminal. Disposing of the bar removes the line. */
+/** A line with the progress on standard error, if that is a terminal. Disposing of the bar removes it for good. */
 export class ProgressBar implements Disposable {
   readonly #isTerminal = Deno.stderr.isTerminal();
   #nextDrawAt = performance.now() + PROGRESS_DELAY_MS;
@@ -130,6 +130,7 @@ export class ProgressBar implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    this.#nextDrawAt = Infinity;
     if (this.#isDrawn) writeStderr(CLEAR_LINE);
     this.#isDrawn = false;
   }

@@ -4,7 +4,7 @@
  * @module
  */
 import { openRawBus } from "../../backends/open_raw.ts";
-import { findBackend, locateBus } from "../../backends/registry.ts";
+import { findBackend } from "../../backends/registry.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
 import { resolvePath } from "../../platform/files/paths.ts";
 import { caller, createCheckedDirectories } from "../../platform/files/trust.ts";
@@ -32,14 +32,15 @@ export async function launchWorker({ module, access, message }: WorkerLaunch, po
 
 /** Creates the files of a bus, if it has some. Returns the address at which the worker opens the bus. */
 async function prepareBus(address: string): Promise<string> {
-  const { path, database } = locateBus(address);
-  if (database !== undefined) {
+  const backend = findBackend(address);
+  if (backend.locate === undefined) return address;
+  const { path } = await backend.locate(address);
+  if (backend.name === "sqlite") {
     // The worker may not create files beside the database.
     await using bus = await openRawBus(address);
     await bus.identity();
-    return `sqlite:${resolvePath(database)}`;
+    return `sqlite:${resolvePath(path)}`;
   }
-  if (path === undefined) return address;
   try {
     // The worker may not read the parents. So it can neither check them, nor inherit from them, nor sync them.
     // Without this permission, the start of the worker fails, and names the flag.

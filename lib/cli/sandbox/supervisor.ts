@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { type BusOptions, locateBus } from "../../backends/registry.ts";
+import { type BusOptions, findBackend } from "../../backends/registry.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
 import { caller } from "../../platform/files/trust.ts";
 import { readProxyVariables } from "../../platform/network/proxy.ts";
@@ -51,7 +51,7 @@ export async function readServedBus(
     address,
     options,
     retention: parseRetention(values.retention ?? [], address),
-    sync: parseSync(values, locateBus(address)),
+    sync: parseSync(values, findBackend(address)),
   };
 }
 

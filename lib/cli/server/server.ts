@@ -222,7 +222,7 @@ function describeBusLimitations(address: string, { capabilities }: Omit<ReadyRep
   if (warning !== undefined) return `, but ${warning}`;
   if (capabilities.replay) return "";
   const remark = ", which keeps no events to replay";
-  if (findBackend(address).name !== "memory") return remark;
+  if (findBackend(address).isShared) return remark;
   return `${remark}, and loses retained events and jobs at exit; name a directory to keep them`;
 }
 

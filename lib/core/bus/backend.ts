@@ -40,12 +40,39 @@ export interface Backend<Options = object> {
   access(address: string): BusAccess | Promise<BusAccess>;
 
   /**
+   * Describes the files of a bus, without creating them. Only a backend whose buses need no server and are stored on
+   * this machine has this method.
+   *
+   * @param address an address that matches {@linkcode pattern}
+   * @throws {BusError} If the text is not an address of a bus.
+   */
+  locate?(address: string): Promise<BusLocation>;
+
+  /**
    * Opens a bus. It does not connect or create anything yet.
    *
    * @param address an address that matches {@linkcode pattern}
    * @throws {BusError} If the text is not an address of a bus.
    */
   open(address: string, options: Options): Promise<RawBus>;
+}
+
+/** The files of a bus on this machine, which may be missing. */
+export interface BusLocation {
+  /** The name of the bus in messages. */
+  readonly name: string;
+  /** The path of the directory or the file, as the address has it. */
+  readonly path: string;
+  /** Whether a subscriber creates a missing bus. Otherwise it waits for the bus. */
+  readonly isCreatedBySubscriber: boolean;
+  /** Whether the bus exists. It may throw the error of the file system. */
+  exists(): boolean;
+  /** Whether the bus has an identity already. Otherwise `RawBus.identity` creates files. */
+  hasIdentity(): boolean;
+  /** Returns an address that names the same bus in any working directory. */
+  resolveAddress(): string;
+  /** Returns the directory in which a server of the bus may create files. */
+  findWritableDirectory(): string;
 }
 
 /** An option of a backend on the command line. */

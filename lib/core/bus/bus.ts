@@ -8,7 +8,7 @@ import type { GapError, UnreadableEventError } from "../event/errors.ts";
 import type { EventHeaders, EventKey, RawEvent } from "../event/event.ts";
 import type { GroupFilter, Jobs, RawWorkGroups, RawWorkOptions } from "../work/work.ts";
 import type { Capabilities } from "./capabilities.ts";
-import type { BusSummary, EventCatalog } from "./catalog.ts";
+import type { BusSummary, EventCatalog, RecordedCursor } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
 import type { CursorStore } from "./position/cursor_store.ts";
 import type { Position, StartPosition } from "./position/position.ts";
@@ -64,6 +64,17 @@ export interface RawBus extends Publisher {
    * @throws {BusError} If the bus cannot be read.
    */
   summary?(): Promise<BusSummary>;
+
+  /** Lists the cursors that subscribers on this machine have used, sorted by path, if the backend records them. */
+  listCursors?(): RecordedCursor[];
+
+  /**
+   * Reads the payload of a stored event in chunks, if the backend can store one that is too long for memory. A
+   * subscription reports such an event as an `OversizedEventError`.
+   *
+   * @throws {UnreadableEventError} If the event is missing or cannot be read.
+   */
+  readPayloadChunks?(id: string): Iterable<Uint8Array>;
 
   /**
    * The optional features that this bus has. `publish` refuses an option that needs another one.

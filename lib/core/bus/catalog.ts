@@ -38,6 +38,14 @@ export interface BusSummary {
   readonly pruned: string | undefined;
 }
 
+/** A cursor of a subscriber. */
+export interface RecordedCursor {
+  /** The absolute path of the cursor's file. */
+  readonly path: string;
+  /** When the subscriber last acknowledged an event, or began: ISO 8601, UTC. */
+  readonly changed: string;
+}
+
 /** Lists and finds the stored events of a bus. */
 export interface EventCatalog {
   /**

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/directory_bus.ts";
 import { HubBus } from "../../../lib/backends/hub/hub_bus.ts";
 import { NinepBus } from "../../../lib/backends/ninep/ninep_bus.ts";
+import { SqliteBus } from "../../../lib/backends/sqlite/sqlite_bus.ts";
 import { command as hub } from "../../../lib/cli/commands/hub/mod.ts";
 import { command as link } from "../../../lib/cli/commands/link.ts";
 import { command as pub } from "../../../lib/cli/commands/pub/mod.ts";
@@ -8,17 +10,25 @@ import { command as serve9p } from "../../../lib/cli/commands/serve9p.ts";
 import { command as sub } from "../../../lib/cli/commands/sub.ts";
 import { UsageError } from "../../../lib/cli/errors.ts";
 import { getBackendOptions } from "../../../lib/cli/options/backend.ts";
-import { parseBusArgs, resolveBus } from "../../../lib/cli/options/bus.ts";
+import { parseBusArgs } from "../../../lib/cli/options/bus.ts";
+import { resolveBus } from "../../../lib/cli/options/resolve_bus.ts";
 import { BusError } from "../../../mod.ts";
 
-Deno.test("a path opens a directory, with and without a scheme", async () => {
+Deno.test("a directory and a database are opened as buses, with their locations", async () => {
   for (
-    const [address, path] of [["/tmp/a", "/tmp/a"], ["dir:/tmp/a", "/tmp/a"], ["ab:c", undefined], ["./ab:c", "./ab:c"]]
+    const [address, type, path] of [
+      ["/tmp/a", DirectoryBus, "/tmp/a"],
+      ["dir:/tmp/a", DirectoryBus, "/tmp/a"],
+      ["./ab:c", DirectoryBus, "./ab:c"],
+      ["sqlite:/tmp/a.db", SqliteBus, "/tmp/a.db"],
+    ] as const
   ) {
-    const found = resolveBus(address ?? "", {});
-    if (path === undefined) await assert.rejects(found, BusError);
-    else assert.deepEqual(await found, { path, permissions: ["read", "write"] });
+    const found = await resolveBus(address, {}, { isOneShot: true });
+    await using bus = found.bus;
+    assert(bus instanceof type, address);
+    assert.deepEqual([found.location?.path, found.permissions], [path, ["read", "write"]]);
   }
+  await assert.rejects(resolveBus("ab:c", {}), BusError);
 });
 
 Deno.test("another address is opened by its backend, with the permissions that it needs", async () => {
@@ -30,7 +40,7 @@ Deno.test("another address is opened by its backend, with the permissions that i
     ] as const
   ) {
     const found = await resolveBus(address, {});
-    assert(found.path === undefined && found.bus instanceof type, address);
+    assert(found.location === undefined && found.bus instanceof type, address);
     assert.deepEqual(found.permissions, permissions);
   }
 });

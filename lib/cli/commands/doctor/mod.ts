@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { findBackend, locateBus } from "../../../backends/registry.ts";
+import { findBackend } from "../../../backends/registry.ts";
 import { redactSecrets } from "../../../core/bus/address.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { toPrintable } from "../../../platform/encoding/printable.ts";
@@ -73,11 +73,12 @@ async function runChecks(
   backendFlags: Parameters<typeof readBusOptions>[1],
   monitors: readonly URL[],
 ): Promise<readonly Finding[]> {
-  const { path, database } = locateBus(address);
-  if (database !== undefined) {
+  const backend = findBackend(address);
+  const path = (await backend.locate?.(address))?.path;
+  if (path !== undefined && backend.name === "sqlite") {
     await confineIfExposed(listWrittenFiles(address));
     dropPermissionsExcept("read", "write");
-    return await checkDatabase(database);
+    return await checkDatabase(path);
   }
   if (path !== undefined) {
     // Start the shell first, and then drop the permission to start programs. Other users may have written the files
@@ -87,7 +88,6 @@ async function runChecks(
     dropPermissionsExcept("read", "write");
     return await checkDirectory(path, facts);
   }
-  const backend = findBackend(address);
   checkShared(address);
   const options = await readBusOptions(address, backendFlags);
   const permissions = listRequiredPermissions(await backend.access(address));

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
 import { formatAttemptResult, hasEnded, lacksAttempts } from "../../../core/work/format.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
@@ -13,11 +12,11 @@ import { toPrintable, toSingleLine } from "../../../platform/encoding/printable.
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { UsageError } from "../../errors.ts";
 import { splitAction } from "../../options/action.ts";
-import { createFormatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
-import { BACKEND_OPTIONS, resolveAnyBus } from "../../options/backend.ts";
-import { mayBeBus, parseBusOperand } from "../../options/bus.ts";
+import { createFormatOptions, HELP_OPTION } from "../../options/args.ts";
+import { mayBeBus, parseBusArgs, parseBusOperand } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { requireBus } from "../../options/missing_bus.ts";
+import { resolveBus } from "../../options/resolve_bus.ts";
 import { logLine } from "../../output/failure.ts";
 import { print, printResult } from "../../output/stdout.ts";
 import { watchText } from "../../output/terminal.ts";
@@ -107,16 +106,16 @@ of an attempt's output. NATS keeps no attempts and no output.`,
 export async function run(args: readonly string[]): Promise<number> {
   const isFormat = (word?: string) => word !== undefined && Object.hasOwn(options.format.words, word);
   const normalizedArgs = args.map((arg, at) => arg === "-f" && isFormat(args[at + 1]) ? "--format" : arg);
-  const { values, backendFlags, operands } = parseArgs(options, normalizedArgs, BACKEND_OPTIONS);
+  const { values, backendFlags, operands } = await parseBusArgs(options, normalizedArgs);
   const [action, rest] = splitAction(ACTIONS, operands);
   const [operand, ...ids] = action === undefined ? rest : prependDefaultBus(action, rest);
   checkIds(values, action, operand ?? "BUS", ids);
   const address = parseBusOperand(operand);
   checkOptions(values, action);
-  const resolved = await resolveAnyBus(address, backendFlags, { isOneShot: !values.watch && !values.follow });
+  const resolved = await resolveBus(address, backendFlags, { isOneShot: !values.watch && !values.follow });
+  await using bus = resolved.bus;
   dropPermissionsExcept(...resolved.permissions);
-  requireBus(resolved);
-  await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
+  requireBus(resolved.location);
   const { groups } = bus;
   if (groups === undefined) {
     throw new BusError("unsupported", `cannot list the work groups of ${address}: ${NO_WORK_GROUPS}`);

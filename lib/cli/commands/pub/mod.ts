@@ -5,7 +5,7 @@
  * @module
  */
 import { DirectoryPublisher } from "../../../backends/directory/publish/publisher.ts";
-import { parseDatabasePath } from "../../../core/bus/address.ts";
+import { checkDirectorySupport, isPath, parseDatabasePath } from "../../../core/bus/address.ts";
 import type { Published, Publisher, RawBus, RawPublishOptions } from "../../../core/bus/bus.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import type { RETAIN_HEADER } from "../../../core/event/headers.ts";
@@ -17,7 +17,7 @@ import { CommandError, UsageError } from "../../errors.ts";
 import { printStdinHint, readInput } from "../../input.ts";
 import { importModule } from "../../modules.ts";
 import { type BackendFlags, HELP_OPTION, JSON_OPTION } from "../../options/args.ts";
-import { parseBusArgs, parseTargetAddress, resolveBus } from "../../options/bus.ts";
+import { parseBusArgs, parseTargetAddress } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { parseTraceparent, readOptionalEnv } from "../../options/environment.ts";
 import { NO_SYNC_OPTION, parseSync } from "../../options/sync.ts";
@@ -242,27 +242,30 @@ export function parseHeaders(texts: readonly string[], isTraced = true): EventHe
 /** Opens the smallest publisher that can do what the command line asks for. */
 async function openTarget({ address, backendFlags, values, readsLines, getTiming }: CommandLine): Promise<Target> {
   const sync = !values["no-sync"];
+  const hasBackendFlags = Object.keys(backendFlags).length > 0;
 
-  // One event in a database needs neither a whole bus nor the descriptions of the backends.
-  const needsBus = readsLines || values.cron !== undefined || Object.keys(backendFlags).length > 0;
-  if (address.startsWith("sqlite:") && !needsBus) {
+  // A directory, and one event in a database, need neither a whole bus nor the descriptions of the backends.
+  if ((isPath(address) || /^dir:./s.test(address)) && !hasBackendFlags) {
+    const path = address.replace(/^dir:/, "");
+    checkDirectorySupport(path);
+    await confineIfExposed(listWrittenFiles(address, { creates: true }));
+    // A plain event is only a file. Keys, schedules and the lines of --json need more code.
+    const isPlain = values.key === undefined && getTiming === undefined && !values.json;
+    const FilePublisher = isPlain ? DirectoryPublisher : (await loadCompletePublisher()).CompletePublisher;
+    return { publisher: new FilePublisher(path, { sync }), permissions: ["read", "write"] };
+  }
+  if (address.startsWith("sqlite:") && !hasBackendFlags && !readsLines && values.cron === undefined) {
     await confineIfExposed(listWrittenFiles(address, { creates: true }));
     const { createSinglePublisher } = await loadSinglePublisher();
     return { publisher: createSinglePublisher(parseDatabasePath(address), sync), permissions: ["read", "write"] };
   }
 
+  const { resolveBus } = await loadBusResolver();
   const usage = { isOneShot: !readsLines, publishesMany: readsLines, sync, creates: true };
-  const resolved = await resolveBus(address, backendFlags, usage);
+  const { bus, backend, permissions } = await resolveBus(address, backendFlags, usage);
   // This refuses --no-sync for a server.
-  parseSync(values, resolved);
-  const { permissions } = resolved;
-  if (resolved.path === undefined) return { publisher: resolved.bus, bus: resolved.bus, permissions };
-
-  // In a directory, a plain event is only a file. Keys, schedules and the lines of --json need more code.
-  const isPlain = values.key === undefined && getTiming === undefined && !values.json;
-  if (isPlain) return { publisher: new DirectoryPublisher(resolved.path, { sync }), permissions };
-  const { CompletePublisher } = await loadCompletePublisher();
-  return { publisher: new CompletePublisher(resolved.path, { sync }), permissions };
+  parseSync(values, backend);
+  return { publisher: bus, bus, permissions };
 }
 
 // Publish.
@@ -323,6 +326,10 @@ function loadTimeZone(): Promise<typeof import("../../options/time_zone.ts")> {
 
 function loadTiming(): Promise<typeof import("./timing.ts")> {
   return importModule(new URL("./timing.ts", import.meta.url));
+}
+
+function loadBusResolver(): Promise<typeof import("../../options/resolve_bus.ts")> {
+  return importModule(new URL("../../options/resolve_bus.ts", import.meta.url));
 }
 
 function loadSinglePublisher(): Promise<typeof import("../../../backends/sqlite/single_publisher.ts")> {

@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import type { RawBus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
 import { reply } from "../../../core/bus/request.ts";
@@ -63,8 +62,8 @@ const warn = throttleLog((message) => logLine("ollie work", message, { level: "w
  */
 async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): Promise<number | undefined> {
   const { group, filters, options, concurrency, drains, sendsReplies } = settings;
-  // Each job needs the identity. Fail early only for a directory, since the failure of a server may be transient.
-  if (bus instanceof DirectoryBus) await bus.identity();
+  // Each job needs the identity. Fail early only for a bus in files, since a server's failure may be transient.
+  if (bus.catalog !== undefined) await bus.identity();
   const countDeadJobs = drains ? await beginDrain(bus, group) : undefined;
   const stopping = new AbortController();
   /** The jobs that the main thread has, by name. */

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { findBackend, locateBus } from "../../../backends/registry.ts";
+import { findBackend } from "../../../backends/registry.ts";
+import type { BusLocation } from "../../../core/bus/backend.ts";
 import { CA_VARIABLE } from "../../../core/bus/ca_option.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import type { RawJob } from "../../../core/work/job.ts";
-import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { toCString } from "../../../platform/runtime/libc.ts";
 import type { BackendFlags } from "../../options/args.ts";
 import { BUS_VARIABLE } from "../../options/bus.ts";
@@ -23,20 +23,20 @@ const SET_BY_WORKER = /^OLLIE_(?:BUS|CA|TOPIC|ID|ATTEMPT|GROUP|LOCK|HEADER_\w*)=
  *
  * @param address the address of the bus, as given on the command line
  */
-export function buildWorkerEnvironment(address: string, backendFlags: BackendFlags): EnvironmentEntry[] {
+export function buildWorkerEnvironment(
+  address: string,
+  location: BusLocation | undefined,
+  backendFlags: BackendFlags,
+): EnvironmentEntry[] {
   const inherited = readEnvironment().filter((variable) => !SET_BY_WORKER.test(new TextDecoder().decode(variable)));
   const ca = backendFlags.ca ?? readOptionalEnv(CA_VARIABLE);
   const caVariables = typeof ca === "string" && ca !== "" ? [toCString(`${CA_VARIABLE}=${toAbsolutePath(ca)}`)] : [];
-  return [...inherited, toCString(`${BUS_VARIABLE}=${toPublicAddress(address)}`), ...caVariables];
+  const publicAddress = location?.resolveAddress() ?? removeSecrets(address);
+  return [...inherited, toCString(`${BUS_VARIABLE}=${publicAddress}`), ...caVariables];
 }
 
-/** Returns an address without secrets, which names the same bus in another working directory. */
-function toPublicAddress(address: string): string {
-  const { path, database } = locateBus(address);
-  if (database !== undefined) return `sqlite:${new PinnedPath(database).path}`;
-  if (path !== undefined) return new PinnedPath(path).path;
-  const [, socket] = /^unix[:!](.+)$/s.exec(address) ?? [];
-  if (socket !== undefined) return `unix:${toAbsolutePath(socket)}`;
+/** Returns the address of a server without its secrets. */
+function removeSecrets(address: string): string {
   if (findBackend(address).name !== "hub") return address.replace(/(?<=:\/\/).*@/s, "");
   // A proxy may take a secret in the query.
   return URL.canParse(address) ? Object.assign(new URL(address), { username: "", password: "", search: "" }).href : "";

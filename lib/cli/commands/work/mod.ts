@@ -6,9 +6,10 @@
  *
  * @module
  */
-import { locateBus } from "../../../backends/registry.ts";
+import { findBackend } from "../../../backends/registry.ts";
+import type { BusLocation } from "../../../core/bus/backend.ts";
 import type { RawJob } from "../../../core/work/job.ts";
-import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared } from "../../options/backend.ts";
@@ -78,15 +79,18 @@ export async function run(args: readonly string[]): Promise<number> {
   );
   if (operands.length > 1) throw new UsageError(`write -- before the command: -- ${operands.slice(1).join(" ")}`);
   const address = parseBusOperand(operands[0]);
-  const handler = findHandler(values, separatorIndex < 0 ? [] : args.slice(separatorIndex + 1), address);
+  const backend = findBackend(address);
+  const location = await backend.locate?.(address);
+  // Only check that the bus supports --no-sync. `parseHandler` reads the value.
+  parseSync(values, backend);
+  const handler = findHandler(values, separatorIndex < 0 ? [] : args.slice(separatorIndex + 1), location);
   checkShared(address);
-  const files = locateBus(address);
   // Otherwise a mistyped path would be a new bus, which has no work left.
-  if (values.drain) requireBus(files);
+  if (values.drain) requireBus(location);
   if ("command" in handler) checkProgram(handler.command[0]);
   checkSystem();
   // Reading the options of the bus may change NO_PROXY.
-  const environment = buildWorkerEnvironment(address, backendFlags);
+  const environment = buildWorkerEnvironment(address, location, backendFlags);
   const served = await readServedBus(address, backendFlags);
 
   await using _ = logWithoutBlocking();
@@ -96,7 +100,7 @@ export async function run(args: readonly string[]): Promise<number> {
   using children = new ChildProcesses();
   await using attempts = new Attempts(children, environment);
   // The workers of a directory or a database share a machine, where the lock of a job keeps its attempts apart.
-  const graceMs = (files.path ?? files.database) === undefined ? DISCONNECT_GRACE_MS : undefined;
+  const graceMs = location === undefined ? DISCONNECT_GRACE_MS : undefined;
   const { port1: thread, port2: remote } = new MessageChannel();
   let runningJobs = 0;
   const runHandler: RunHandler = (handler, options) => {
@@ -150,11 +154,8 @@ export async function run(args: readonly string[]): Promise<number> {
 function findHandler(
   { handlers, ...values }: OptionValues<typeof options>,
   command: readonly string[],
-  address: string,
+  location: BusLocation | undefined,
 ): Handler | { readonly directory: string } {
-  const files = locateBus(address);
-  // Only check that the bus supports --no-sync. `parseHandler` reads the value.
-  parseSync(values, files);
   if (handlers === undefined) {
     if (command.length === 0) throw new UsageError("name the command after --");
     return { ...parseHandler(values, command), drains: values.drain };
@@ -163,12 +164,7 @@ function findHandler(
   if (hasOtherOptions || command.length > 0) {
     throw new UsageError("--handlers allows no other option and no command: each file has its own options");
   }
-  return {
-    directory: resolveHandlerDirectory(
-      handlers,
-      files.database === undefined ? files.path : `${resolvePath(files.database)}-run`,
-    ),
-  };
+  return { directory: resolveHandlerDirectory(handlers, location?.findWritableDirectory()) };
 }
 
 /**
