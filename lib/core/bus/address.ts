@@ -11,7 +11,7 @@ import { getDenoRuntime } from "../../platform/runtime/deno.ts";
  * backends know all schemes.
  */
 export function isPath(address: string): boolean {
-  return address !== "" && !/^[a-z][a-z0-9+.-]+[:!]/i.test(address);
+  return address !== "" && !/^(?:[A-Za-z][A-Za-z0-9+.-]+:|(?:unix|tcp)!)/.test(address);
 }
 
 /**

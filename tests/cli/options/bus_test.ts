@@ -10,8 +10,9 @@ import { command as serve9p } from "../../../lib/cli/commands/serve9p.ts";
 import { command as sub } from "../../../lib/cli/commands/sub.ts";
 import { UsageError } from "../../../lib/cli/errors.ts";
 import { getBackendOptions } from "../../../lib/cli/options/backend.ts";
-import { parseBusArgs } from "../../../lib/cli/options/bus.ts";
+import { parseBusArgs, parseBusOperand } from "../../../lib/cli/options/bus.ts";
 import { resolveBus } from "../../../lib/cli/options/resolve_bus.ts";
+import { listWrittenFiles } from "../../../lib/cli/sandbox/written_files.ts";
 import { BusError } from "../../../mod.ts";
 
 Deno.test("a directory and a database are opened as buses, with their locations", async () => {
@@ -64,4 +65,10 @@ Deno.test("no option of a subcommand has the name of a backend's option", () => 
     assert(names.includes("stream"));
     assert.deepEqual(names.filter((name) => Object.hasOwn(command.options, name)), [], command.name);
   }
+});
+
+Deno.test("a path with an exclamation mark is checked and confined like any other", () => {
+  assert.throws(() => parseBusOperand("hello!world"), /there is no such directory/);
+  assert.deepEqual(listWrittenFiles("hello!world").map(({ path }) => path), ["hello!world"]);
+  assert.deepEqual(["unix!/run/ollie", "tcp!localhost!564"].flatMap((address) => listWrittenFiles(address)), []);
 });
