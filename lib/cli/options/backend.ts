@@ -3,9 +3,10 @@
  *
  * @module
  */
+import type { DirectoryOptions } from "../../backends/directory/backend.ts";
 import { openRawBus } from "../../backends/open_raw.ts";
 import { BACKENDS, type BusOptions, findBackend } from "../../backends/registry.ts";
-import type { Backend, BackendOption } from "../../core/bus/backend.ts";
+import type { Backend, BackendOption, BusLocation } from "../../core/bus/backend.ts";
 import type { RawBus } from "../../core/bus/bus.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { findCaProblem } from "../../platform/network/certificates.ts";
@@ -14,6 +15,8 @@ import { preferBuiltInWebSocket } from "../../platform/network/websocket_client.
 import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { importModule } from "../modules.ts";
+import { listRequiredPermissions, type PermissionKind } from "../sandbox/permissions.ts";
+import { confineIfExposed, type FileUsage, listWrittenFiles } from "../sandbox/written_files.ts";
 import type { BackendFlags } from "./args.ts";
 import { type Command, isBusOperand, type OptionTable } from "./command.ts";
 import { readOptionalEnv } from "./environment.ts";
@@ -21,15 +24,19 @@ import { readOptionFile } from "./file.ts";
 import { OneShotBus } from "./one_shot_bus.ts";
 import { parseCount } from "./quantity.ts";
 
-/** A bus whose options are read. */
-export interface PreparedBus {
+/** The BUS of a command line. */
+export interface ResolvedBus {
+  /** The open bus, which has created nothing yet. */
+  readonly bus: RawBus;
   readonly backend: Backend;
-  /** Opens the bus, with further options. */
-  readonly open: (options: BusOptions) => Promise<RawBus>;
+  /** The files of the bus; `undefined` if a server has it. */
+  readonly location: BusLocation | undefined;
+  /** The permissions that the process needs for the bus. */
+  readonly permissions: readonly PermissionKind[];
 }
 
-/** How a subcommand uses a server. */
-export interface ClientUsage {
+/** How a subcommand uses its bus. */
+export interface ResolveBusOptions extends FileUsage, DirectoryOptions {
   /**
    * Whether the subcommand fails if its server is unresponsive or unreachable, instead of waiting for it.
    * `@default {false}`
@@ -70,28 +77,22 @@ export function getBackendOptions({ operands }: Pick<Command, "operands">): Opti
   return buses === 1 ? BACKEND_OPTIONS : { ...BACKEND_OPTIONS, ...FROM_OPTIONS };
 }
 
-/**
- * Finds the backend of a BUS and reads its options, for `resolveBus`.
- *
- * @throws {UsageError} If the options do not go with the address, or no other process could open the bus.
- */
-export async function prepareBus(
+/** Opens the BUS of a command line through the description of its backend, as `resolveBus` does. */
+export async function resolveAnyBus(
   address: string,
   backendFlags: BackendFlags,
-  usage: ClientUsage,
-): Promise<PreparedBus> {
+  usage: ResolveBusOptions,
+): Promise<ResolvedBus> {
   checkShared(address);
   if (!usage.publishesMany) preferBuiltInWebSocket();
+  const options = await readBusOptions(address, backendFlags);
   const backend = findBackend(address);
-  const flagOptions = await readBusOptions(address, backendFlags);
-  const needsTimeouts = usage.isOneShot && backend.locate === undefined;
-  return {
-    backend,
-    async open(options) {
-      const open = () => openAnyBus(address, { ...flagOptions, ...options });
-      return needsTimeouts ? new OneShotBus(await open(), address, open) : await open();
-    },
-  };
+  const permissions = listRequiredPermissions(await backend.access(address));
+  const location = await backend.locate?.(address);
+  await confineIfExposed(listWrittenFiles(address, usage));
+  const open = () => openAnyBus(address, { ...options, sync: usage.sync, onProgress: usage.onProgress });
+  const bus = usage.isOneShot && location === undefined ? new OneShotBus(await open(), address, open) : await open();
+  return { bus, backend, location, permissions };
 }
 
 /** Loads the library of an address's backend, then opens the bus as {@linkcode openRawBus} does. */

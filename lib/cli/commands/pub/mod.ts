@@ -17,7 +17,7 @@ import { CommandError, UsageError } from "../../errors.ts";
 import { printStdinHint, readInput } from "../../input.ts";
 import { importModule } from "../../modules.ts";
 import { type BackendFlags, HELP_OPTION, JSON_OPTION } from "../../options/args.ts";
-import { parseBusArgs, parseTargetAddress } from "../../options/bus.ts";
+import { loadBackendOptions, parseBusArgs, parseTargetAddress } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { parseTraceparent, readOptionalEnv } from "../../options/environment.ts";
 import { NO_SYNC_OPTION, parseSync } from "../../options/sync.ts";
@@ -260,9 +260,9 @@ async function openTarget({ address, backendFlags, values, readsLines, getTiming
     return { publisher: createSinglePublisher(parseDatabasePath(address), sync), permissions: ["read", "write"] };
   }
 
-  const { resolveBus } = await loadBusResolver();
+  const { resolveAnyBus } = await loadBackendOptions();
   const usage = { isOneShot: !readsLines, publishesMany: readsLines, sync, creates: true };
-  const { bus, backend, permissions } = await resolveBus(address, backendFlags, usage);
+  const { bus, backend, permissions } = await resolveAnyBus(address, backendFlags, usage);
   // This refuses --no-sync for a server.
   parseSync(values, backend);
   return { publisher: bus, bus, permissions };
@@ -326,10 +326,6 @@ function loadTimeZone(): Promise<typeof import("../../options/time_zone.ts")> {
 
 function loadTiming(): Promise<typeof import("./timing.ts")> {
   return importModule(new URL("./timing.ts", import.meta.url));
-}
-
-function loadBusResolver(): Promise<typeof import("../../options/resolve_bus.ts")> {
-  return importModule(new URL("../../options/resolve_bus.ts", import.meta.url));
 }
 
 function loadSinglePublisher(): Promise<typeof import("../../../backends/sqlite/single_publisher.ts")> {
