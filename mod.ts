@@ -5,34 +5,30 @@
  * ```ts
  * import { openBus } from "@ollie/ollie";
  *
- * await using bus = await openBus(Deno.makeTempDirSync());
+ * await using bus = await openBus<{ color: [color: string] }>(Deno.makeTempDirSync());
  * await bus.publish("color", "red");
- * for await (const event of bus.subscribe("color", { from: "start" })) {
- *   console.log(event.topic, event.text());
- *   break;
- * }
+ * for await (const { detail } of bus.subscribe("color", { from: "start", until: "now" })) console.log(detail);
  * ```
  *
- * Everything that carries events is a {@linkcode Bus}. Everything that serves events takes a `Bus`, also one of your
- * own. Each backend and each interface is a module of its own, which loads none of the others:
+ * `openBus` returns a {@linkcode Bus} for every address, and a `Spoke` is one. Each interface is a module of its own,
+ * which loads none of the others:
  *
  * | module | what it has | where it runs |
  * | --- | --- | --- |
- * | `@ollie/ollie` | {@linkcode openBus}, {@linkcode link}, {@linkcode MemoryBus}, events, jobs and errors | anywhere |
- * | `@ollie/ollie/directory` | `DirectoryBus`, `prune` and `startRetention`: a directory as a bus | Deno |
- * | `@ollie/ollie/sqlite` | `SqliteBus` and `prune`: a SQLite file as a bus | servers |
- * | `@ollie/ollie/hub` | `serveHub`, `Tokens`, `Hub` and `HubBus`: WebSocket and HTTP | servers; the last two anywhere |
- * | `@ollie/ollie/ninep` | `serveNinep` and `NinepBus`: a bus as files, over 9P | Deno |
+ * | `@ollie/ollie` | {@linkcode openBus}, {@linkcode link}, and the types of events, jobs and errors | anywhere |
+ * | `@ollie/ollie/spoke` | `Spoke`: the client of a hub, as a bus and an `EventTarget` | anywhere |
+ * | `@ollie/ollie/pubsub` | `createPubSub`: GraphQL Yoga's `PubSub` over a bus | anywhere |
+ * | `@ollie/ollie/hub` | `serveHub`, `createHubHandler`, `Hub` and `Tokens`: WebSocket and HTTP | servers; `Hub` anywhere |
+ * | `@ollie/ollie/ninep` | `serveNinep`: a bus as files, over 9P | Deno |
  * | `@ollie/ollie/mqtt` | `serveMqtt`: a bus for MQTT clients | Deno |
  * | `@ollie/ollie/ntfy` | `serveNtfy`: a bus for ntfy clients | Deno |
  * | `@ollie/ollie/iroh` | `serveIroh` and `irohTransport`: a hub for clients that cannot reach its address | Deno |
- * | `@ollie/ollie/nats` | `NatsBus`: a bus on NATS | Deno |
- * | `@ollie/ollie/redis` | `RedisBus`: a bus on Redis or Valkey | Deno |
- * | `@ollie/ollie/spoke` | `Spoke`: the client of a hub, as an `EventTarget` | anywhere |
- * | `@ollie/ollie/pubsub` | `createPubSub`: typed events by `type:id`, over a `Spoke` or a bus | anywhere |
- * | `@ollie/ollie/unstable/backend` | `FilterTree`, `compileFilter`: matching topics | anywhere |
- * | `@ollie/ollie/unstable/backend` | `AbstractBus`, `Log` and `LogSubscriptions`: a backend of your own | anywhere |
+ * | `@ollie/ollie/nats` | the driver with which `openBus` opens `nats://…` | Deno |
+ * | `@ollie/ollie/redis` | the driver with which `openBus` opens `redis://…` | Deno |
+ * | `@ollie/ollie/unstable/backend` | `RawBus`, the backends, and the parts of a backend of your own | servers |
  * | `@ollie/ollie/unstable/conformance` | `testBackend`: the tests that a backend must pass | servers |
+ *
+ * The last two modules and `bus.raw` are outside semantic versioning.
  *
  * Servers are Deno 2.9, Node 22.20 and 24.7, Bun 1.4 and later releases; Node and Bun install the package from npm.
  * Anywhere adds browsers. In Deno, a directory needs the permission to read and to write it, and a database needs both
@@ -42,10 +38,17 @@
  * @module
  */
 export * from "./lib/core/typed/mod.ts";
-export { openBus } from "./lib/backends/open.ts";
-export type { BusOptions } from "./lib/backends/registry.ts";
+export { type BusOptions, openBus } from "./lib/backends/open.ts";
 export type { TokenProvider } from "./lib/backends/hub/token_source.ts";
 export type { BusHandle } from "./lib/core/bus/handle.ts";
 export { type Link, link, type LinkEnd, type LinkOptions } from "./lib/core/link/link.ts";
+export type {
+  Pruned,
+  PruneLimits,
+  PruneOptions,
+  PrunePolicy,
+  PruneProgress,
+  PruneRule,
+} from "./lib/core/bus/upkeep.ts";
 export type { OpenedBus } from "./lib/core/typed/wrap.ts";
 export { trustPath } from "./lib/platform/files/trust.ts";

@@ -10,6 +10,9 @@
  */
 export { wrapBus } from "../core/typed/wrap.ts";
 export { openRawBus } from "./open_raw.ts";
+export type { RawBusOptions } from "./registry.ts";
+export type { NatsOptions } from "./nats/options.ts";
+export type { RedisOptions } from "./redis/options.ts";
 export type {
   ProducerSequence,
   Publisher,
@@ -23,6 +26,7 @@ export type { BatchEvent, BatchOptions, PublishResult } from "../core/bus/publis
 export { type Capabilities, NO_CAPABILITIES } from "../core/bus/capabilities.ts";
 export type { BusSummary, CatalogEntry, EventCatalog, RecordedCursor, TopicCount } from "../core/bus/catalog.ts";
 export type { DelayedEvents } from "../core/bus/delayed.ts";
+export type { Upkeep, UpkeepOptions } from "../core/bus/upkeep.ts";
 export { type EventHead, type EventKey, type EventParts, RawEvent } from "../core/event/event.ts";
 export { RawJob } from "../core/work/job.ts";
 export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner, LeaseAction } from "../core/work/job.ts";
@@ -30,6 +34,7 @@ export type { SettleResult } from "../core/work/job.ts";
 export type { GroupFilter, Jobs, RawWorkGroups, RawWorkOptions } from "../core/work/work.ts";
 
 // The backends that need no package. `openRawBus` opens the others.
+export type { DirectoryOptions } from "./directory/backend.ts";
 export { DirectoryBus, type DirectoryBusOptions } from "./directory/directory_bus.ts";
 export { HubBus } from "./hub/hub_bus.ts";
 export type { ClientSocket, HubBusOptions, Transport } from "./hub/transport.ts";

@@ -3,15 +3,79 @@
  *
  * @module
  */
+import type { PrunePolicy } from "../core/bus/upkeep.ts";
 import type { AnyEvents, EventMap } from "../core/typed/names.ts";
 import { type OpenedBus, wrapBus } from "../core/typed/wrap.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
-import { anyOf, BOOLEAN, checkOptions, FUNCTION, integerFrom, TEXT } from "../platform/runtime/options.ts";
+import { anyOf, BOOLEAN, checkOptions, FUNCTION, integerFrom, OBJECT, TEXT } from "../platform/runtime/options.ts";
 import type { OptionRules } from "../platform/runtime/options.ts";
+import type { TokenProvider } from "./hub/token_source.ts";
 import { openRawBus } from "./open_raw.ts";
-import type { BusOptions } from "./registry.ts";
+
+/** Options of {@linkcode openBus}. A bus ignores those of other backends, so a move changes only the address. */
+export interface BusOptions {
+  /**
+   * Limits that the bus keeps for as long as it is open, as `--retention` of `ollie hub` does. On NATS, they become
+   * limits of the stream, and stay. A store refuses a limit that it cannot express. Where a server owns the store, they
+   * are ignored with a warning.
+   *
+   * @default no limits: only expired events are removed
+   */
+  readonly retention?: PrunePolicy;
+  /**
+   * Receives messages for the operator, such as that events cannot be removed.
+   *
+   * @default {console.error}
+   */
+  readonly log?: (message: string) => void;
+  /**
+   * Whether a directory or a database waits for the disk, so that events and the ends of jobs survive a power cut.
+   *
+   * @default {true}
+   */
+  readonly sync?: boolean;
+  /** Token for a hub at `ws://` or `wss://`, if the address has none. With a function, the bus renews it. */
+  readonly token?: string | TokenProvider;
+  /** Additional certificates to trust, in PEM format: the server's own, or its issuer's. Only Deno has this option. */
+  readonly ca?: string;
+  /**
+   * Maximum bytes of the events that a server has yet to acknowledge. If the bus stores no events, it also limits those
+   * that wait for one subscriber.
+   *
+   * @default {16_777_216}
+   */
+  readonly maxQueueBytes?: number;
+  /** For NATS: the text of a credentials file, as `nsc generate creds` writes it. */
+  readonly credentials?: string;
+  /**
+   * For NATS: the name of the JetStream stream that stores the events. With a name, the bus fails if it is missing.
+   *
+   * @default the stream that stores the prefix when the bus is opened, if there is one
+   */
+  readonly stream?: string;
+  /**
+   * For NATS: whether to create the stream if it is missing. Its default name is the prefix, with `_` for each dot.
+   *
+   * @default {false}
+   */
+  readonly createStream?: boolean;
+  /**
+   * For NATS: the number of nodes that store a new stream, from 1 to 5. The bus refuses a stream that has fewer.
+   *
+   * @default 3 in a cluster, and otherwise 1
+   */
+  readonly replicas?: number;
+  /**
+   * For Redis: whether to publish each event on the channel of its topic, too, as GraphQL Yoga's event target does.
+   *
+   * @default {false}
+   */
+  readonly channels?: boolean;
+}
 
 const RULES: OptionRules<BusOptions> = {
+  retention: OBJECT,
+  log: FUNCTION,
   sync: BOOLEAN,
   token: anyOf(TEXT, FUNCTION),
   ca: TEXT,
@@ -20,7 +84,6 @@ const RULES: OptionRules<BusOptions> = {
   stream: TEXT,
   createStream: BOOLEAN,
   replicas: integerFrom(1),
-  keepEvents: TEXT,
   channels: BOOLEAN,
 };
 
@@ -42,9 +105,11 @@ const RULES: OptionRules<BusOptions> = {
  * For NATS, Redis or Iroh, first import `@ollie/ollie/nats`, `@ollie/ollie/redis` or `@ollie/ollie/iroh`.
  *
  * @typeParam Events the id and the value of each type, as {@linkcode EventMap} shows
- * @returns the bus, which has created nothing yet. Only a bus on NATS may have connected, to search for its stream
- * @throws {BusError} If no backend has such addresses, if it does not run here, if an option is wrong, or if that
- * search fails.
+ * @returns the bus, which creates nothing until its first use, unless it has `retention`. Only a bus on NATS may have
+ * connected, to search for its stream
+ * @throws {BusError} If no backend has such addresses, if it does not run here, if an option is wrong, or if that search
+ * fails.
+ * @throws {RangeError} If a rule of `retention` can never apply, or mixes shared limits and limits per topic.
  *
  * @example
  * ```ts

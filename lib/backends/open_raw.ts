@@ -8,9 +8,10 @@ import type { Backend } from "../core/bus/backend.ts";
 import type { RawBus } from "../core/bus/bus.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { findCaProblem } from "../platform/network/certificates.ts";
+import { guardCallbacks } from "../platform/runtime/callbacks.ts";
 import "../platform/time/register_croner.ts";
 import { isDeno } from "../platform/runtime/system.ts";
-import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.ts";
+import { BACKENDS, findBackend, listSchemes, type RawBusOptions } from "./registry.ts";
 
 /**
  * Opens the bus at an address, as `openBus` does, but in topics and bytes.
@@ -23,7 +24,7 @@ import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.
  * await bus.publishBatch([{ topic: "color", payload: "red" }, { topic: "color", payload: "green" }]);
  * ```
  */
-export async function openRawBus(address: string, options: BusOptions = {}): Promise<RawBus> {
+export async function openRawBus(address: string, options: RawBusOptions = {}): Promise<RawBus> {
   const backend = findBackend(address);
   if (!runsHere(backend)) {
     const needed = backend.runsOn === "Deno" ? "Deno" : "Deno, Node or Bun";
@@ -37,6 +38,13 @@ export async function openRawBus(address: string, options: BusOptions = {}): Pro
   const problem = options.ca === undefined ? undefined : findCaProblem(options.ca);
   if (problem !== undefined) {
     throw new BusError("invalid", `cannot use the option ca for ${redactSecrets(address)}: ${problem}`);
+  }
+  if (options.retention !== undefined) {
+    (await import("./store/retention/rules.ts")).checkRetention(options.retention);
+    if (backend.isClient) {
+      const reason = "its server owns the events; set the limits there, as with ollie hub --retention";
+      guardCallbacks(options).log(`${redactSecrets(address)} ignores the option retention: ${reason}`);
+    }
   }
   return await backend.open(address, options);
 }

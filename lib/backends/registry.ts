@@ -3,10 +3,11 @@
  *
  * @module
  */
-import { parseDatabasePath, quoteAddress } from "../core/bus/address.ts";
+import { quoteAddress } from "../core/bus/address.ts";
 import type { Backend } from "../core/bus/backend.ts";
+import type { UpkeepOptions } from "../core/bus/upkeep.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
-import { directory, type DirectoryOptions, parseDirectoryPath } from "./directory/backend.ts";
+import { directory, type DirectoryOptions } from "./directory/backend.ts";
 import { hub } from "./hub/backend.ts";
 import type { HubBusOptions } from "./hub/transport.ts";
 import { iroh } from "./iroh/backend.ts";
@@ -19,10 +20,10 @@ import type { RedisOptions } from "./redis/options.ts";
 import { sqlite } from "./sqlite/backend.ts";
 
 /** Options of a bus that are not in its address. Each backend uses its own and ignores the others. */
-export type BusOptions = DirectoryOptions & HubBusOptions & NatsOptions & RedisOptions;
+export type RawBusOptions = UpkeepOptions & DirectoryOptions & HubBusOptions & NatsOptions & RedisOptions;
 
 /** All backends, in the order in which the help lists them. */
-export const BACKENDS: readonly Backend<BusOptions>[] = [directory, sqlite, memory, ninep, hub, iroh, nats, redis];
+export const BACKENDS: readonly Backend<RawBusOptions>[] = [directory, sqlite, memory, ninep, hub, iroh, nats, redis];
 
 /**
  * Finds the backend of an address.
@@ -30,7 +31,7 @@ export const BACKENDS: readonly Backend<BusOptions>[] = [directory, sqlite, memo
  * @param address an address such as `/tmp/a` or `ws://HOST:PORT`
  * @throws {BusError} If no backend has such addresses.
  */
-export function findBackend(address: string): Backend<BusOptions> {
+export function findBackend(address: string): Backend<RawBusOptions> {
   // The pattern of a directory matches nearly every text, and the directory is the first backend. So try the others
   // before it.
   const backend = BACKENDS.findLast(({ pattern }) => pattern.test(address));
@@ -41,25 +42,6 @@ export function findBackend(address: string): Backend<BusOptions> {
     `${quoteAddress(address)} is not the address of a bus: ollie knows directories and ${otherSchemes.join(", ")}; ` +
       "for a directory with this name, write dir: before it",
   );
-}
-
-/** Where a bus is stored on this machine. Any other bus has neither member. */
-export interface BusFiles {
-  /** The path of a directory. */
-  readonly path?: string;
-  /** The path of a database. */
-  readonly database?: string;
-}
-
-/**
- * Returns the files of a bus.
- *
- * @throws {BusError} If the text is not an address of a bus.
- */
-export function locateBus(address: string): BusFiles {
-  const backend = findBackend(address);
-  if (backend === directory) return { path: parseDirectoryPath(address) };
-  return backend === sqlite ? { database: parseDatabasePath(address) } : {};
 }
 
 /**

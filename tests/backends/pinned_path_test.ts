@@ -1,7 +1,7 @@
 /** A bus and a cursor stay where their paths first led, when a link or the working directory changes. */
 import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus } from "../../lib/backends/mod.ts";
-import { trustPath } from "../../lib/backends/directory/mod.ts";
+import { trustPath } from "../../mod.ts";
 import { CursorFile } from "../../lib/core/bus/position/cursor_file.ts";
 import { awaitReady, storedTexts, takeJob, takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

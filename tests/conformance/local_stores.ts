@@ -1,8 +1,7 @@
 /** The stores that need no server, as backends for the conformance suite. */
 import { DirectoryBus, SqliteBus } from "../../lib/backends/mod.ts";
-import { prune as pruneDirectory } from "../../lib/backends/directory/mod.ts";
-import { prune as pruneDatabase } from "../../lib/backends/sqlite/mod.ts";
 import { defineStoringBackend, type StoringBackend } from "../../lib/conformance/backend.ts";
+import { pruneDatabase, pruneDirectory } from "../support/prune.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Returns a directory and a database, whose buses have these options. */

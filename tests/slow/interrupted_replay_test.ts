@@ -1,10 +1,10 @@
 /** Subscriptions at a hub and at a 9P server that is restarted in the middle of their stored events. */
 import assert from "node:assert/strict";
 import { DirectoryBus, type RawPublishOptions, type RawSubscribeOptions } from "../../lib/backends/mod.ts";
-import { prune } from "../../lib/backends/directory/mod.ts";
 import { type Access, hub, ninep } from "../../lib/conformance/backend.ts";
 import { within } from "../support/deadline.ts";
 import { awaitPortRelease, freePort } from "../support/ports.ts";
+import { pruneDirectory } from "../support/prune.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 /** The topics of the stored events. Their payloads are more than a client reads ahead. */
@@ -68,7 +68,7 @@ for (const [name, access] of Object.entries({ "a hub": hub, "a 9P server": ninep
 
   Deno.test(`a client of ${name} gets a gap for a latest event that was pruned before it resumed`, async () => {
     const found = await readAcrossRestart(access, { from: "latest" }, async (bus, path) => {
-      await prune(path, { keep: 1 });
+      await pruneDirectory(path, { keep: 1 });
       await bus.publish("end", "");
     });
     assert.deepEqual(found, [...STORED.slice(0, found.length - 3), "GAP", STORED.at(-1), "end"]);

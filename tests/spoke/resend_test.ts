@@ -82,12 +82,12 @@ Deno.test("a failure after a lost answer is an unknown outcome, also for the res
   assert.deepEqual(codes, Array(3).fill("unknown-outcome"));
 });
 
-Deno.test("a hub that has just started takes an event although its upstream hub cannot deduplicate", async () => {
+Deno.test("a hub that has just started takes an event although its upstream hub has no producers", async () => {
   await using memory = new MemoryBus();
   await using upstream = await serveHub(memory, { port: 0 });
   await using bus = new HubBus(upstream.url);
   await using hub = await serveHub(bus, { port: 0 });
-  assert.equal(bus.capabilities.deduplication, false);
+  assert.equal(bus.capabilities.producers, false);
   await using spoke = new Spoke(hub.url);
   const events = memory.subscribe("n");
   await spoke.publish("n", 1);

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { createPubSub } from "@graphql-yoga/subscription";
 import { DirectoryBus, MemoryBus } from "../../lib/backends/mod.ts";
-import { prune } from "../../lib/backends/directory/mod.ts";
 import { createUrlTransport } from "../../lib/backends/hub/transport.ts";
 import { Hub, serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
 import { BusError, Spoke } from "../../lib/spoke/mod.ts";
@@ -11,6 +10,7 @@ import { make, nameAt } from "../backends/directory/bus_files.ts";
 import { ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { ServedDirectory } from "../servers/hub/served_directory.ts";
 import { within } from "../support/deadline.ts";
+import { pruneDirectory } from "../support/prune.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { details, next } from "./reading.ts";
 
@@ -230,7 +230,7 @@ Deno.test("only the subscription that replays an unreadable or a removed event g
   using directory = temporaryDirectory();
   const names = [1, 2, 3].map((n) => nameAt(n));
   make(directory.path, names, "x");
-  await prune(directory.path, { keep: 1 });
+  await pruneDirectory(directory.path, { keep: 1 });
   Deno.truncateSync(`${directory.path}/events/${names[2]}`, 11 * 1024 * 1024);
   await using bus = new DirectoryBus(directory.path);
   await using hub = await serveHub(bus, { port: 0 });

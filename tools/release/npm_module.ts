@@ -38,7 +38,7 @@ export interface BuiltPackage {
   readonly files: ArchivedFile[];
 }
 
-const DENO_EXPORTS = ["./directory", "./ninep", "./nats", "./redis", "./iroh", "./mqtt", "./ntfy"];
+const DENO_EXPORTS = ["./ninep", "./nats", "./redis", "./iroh", "./mqtt", "./ntfy"];
 
 /** `@ollie/ollie`. In an older Node, `node:sqlite` cannot bind numbered parameters such as `?1`. */
 export const LIBRARY: ModulePackage = {

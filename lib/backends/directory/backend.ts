@@ -5,6 +5,7 @@
  */
 import { checkDirectorySupport } from "../../core/bus/address.ts";
 import type { Backend } from "../../core/bus/backend.ts";
+import type { UpkeepOptions } from "../../core/bus/upkeep.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 
 /** Options of a directory that are not in its address. */
@@ -21,7 +22,7 @@ export interface DirectoryOptions {
 }
 
 /** A directory as a bus. */
-export const directory: Backend<DirectoryOptions> = {
+export const directory: Backend<DirectoryOptions & UpkeepOptions> = {
   name: "directory",
   summary: "a directory, which needs no server",
   addresses: ["PATH", "dir:PATH"],
@@ -39,8 +40,13 @@ Only a directory and a database take --no-sync.`,
   ],
   access: (address) => ({ files: [parseDirectoryPath(address)] }),
   locate: async (address) => (await import("./location.ts")).locateDirectory(parseDirectoryPath(address)),
-  open: async (address, { sync, onProgress }) =>
-    new (await import("./directory_bus.ts")).DirectoryBus(parseDirectoryPath(address), { sync, onProgress }),
+  open: async (address, { sync, retention, log, onProgress }) =>
+    new (await import("./directory_bus.ts")).DirectoryBus(parseDirectoryPath(address), {
+      sync,
+      retention,
+      log,
+      onProgress,
+    }),
 };
 
 /**

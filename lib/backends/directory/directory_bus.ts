@@ -27,6 +27,7 @@ import type { BusSummary, CatalogEntry, EventCatalog, RecordedCursor } from "../
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
+import type { Pruned, PruneOptions, Upkeep, UpkeepOptions } from "../../core/bus/upkeep.ts";
 import { type EventHead, type EventParts, RawEvent } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
@@ -39,16 +40,23 @@ import type { Clock } from "../../platform/time/clock.ts";
 import { TableCatalog } from "../store/catalog.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
 import { type LoadEvent, parsePosition, SharedEventCache, TableLog } from "../store/log.ts";
+import { StoreUpkeep } from "../store/upkeep.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
 import { EventFiles, readPayloadChunks } from "./event_files.ts";
 import type { DirectoryFollower } from "./follower.ts";
 import { readOrCreateIdentity } from "./identity.ts";
 import type { EventIndex } from "./index/event_index.ts";
-import { createMemoryIndex, openPrivateIndex, openSharedIndex, tryOpenSharedIndex } from "./index/open.ts";
+import {
+  createMemoryIndex,
+  mayWriteSharedIndex,
+  openPrivateIndex,
+  openSharedIndex,
+  tryOpenSharedIndex,
+} from "./index/open.ts";
 import { checkSubdirectory } from "./layout.ts";
 import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "./name.ts";
-import { runningRetentions } from "./prune/running_retentions.ts";
+import { ensureBusDirectory } from "./presence.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
 import { listRecordedCursors, recordCursor } from "./recorded_cursors.ts";
@@ -66,7 +74,7 @@ const NETWORK_CAPABILITIES: Capabilities = {
 };
 
 /** Options of a {@linkcode DirectoryBus}. */
-export interface DirectoryBusOptions {
+export interface DirectoryBusOptions extends UpkeepOptions {
   /** Returns the time. `@default {systemClock}` */
   readonly clock?: Clock;
   /** The default of the option `sync`, of each event and each worker. `@default {true}` */
@@ -94,7 +102,7 @@ interface PendingSubscription {
  *
  * @example
  * ```ts
- * import { DirectoryBus } from "@ollie/ollie/directory";
+ * import { DirectoryBus } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * await using bus = new DirectoryBus(Deno.makeTempDirSync());
@@ -109,13 +117,14 @@ export class DirectoryBus extends AbstractBus {
   readonly catalog: EventCatalog;
   /** The work groups. All processes that use the directory share them. */
   readonly groups: RawWorkGroups;
-  /** The delayed events. A process publishes them while it subscribes to the directory or serves it. */
+  /** The delayed events. The upkeep of any process publishes them. */
   readonly later: DelayedEvents;
   readonly #publisher: CompletePublisher;
   readonly #files: EventFiles;
   readonly #events: SharedEventCache;
   readonly #host: DirectoryHost;
   readonly #workers: Workers;
+  readonly #upkeep: StoreUpkeep;
   readonly #bus: PinnedPath;
   readonly #sync: boolean | undefined;
   readonly #onProgress: DirectoryBusOptions["onProgress"];
@@ -129,7 +138,6 @@ export class DirectoryBus extends AbstractBus {
   readonly #privateReaders = new Map<LogQuery, DirectoryReader>();
   #identity: string | undefined;
   #hasExisted = false;
-  #isServed = false;
   #pendingCleanup: Promise<unknown> = Promise.resolve();
 
   /**
@@ -149,7 +157,7 @@ export class DirectoryBus extends AbstractBus {
     this.#fallbackReader = this.#createReader(() => Promise.resolve(createMemoryIndex(bus)));
     this.#files = new EventFiles(bus, (...read) => this.#reader.follower.index?.cachePayload(...read));
     this.#events = new SharedEventCache((row) => this.#files.read(row.id, row));
-    this.catalog = new DirectoryCatalog(bus, this.#files, this.#queryIndex, this.#reader.follower);
+    const catalog = this.catalog = new DirectoryCatalog(bus, this.#files, this.#queryIndex, this.#reader.follower);
     this.#publisher = new CompletePublisher(bus, {
       clock: options.clock,
       sync: options.sync,
@@ -168,6 +176,14 @@ export class DirectoryBus extends AbstractBus {
     });
     this.#workers = new Workers(this.#host);
     this.groups = new StoredGroups(this.#host);
+    this.#upkeep = new StoreUpkeep({
+      schedules: this.#publisher.schedules,
+      openStore: () => Promise.resolve(bus).then(ensureBusDirectory),
+      // Without the shared index, a removal lists all events once more. A subscriber leaves that to a server.
+      hasExpiredEvents: async () =>
+        (this.#upkeep.serving !== undefined || mayWriteSharedIndex(bus.path)) && await catalog.hasExpiredEvents(),
+      loadTarget: async () => new (await import("./prune/retention.ts")).DirectoryTarget(bus, this.#upkeep),
+    }, options);
   }
 
   /**
@@ -178,12 +194,9 @@ export class DirectoryBus extends AbstractBus {
     return this.#publisher.database.isOnNetwork ? NETWORK_CAPABILITIES : FILE_CAPABILITIES;
   }
 
-  /** Returns why a `startRetention` of this directory cannot make room on a topic; otherwise `undefined`. */
-  findFullRule(topic: string): string | undefined {
-    for (const [directory, retention] of runningRetentions) {
-      const reason = retention.findFullRule(topic);
-      if (reason !== undefined && directory.path === this.#bus.path) return reason;
-    }
+  /** The upkeep that this process does. */
+  get upkeep(): Upkeep {
+    return this.#upkeep;
   }
 
   /**
@@ -203,10 +216,10 @@ export class DirectoryBus extends AbstractBus {
     return this.#publisher.enqueue(topic, payload, options);
   }
 
-  /** Prepares the bus for a server: publishes delayed events until the bus is closed, also without a subscription. */
-  serve(): void {
-    this.#isServed = true;
-    this.#publisher.schedules.start();
+  /** Removes old events, and the files that killed publishers have left. */
+  override async prune(options: PruneOptions): Promise<Pruned> {
+    const { pruneDirectory } = await import("./prune/prune.ts");
+    return await pruneDirectory(this.#bus, options);
   }
 
   #reportOwnEvent(event: EventParts, stored: Promise<unknown>): void {
@@ -257,7 +270,7 @@ export class DirectoryBus extends AbstractBus {
     }
     const pending: PendingSubscription = { firstPublished: undefined };
     this.#pendingSubscriptions.add(pending);
-    this.#publisher.schedules.start();
+    const subscriber = this.#upkeep.addSubscriber(options.until === undefined);
     const subscription = this.#subscriptions.add({
       filters,
       options,
@@ -266,7 +279,10 @@ export class DirectoryBus extends AbstractBus {
         const findFirstLive = (index: EventTable) => index.findSeq(pending.firstPublished ?? "");
         return new TableLog(query, { reader, load, isResumable: options.resumable === true, findFirstLive });
       },
-      onEnd: (query) => this.#detach(query),
+      onEnd: (query) => {
+        this.#detach(query);
+        subscriber[Symbol.dispose]();
+      },
     });
     subscription.ready.catch(() => {}).then(() => this.#pendingSubscriptions.delete(pending));
     return subscription;
@@ -360,6 +376,7 @@ export class DirectoryBus extends AbstractBus {
 
   /** Cancels all subscriptions. Published events stay. */
   protected override async closeBackend(): Promise<void> {
+    await this.#upkeep.close();
     await this.#workers.close();
     this.#subscriptions.cancelAll();
     await this.#publisher.close();
@@ -373,7 +390,6 @@ export class DirectoryBus extends AbstractBus {
     if (privateReader !== undefined) {
       this.#pendingCleanup = Promise.all([this.#pendingCleanup, privateReader.follower.close()]).then(() => {});
     }
-    if (this.#subscriptions.size === 0 && !this.#isServed) this.#publisher.schedules.stop();
   }
 }
 

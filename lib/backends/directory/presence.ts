@@ -5,6 +5,7 @@
  */
 import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
+import type { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { ensureSubdirectory } from "./layout.ts";
 
@@ -16,13 +17,13 @@ export function isBusDirectory(path: string): boolean {
 /**
  * Creates a bus in a directory, unless there is one.
  *
- * @param path the directory, which is created if it is missing
+ * @param bus the directory, which is created if it is missing
  * @throws {BusError} If the bus cannot be created.
  */
-export function ensureBusDirectory(path: string): void {
+export function ensureBusDirectory({ name, path }: PinnedPath): void {
   try {
     if (!isBusDirectory(path)) ensureSubdirectory(path, "events");
   } catch (error) {
-    throw wrapError(error, `cannot make the bus ${path}: ${errorReason(error, path)}`);
+    throw wrapError(error, `cannot make the bus ${name}: ${errorReason(error, path)}`);
   }
 }

@@ -21,6 +21,7 @@ ws:// uses the proxy in $HTTP_PROXY, and wss:// the one in $HTTPS_PROXY. Both fa
 directly to this machine and to the hosts in $NO_PROXY.`,
   runsOn: "all",
   isShared: true,
+  isClient: true,
   options: { ca: CA_OPTION },
   examples: [
     ["ollie hub --listen 8080 /tmp/a", "serve the directory /tmp/a"],

@@ -21,6 +21,7 @@ address needs no host name. If the hub requires authentication, add the token: i
 Iroh needs a native library, which the executable does not include. docs/reference/iroh.md shows how to install it.`,
   runsOn: "Deno",
   isShared: true,
+  isClient: true,
   options: {},
   examples: [
     ["ollie hub --iroh /tmp/a", "serve the directory /tmp/a, and print the address"],

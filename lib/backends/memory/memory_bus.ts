@@ -11,6 +11,7 @@ import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
+import { NOTHING_PRUNED, type Pruned, type PruneOptions } from "../../core/bus/upkeep.ts";
 import { RawEvent } from "../../core/event/event.ts";
 import { findExpiry, hasPassed, isRetained } from "../../core/event/headers.ts";
 import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
@@ -26,12 +27,14 @@ import { Schedules } from "../store/schedules.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
 import { MemoryHost } from "./memory_host.ts";
+import { RecentKeys } from "./recent_keys.ts";
 import "../../platform/time/register_croner.ts";
 
 const CAPABILITIES: Capabilities = {
   ...NO_CAPABILITIES,
   headers: true,
   publishedBy: true,
+  deduplication: true,
   scheduling: true,
   expiry: true,
   work: true,
@@ -47,7 +50,7 @@ export interface MemoryBusOptions {
    * Maximum bytes queued for one subscriber, of all delayed events, and of all retained ones. An event counts as its
    * payload and about 256 bytes; a retained one with its topic and headers, too. All subscribers and work groups together
    * may have 16 times as many. Beyond that, those with the most bytes lose their events, and get a
-   * {@linkcode SlowConsumerError}.
+   * {@linkcode SlowConsumerError}. It also bounds the idempotency keys, of which the oldest are then forgotten early.
    *
    * @default {16_777_216}
    */
@@ -93,6 +96,7 @@ export class MemoryBus extends AbstractBus {
   /** The delayed events. They need `node:sqlite`, and are cancelled when the bus closes. */
   readonly later: DelayedEvents;
   readonly #schedules: Schedules;
+  readonly #keys: RecentKeys;
   /** The database of the schedules, from the first one on. */
   #ledger: Sqlite | undefined;
   #isClosed = false;
@@ -106,6 +110,7 @@ export class MemoryBus extends AbstractBus {
     this.#workers = new Workers(this.#host);
     this.groups = new StoredGroups(this.#host);
     this.#clock = createIncreasingClock(options.clock ?? systemClock);
+    this.#keys = new RecentKeys(this.#backlog.maxQueueBytes, this.#clock);
     this.later = this.#schedules = new Schedules({
       name: "mem:",
       clock: this.#clock,
@@ -164,8 +169,13 @@ export class MemoryBus extends AbstractBus {
     }
   }
 
-  /** Passes an event through the ledger. Its ids have no times, since this bus has no keys of events or producers. */
+  /** Passes an event through the ledger. That needs no times of ids, since it gets neither keys of events nor producers. */
   #record(event: NewEvent): Published {
+    const { topic, key, schedule, replaces } = event;
+    // The key of a delayed or a recurring event names its schedule.
+    if (key !== undefined && schedule === undefined && replaces === undefined) {
+      return this.#keys.publishOnce(topic, key, () => this.#deliver(event));
+    }
     if (this.#ledger === undefined || !needsLedger(event)) return this.#deliver(event);
     return new Ledger(this.#ledger, this.#clock, () => "").publish(event, () => this.#deliver(event));
   }
@@ -255,6 +265,12 @@ export class MemoryBus extends AbstractBus {
     }
     this.#host.ensureGroup({ name: group, filters: filters ?? [">"] });
     return this.#workers.work(group, filters, options);
+  }
+
+  /** Removes nothing: a bus without stored events is within any limits. So a program can be tested on it. */
+  override async prune(options: PruneOptions): Promise<Pruned> {
+    (await import("../store/retention/rules.ts")).checkPruneOptions(options);
+    return { ...NOTHING_PRUNED };
   }
 
   /** Returns the identity, which each bus of this class has for itself. */

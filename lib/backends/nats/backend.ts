@@ -6,10 +6,11 @@
 import type { Backend } from "../../core/bus/backend.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { createUnregisteredDriver, type Driver } from "../../core/bus/driver.ts";
+import type { UpkeepOptions } from "../../core/bus/upkeep.ts";
 import type { NatsOptions } from "./options.ts";
 
 /** The driver of NATS, which an import of `@ollie/ollie/nats` registers. */
-export const driver: Driver<NatsOptions> = createUnregisteredDriver("nats");
+export const driver: Driver<NatsOptions & UpkeepOptions> = createUnregisteredDriver("nats");
 
 /** NATS as a bus. */
 export const nats: Backend<NatsOptions> = {

@@ -14,9 +14,6 @@
 import { driver } from "./backend.ts";
 import { NatsBus } from "./nats_bus.ts";
 
-export type { Pruned, PruneOptions, PruneProgress } from "../store/retention/pruning.ts";
-export type { RetentionOptions } from "../store/retention/retention.ts";
-export type { PruneLimits, PrunePolicy, PruneRule } from "../store/retention/rules.ts";
 export { NatsBus };
 export type { NatsOptions } from "./options.ts";
 

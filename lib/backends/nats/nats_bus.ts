@@ -25,13 +25,14 @@ import { LiveSubscriptions } from "../../core/bus/subscription/live_source.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
 import { Backlog } from "../../core/bus/subscription/queued.ts";
+import type { Pruned, PruneOptions, PrunePolicy, UpkeepOptions } from "../../core/bus/upkeep.ts";
 import { isRetained } from "../../core/event/headers.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { awaitResponse } from "../../platform/network/response_timeout.ts";
-import type { Pruned, PruneOptions } from "../store/retention/pruning.ts";
-import type { RetentionOptions } from "../store/retention/retention.ts";
+import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
+import { checkPruneOptions } from "../store/retention/rules.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
@@ -153,13 +154,20 @@ export class NatsBus extends AbstractBus {
    * Opens a bus, as `openBus` does. If the options name no stream, it connects and searches the one that stores the
    * prefix. The bus does not use a stream that is created later.
    *
-   * @throws {BusError} If the text is not an address, or if the search gets no answer.
+   * @throws {BusError} If the text is not an address, if the search gets no answer, or if no stream can express the
+   * `retention`.
    */
-  static async open(address: string, options: NatsOptions = {}): Promise<NatsBus> {
+  static async open(address: string, options: NatsOptions & UpkeepOptions = {}): Promise<NatsBus> {
     const bus = new NatsBus(address, options);
     if (bus.#noStream === STREAM_NOT_NAMED) {
       bus.#noStream = undefined;
       await bus.#connect();
+    }
+    try {
+      if (options.retention !== undefined) await bus.#limitStream(options.retention, guardCallbacks(options).log);
+    } catch (error) {
+      await bus.close();
+      throw error;
     }
     return bus;
   }
@@ -280,15 +288,10 @@ export class NatsBus extends AbstractBus {
     return publishing.finally(() => this.#sideWrites.delete(publishing));
   }
 
-  /**
-   * Sets limits of the stream. The server applies them from then on, also to the events of unfinished jobs.
-   *
-   * @param options one rule for all topics, without `keepLatest`; for `maxBytes`, the server measures the events
-   * @throws {BusError} If there is no stream, it also stores other subjects, or it cannot express the rule.
-   */
-  async setRetention(options: RetentionOptions): Promise<void> {
+  /** Sets limits of the stream. The server applies them from then on, also to the events of unfinished jobs. */
+  async #limitStream(policy: PrunePolicy, log: Log): Promise<void> {
     const { stream, retained } = await this.#connectToStream("limit the events");
-    await stream.requestOnce("limit the events", () => limitStream(stream, options, retained.sideStream));
+    await stream.requestOnce("limit the events", () => limitStream(stream, policy, log, retained.sideStream));
   }
 
   /**
@@ -297,7 +300,8 @@ export class NatsBus extends AbstractBus {
    * @param options one rule, without `keepLatest` and without `name:*` in a filter
    * @throws {BusError} If there is no stream, or it cannot express the rule.
    */
-  async prune(options: PruneOptions): Promise<Pruned> {
+  override async prune(options: PruneOptions): Promise<Pruned> {
+    checkPruneOptions(options);
     const { stream, retained } = await this.#connectToStream("prune the events");
     return await stream.requestOnce("prune the events", () => purgeStream(stream, options, retained.sideStream));
   }

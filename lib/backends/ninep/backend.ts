@@ -17,6 +17,7 @@ export const ninep: Backend = {
 no authentication: every client that can connect can read and publish.`,
   runsOn: "Deno",
   isShared: true,
+  isClient: true,
   options: {},
   examples: [
     ["ollie serve9p --listen unix:/run/ollie /tmp/a", "serve the directory /tmp/a"],

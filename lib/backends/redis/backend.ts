@@ -6,6 +6,9 @@
 import type { Backend } from "../../core/bus/backend.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { createUnregisteredDriver, type Driver } from "../../core/bus/driver.ts";
+import type { PruneLimits } from "../../core/bus/upkeep.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { parseDuration } from "../../platform/time/duration.ts";
 import type { RedisOptions } from "./options.ts";
 
 /** The driver of Redis, which an import of `@ollie/ollie/redis` registers. */
@@ -35,10 +38,11 @@ as in GraphQL Yoga's event target.`,
   runsOn: "Deno",
   isShared: true,
   options: {
-    keepEvents: {
+    retention: {
       flag: "keep-events",
       value: "LIMIT",
-      help: "remove old events while publishing, beyond a number of events or an age such as 7d (default: keep all)",
+      parse: parseLimit,
+      help: "remove old events beyond a number of events or an age such as 7d (default: keep all)",
     },
     channels: { flag: "channels", help: "publish each event on the Redis channel of its topic, too" },
     ca: CA_OPTION,
@@ -58,3 +62,14 @@ as in GraphQL Yoga's event target.`,
   },
   open: async (address, options) => await driver.open(address, options),
 };
+
+/** Parses a number of events, or an age with its unit. */
+function parseLimit(text: string): PruneLimits {
+  if (/^[1-9]\d{0,14}$/.test(text)) return { keep: Number(text) };
+  const duration = parseDuration(text);
+  if (duration?.hasUnit && duration.milliseconds >= 1) return { olderThanMs: duration.milliseconds };
+  throw new BusError(
+    "invalid",
+    `cannot keep ${JSON.stringify(text)} events: write a number such as 100000, or an age such as 7d`,
+  );
+}

@@ -5,7 +5,7 @@
  * ```ts ignore
  * import { RedisBus } from "@ollie/ollie/redis";
  *
- * await using bus = new RedisBus("redis://redis.example/app", { keepEvents: "7d" });
+ * await using bus = new RedisBus("redis://redis.example/app", { retention: { keep: 100_000 } });
  * await bus.publish("color", "red");
  * ```
  *

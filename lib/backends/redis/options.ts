@@ -4,18 +4,12 @@
  *
  * @module
  */
+import type { UpkeepOptions } from "../../core/bus/upkeep.ts";
 
-/** Options of a Redis bus. Other buses ignore them. */
-export interface RedisOptions {
+/** Options of a Redis bus. Its `retention` takes only `keep` and `olderThanMs`. */
+export interface RedisOptions extends UpkeepOptions {
   /** Additional certificates to trust, in PEM format: the server's own, or its issuer's. */
   readonly ca?: string;
-  /**
-   * The events to keep: a number such as `"100000"`, or an age such as `"7d"`. A program that publishes removes the
-   * others.
-   *
-   * @default all
-   */
-  readonly keepEvents?: string;
   /**
    * Whether to publish each event on the Redis channel of its topic, too, as GraphQL Yoga's event target does.
    * `@default {false}`

@@ -70,7 +70,7 @@ interface StreamParts {
  * import { RedisBus } from "@ollie/ollie/redis";
  *
  * async function printColors(server: string): Promise<void> {
- *   await using bus = new RedisBus(`${server}/app`, { keepEvents: "7d" });
+ *   await using bus = new RedisBus(`${server}/app`, { retention: { keep: 100_000 } });
  *   for await (const { payload } of bus.subscribe("color", { from: "start" })) {
  *     console.log(new TextDecoder().decode(payload));
  *   }
@@ -85,6 +85,7 @@ export class RedisBus extends AbstractBus {
   readonly #publisher: RedisPublisher | ChannelPublisher;
   readonly #subscriptions = new LogSubscriptions();
   readonly #channels: LiveSubscriptions<void>;
+  readonly #stopRetention: (() => void) | undefined;
   #hasConnected = false;
   #connected: Promise<void> | undefined;
   #isClosed = false;
@@ -106,12 +107,12 @@ export class RedisBus extends AbstractBus {
       openSource: (_, onEnd) => new ChannelReader(this.#server.duplicate(), onEnd),
     });
     const { key, redacted } = this.#address;
-    const { keepEvents, channels = false } = options;
+    const { retention: policy, channels = false } = options;
     if (key === undefined) {
-      if (keepEvents !== undefined || channels) {
+      if (policy !== undefined || channels) {
         throw new BusError(
           "invalid",
-          `--keep-events and --channels need a stream, and ${redacted} names none; add /KEY`,
+          `retention (--keep-events) and --channels need a stream, and ${redacted} names none; add /KEY`,
         );
       }
       const reason = `it has only channels; name a stream, as in ${findAddressTemplate(this.#address)}`;
@@ -121,7 +122,8 @@ export class RedisBus extends AbstractBus {
     }
     this.#capabilities = STREAM_CAPABILITIES;
     const keys = new StreamKeys(key);
-    const retention = keepEvents === undefined ? undefined : new Retention(keys, keepEvents);
+    const retention = policy && new Retention(keys, policy);
+    this.#stopRetention = retention?.startTimer(this.#server);
     const publisher = this.#publisher = new RedisPublisher(this.#server, keys, {
       maxBytes: backlog.maxQueueBytes,
       channels,
@@ -227,6 +229,7 @@ export class RedisBus extends AbstractBus {
   /** Ends all subscriptions. Published events are still sent, unless the server stalls. */
   protected override async closeBackend(): Promise<void> {
     if (this.#isClosed) return;
+    this.#stopRetention?.();
     let closing: Promise<unknown> | undefined;
     if (this.#connected !== undefined) {
       // Events that were published before this call are in the queue from here on.

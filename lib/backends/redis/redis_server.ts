@@ -53,6 +53,11 @@ export class RedisServer {
     return new RedisServer(this.#topology);
   }
 
+  /** The last connection that was opened, which may be lost; `undefined` if there is none. */
+  get connection(): RedisConnection | undefined {
+    return this.#connection;
+  }
+
   /** Why the last command has failed; `undefined` if it has succeeded. */
   get lastError(): Error | undefined {
     return this.#lastError;

@@ -5,9 +5,10 @@
  */
 import { parseDatabasePath } from "../../core/bus/address.ts";
 import type { Backend } from "../../core/bus/backend.ts";
+import type { UpkeepOptions } from "../../core/bus/upkeep.ts";
 
 /** A SQLite database as a bus. */
-export const sqlite: Backend<{ readonly sync?: boolean }> = {
+export const sqlite: Backend<{ readonly sync?: boolean } & UpkeepOptions> = {
   name: "sqlite",
   summary: "a database in one file, which needs no server",
   addresses: ["sqlite:FILE"],
@@ -30,6 +31,6 @@ It keeps all events until ollie prune or the --retention of a server removes the
     const path = parseDatabasePath(address);
     return { files: ["", "-wal", "-shm", "-run"].map((suffix) => path + suffix) };
   },
-  open: async (address, { sync }) =>
-    new (await import("./sqlite_bus.ts")).SqliteBus(parseDatabasePath(address), { sync }),
+  open: async (address, { sync, retention, log }) =>
+    new (await import("./sqlite_bus.ts")).SqliteBus(parseDatabasePath(address), { sync, retention, log }),
 };

@@ -10,7 +10,14 @@
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { openRegularFile } from "../../platform/files/regular_file.ts";
-import { createSystemError, hasCode, isSystemError, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
+import {
+  createSystemError,
+  hasCode,
+  isSystemError,
+  isWriteRefused,
+  tryOrUndefined,
+  warn,
+} from "../../platform/runtime/errors.ts";
 import { isLastingThread, onExit, type OpenFile, system } from "../../platform/runtime/system.ts";
 import { DurableSqlite, MAX_KEPT_WAL_BYTES, resizeReserve } from "../../platform/sqlite/durable_sqlite.ts";
 import { FileLock } from "../../platform/sqlite/file_lock.ts";
@@ -403,8 +410,7 @@ function openForWriting(path: string, resources: DisposableStack): WriteAccess |
     prepareRunDirectory(path);
     reserve = open("reserve");
   } catch (error) {
-    const isRefused = isSystemError(error, "PermissionDenied") || isSystemError(error, "NotCapable");
-    if (error instanceof Error && (isRefused || hasCode(error, "EROFS"))) return error;
+    if (error instanceof Error && isWriteRefused(error)) return error;
     throw error;
   }
   const lock = resources.use(new FileLock(`${path}-run/lock`));

@@ -3,13 +3,14 @@
  *
  * @module
  */
+import type { Pruned, PruneOptions } from "../../core/bus/upkeep.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
 import { sweepKeys } from "../store/ledger.ts";
-import { type Pruned, type PruneOptions, Pruner, type PruneRun, type RunOptions } from "../store/retention/pruning.ts";
+import { Pruner, type PruneRun, type RunOptions } from "../store/retention/pruning.ts";
 import type { RetentionTarget } from "../store/retention/retention.ts";
-import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../store/retention/rules.ts";
+import { checkPruneOptions, PRUNE_BATCH_SIZE, type Rule } from "../store/retention/rules.ts";
 import { compileHolds, type HoldFinder } from "../store/work/group_position.ts";
 import { DatabaseConnection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
@@ -39,26 +40,13 @@ const ROWS_PER_NEW_EVENT = 6;
 const MIN_RETAINED_EPOCHS = 100_000;
 
 /**
- * Removes old events from a database, as `ollie prune` does, and shrinks its file.
+ * Implements `prune` of a database. It has a connection of its own, which creates no missing file.
  *
- * @param options the limits, or rules with limits; without any, only expired events are removed
- * @returns the counts of removed events and bytes
+ * @param name the name of the bus, for errors
  * @throws {BusError} If the database cannot be opened or written. The message counts the events removed before.
- * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
- *
- * @example
- * ```ts
- * import { prune, SqliteBus } from "@ollie/ollie/sqlite";
- * import assert from "node:assert/strict";
- *
- * const path = `${Deno.makeTempDirSync()}/bus.db`;
- * await using bus = new SqliteBus(path);
- * for (const color of ["red", "green", "blue"]) await bus.publish("color", color);
- * assert.equal((await prune(path, { keep: 1 })).events, 2);
- * ```
  */
-export async function prune(path: string, options: PruneOptions): Promise<Pruned> {
-  const [name, rules] = [`sqlite:${path}`, listRules(options)];
+export async function pruneDatabase(name: string, path: string, options: PruneOptions): Promise<Pruned> {
+  const rules = checkPruneOptions(options);
   await using connection = await DatabaseConnection.open(path, "maintenance").catch((error) => {
     throw toBusError(`prune ${name}`, error);
   });

@@ -18,8 +18,10 @@ import {
   unwrapResult,
 } from "../../core/bus/publish/batch.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
+import type { Pruned, PruneOptions, Upkeep, UpkeepOptions } from "../../core/bus/upkeep.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
+import { unrefTimer } from "../../platform/async/timers.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { toError, warn } from "../../platform/runtime/errors.ts";
@@ -31,15 +33,14 @@ import { systemClock, type Timer } from "../../platform/time/clock.ts";
 import "../../platform/time/register_croner.ts";
 import { checkEvent, type NewEvent } from "../store/ledger.ts";
 import { parsePosition, TableLog } from "../store/log.ts";
-import { type Retention, RetentionLoop, type RetentionOptions } from "../store/retention/retention.ts";
 import { Schedules } from "../store/schedules.ts";
+import { StoreUpkeep } from "../store/upkeep.ts";
 import type { GroupCursor, GroupHost } from "../store/work/group_host.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { TableHost } from "../store/work/table_host.ts";
 import { Workers } from "../store/work/workers.ts";
 import { DatabaseConnection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
-import { createRetentionTarget } from "./prune.ts";
 import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 
@@ -47,7 +48,7 @@ import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 const CHECK_INTERVAL_MS = 500;
 
 /** Options of a {@linkcode SqliteBus}. */
-export interface SqliteBusOptions {
+export interface SqliteBusOptions extends UpkeepOptions {
   /** The default of the option `sync`, of each event and each worker. `@default {true}` */
   readonly sync?: boolean;
 }
@@ -60,7 +61,7 @@ export interface SqliteBusOptions {
  *
  * @example
  * ```ts
- * import { SqliteBus } from "@ollie/ollie/sqlite";
+ * import { SqliteBus } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * await using bus = new SqliteBus(`${Deno.makeTempDirSync()}/bus.db`);
@@ -74,7 +75,7 @@ export class SqliteBus extends AbstractBus {
   readonly catalog: EventCatalog;
   /** The work groups. All processes that use the file share them. */
   readonly groups: RawWorkGroups;
-  /** The delayed events. A process publishes them while it subscribes to the bus or serves it. */
+  /** The delayed events. The upkeep of any process publishes them. */
   readonly later: DelayedEvents;
   readonly #file: PinnedPath;
   readonly #name: string;
@@ -83,18 +84,18 @@ export class SqliteBus extends AbstractBus {
   readonly #schedules: Schedules;
   readonly #workers: Workers;
   readonly #subscriptions = new LogSubscriptions();
-  readonly #retentions: Retention[] = [];
+  readonly #upkeep: StoreUpkeep;
   #connection: Promise<DatabaseConnection> | undefined;
   #reader: DatabaseReader | undefined;
   /** The timer that checks the files while the bus is served. */
   #checkTimer: Timer | undefined;
 
   /**
-   * Creates the bus, without opening the file yet. The first use creates a missing database.
+   * Creates the bus, and opens the file only for `retention`. The first use creates a missing database.
    *
    * @param path the file, in a directory that exists
    */
-  constructor(path: string, { sync = true }: SqliteBusOptions = {}) {
+  constructor(path: string, { sync = true, ...upkeepOptions }: SqliteBusOptions = {}) {
     super();
     const name = this.#name = `sqlite:${path}`;
     const connect = () => this.#connect();
@@ -114,6 +115,17 @@ export class SqliteBus extends AbstractBus {
     const host = new DatabaseHost(name, connect, this);
     this.#workers = new Workers(host);
     this.groups = new StoredGroups(host);
+    this.#upkeep = new StoreUpkeep({
+      schedules: this.#schedules,
+      openStore: (onFailure) => this.#openStore(onFailure),
+      hasExpiredEvents: () => this.#hasExpiredEvents(),
+      loadTarget: async () => (await import("./prune.ts")).createRetentionTarget(name, connect),
+    }, upkeepOptions);
+  }
+
+  /** The upkeep that this process does. */
+  get upkeep(): Upkeep {
+    return this.#upkeep;
   }
 
   /** The optional features: all but `select`. */
@@ -197,7 +209,8 @@ export class SqliteBus extends AbstractBus {
     if (typeof from === "object" && "after" in from && !DATABASE_ID_FORMAT.isId(from.after)) {
       parsePosition(from.after, DATABASE_ID_FORMAT);
     }
-    const subscription = this.#subscriptions.add({
+    const subscriber = this.#upkeep.addSubscriber(options.until === undefined);
+    return this.#subscriptions.add({
       filters,
       options,
       open: async (query) => {
@@ -207,20 +220,11 @@ export class SqliteBus extends AbstractBus {
         await reader.update(query);
         return new TableLog(query, { reader, load: reader.load, isResumable, findFirstLive: () => seq + 1 });
       },
-      onEnd: () => this.#updateScheduler(),
+      onEnd: () => subscriber[Symbol.dispose](),
     });
-    this.#updateScheduler();
-    return subscription;
   }
 
-  /**
-   * Prepares the bus for a server. Opens the file, and publishes delayed events until the bus is
-   * closed.
-   *
-   * @param onFailure called once if the files are replaced or damaged. The bus then takes no more events, so the server
-   *   should exit
-   */
-  async serve(onFailure?: (error: BusError) => void): Promise<void> {
+  async #openStore(onFailure: (error: BusError) => void): Promise<void> {
     const connection = await this.#connect();
     // On a full disk, the server must still start and prune.
     if (connection.writeError === undefined) await this.#store([]).catch(warn);
@@ -230,45 +234,20 @@ export class SqliteBus extends AbstractBus {
       } catch (error) {
         if (!(error instanceof ReplacedFilesError || isCorrupt(error))) return;
         clearInterval(this.#checkTimer);
-        onFailure?.(toBusError(`use ${this.#name}`, error));
+        onFailure(toBusError(`use ${this.#name}`, error));
       }
     }, CHECK_INTERVAL_MS);
-    this.#updateScheduler();
+    unrefTimer(this.#checkTimer);
   }
 
-  /**
-   * Keeps the bus within limits until the result or the bus is closed, as `--retention` of `ollie hub` does. It removes
-   * events in short steps, which share the commits of new events.
-   *
-   * @param options the limits, or rules with limits; without any, only expired events are removed
-   * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
-   *
-   * @example
-   * ```ts
-   * import { SqliteBus } from "@ollie/ollie/sqlite";
-   *
-   * await using bus = new SqliteBus(`${Deno.makeTempDirSync()}/bus.db`);
-   * await using _retention = bus.startRetention({ keep: 1_000_000 });
-   * await bus.publish("color", "red");
-   * ```
-   */
-  startRetention(options: RetentionOptions): Retention {
-    const retention = new RetentionLoop(createRetentionTarget(this.#name, () => this.#connect()), options);
-    this.#retentions.push(retention);
-    return retention;
+  async #hasExpiredEvents(): Promise<boolean> {
+    return (await this.#connect()).writeError === undefined && await this.#catalog.hasExpiredEvents();
   }
 
-  /** Returns why {@linkcode startRetention} cannot make room for the events of a topic; otherwise `undefined`. */
-  findFullRule(topic: string): string | undefined {
-    for (const retention of this.#retentions) {
-      const reason = retention.findFullRule(topic);
-      if (reason !== undefined) return reason;
-    }
-  }
-
-  #updateScheduler(): void {
-    if (this.#checkTimer !== undefined || this.#subscriptions.size > 0) this.#schedules.start();
-    else this.#schedules.stop();
+  /** Removes old events, and shrinks the file. */
+  override async prune(options: PruneOptions): Promise<Pruned> {
+    const { pruneDatabase } = await import("./prune.ts");
+    return await pruneDatabase(this.#name, this.#file.path, options);
   }
 
   /** Adds a worker to a work group. */
@@ -304,7 +283,7 @@ export class SqliteBus extends AbstractBus {
 
   /** Cancels all subscriptions and workers, waits for the events that are being written, and closes the file. */
   protected override async closeBackend(): Promise<void> {
-    await Promise.all(this.#retentions.splice(0).map((retention) => retention.close()));
+    await this.#upkeep.close();
     await this.#workers.close();
     clearInterval(this.#checkTimer);
     this.#checkTimer = undefined;

@@ -61,7 +61,10 @@ export interface ScheduleHost {
   /** Names the bus in messages. */
   readonly name: string;
   readonly clock: Clock;
-  /** Whether no other process can add a schedule. The scheduler then needs no timer while there is none. */
+  /**
+   * Whether the schedules exist only in this process. The scheduler then keeps the process alive while there is one,
+   * and needs no timer while there is none.
+   */
   readonly isPrivate?: boolean;
   /** Returns the database; `undefined` if there is none yet. */
   open(): Promise<Sqlite | undefined>;
@@ -191,7 +194,9 @@ export class Schedules implements DelayedEvents {
         lastWarning = message;
       }
       // Another user may have written a due time that is not a time.
-      await wakeup.wait(Number.isNaN(waitMs) ? POLL_INTERVAL_MS : Math.max(1, waitMs));
+      await wakeup.wait(Number.isNaN(waitMs) ? POLL_INTERVAL_MS : Math.max(1, waitMs), {
+        ref: host.isPrivate === true,
+      });
     }
   }
 

@@ -3,14 +3,11 @@
  *
  * @module
  */
-import { prune as pruneDirectory } from "../../backends/directory/prune/prune.ts";
-import type { NatsBus } from "../../backends/nats/nats_bus.ts";
-import { findBackend, locateBus } from "../../backends/registry.ts";
-import { prune as pruneDatabase } from "../../backends/sqlite/prune.ts";
-import type { Pruned, PruneOptions } from "../../backends/store/retention/pruning.ts";
+import { findBackend } from "../../backends/registry.ts";
 import { hasLimit } from "../../backends/store/retention/rules.ts";
+import type { Pruned } from "../../core/bus/upkeep.ts";
 import { UsageError } from "../errors.ts";
-import { type BackendFlags, checkOperands, HELP_OPTION } from "../options/args.ts";
+import { checkOperands, HELP_OPTION } from "../options/args.ts";
 import { parseBusArgs, resolveAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
@@ -72,11 +69,15 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new UsageError(`cannot prune ${address}: it is not a directory, a database or NATS`);
   }
   const limits = parseLimits(values);
-  const needsLimit = values.event.length > 0 || values["keep-latest"] || findBackend(address).name === "nats";
-  if (needsLimit && !hasLimit(limits)) throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
   const filter = parseFilters(values.event);
   checkRules([{ ...limits, filter }]);
   const keepLatest = values["keep-latest"];
+
+  const resolved = await resolveBus(resolveAddress(address), backendFlags);
+  await using bus = resolved.bus;
+  dropPermissionsExcept(...resolved.permissions);
+  const needsLimit = values.event.length > 0 || keepLatest || !bus.capabilities.expiry;
+  if (needsLimit && !hasLimit(limits)) throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
 
   const dryRun = values["dry-run"];
   const stop = new AbortController();
@@ -84,7 +85,7 @@ export async function run(args: readonly string[]): Promise<number> {
   let pruned: Pruned;
   {
     using bar = new ProgressBar();
-    pruned = await pruneBus(resolveAddress(address), backendFlags, {
+    pruned = await bus.prune({
       ...limits,
       filter,
       keepLatest,
@@ -96,16 +97,6 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   await print(`${formatSummary(pruned, dryRun)}\n`);
   return stop.signal.aborted ? toSignalStatus(stop.signal.reason) : 0;
-}
-
-async function pruneBus(address: string, backendFlags: BackendFlags, options: PruneOptions): Promise<Pruned> {
-  const resolved = await resolveBus(address, backendFlags);
-  dropPermissionsExcept(...resolved.permissions);
-  await using bus = resolved.bus;
-  const { path, database } = locateBus(address);
-  if (path !== undefined) return await pruneDirectory(path, options);
-  // Only NATS is left. A check with instanceof would load its client for the other backends, too.
-  return await (database === undefined ? (bus as NatsBus).prune(options) : pruneDatabase(database, options));
 }
 
 function formatSummary(pruned: Pruned, dryRun: boolean): string {

@@ -5,7 +5,7 @@
  */
 import type { DirectoryOptions } from "../../backends/directory/backend.ts";
 import { openRawBus } from "../../backends/open_raw.ts";
-import { BACKENDS, type BusOptions, findBackend } from "../../backends/registry.ts";
+import { BACKENDS, findBackend, type RawBusOptions } from "../../backends/registry.ts";
 import type { Backend, BackendOption, BusLocation } from "../../core/bus/backend.ts";
 import type { RawBus } from "../../core/bus/bus.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
@@ -96,7 +96,7 @@ export async function resolveAnyBus(
 }
 
 /** Loads the library of an address's backend, then opens the bus as {@linkcode openRawBus} does. */
-export async function openAnyBus(address: string, options: BusOptions): Promise<RawBus> {
+export async function openAnyBus(address: string, options: RawBusOptions): Promise<RawBus> {
   await LIBRARY_LOADERS[findBackend(address).name]?.();
   return await openRawBus(address, options);
 }
@@ -119,7 +119,7 @@ export function checkShared(address: string): void {
  * @throws {UsageError} If the options do not go together, or not with the address.
  * @throws {CommandError} If a file that one of them names cannot be read.
  */
-export async function readBusOptions(address: string, backendFlags: BackendFlags): Promise<BusOptions> {
+export async function readBusOptions(address: string, backendFlags: BackendFlags): Promise<RawBusOptions> {
   checkFlagsSupported(backendFlags, [address]);
   return await readOptions(address, backendFlags, ({ flag }) => flag);
 }
@@ -135,7 +135,7 @@ export async function readLinkOptions(
   from: string,
   to: string,
   backendFlags: BackendFlags,
-): Promise<[from: BusOptions, to: BusOptions]> {
+): Promise<[from: RawBusOptions, to: RawBusOptions]> {
   const fromFlags = Object.keys(backendFlags).filter((flag) => Object.hasOwn(FROM_OPTIONS, flag));
   const isSameBackend = findBackend(from) === findBackend(to);
   if (!isSameBackend && fromFlags.length > 0) {
@@ -168,14 +168,14 @@ async function readOptions(
   address: string,
   backendFlags: BackendFlags,
   getFlag: (option: BackendOption) => string | undefined,
-): Promise<BusOptions> {
+): Promise<RawBusOptions> {
   if (findBackend(address).name === "hub" && URL.canParse(address)) freezeProxySettings(new URL(address));
   const options: Record<string, unknown> = {};
   for (const [name, option] of Object.entries(findBackend(address).options)) {
     options[name] = await readOption(option, backendFlags, getFlag(option));
   }
   // The table of each backend has the same names as the type of its options.
-  return options as BusOptions;
+  return options as RawBusOptions;
 }
 
 async function readOption(
@@ -187,6 +187,7 @@ async function readOption(
   const flagValue = flag === undefined ? undefined : backendFlags[flag];
   const setting = flagValue ?? (variable === undefined ? undefined : readOptionalEnv(variable));
   if (setting === "") return undefined;
+  if (option.parse !== undefined && typeof setting === "string") return option.parse(setting);
   if (value === "N" && typeof setting === "string") return parseCount(setting, `--${flag}`);
   if (value !== "FILE" || typeof setting !== "string") return setting;
   const source = flagValue === undefined ? `$${variable}` : `--${flag}`;

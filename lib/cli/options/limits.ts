@@ -4,7 +4,8 @@
  * @module
  */
 import { findBackend } from "../../backends/registry.ts";
-import { hasLimit, listRules, type PruneLimits, type PruneRule } from "../../backends/store/retention/rules.ts";
+import { hasLimit, listRules } from "../../backends/store/retention/rules.ts";
+import type { PruneLimits, PruneRule } from "../../core/bus/upkeep.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
 import { parseFilters } from "./filters.ts";

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { type BusOptions, findBackend } from "../../backends/registry.ts";
+import { findBackend, type RawBusOptions } from "../../backends/registry.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
 import { caller } from "../../platform/files/trust.ts";
 import { readProxyVariables } from "../../platform/network/proxy.ts";
@@ -46,7 +46,7 @@ export async function readServedBus(
   backendFlags: BackendFlags,
   values: ServedBusFlags = {},
 ): Promise<ServedBus> {
-  const options: BusOptions = await readBusOptions(address, backendFlags);
+  const options: RawBusOptions = await readBusOptions(address, backendFlags);
   return {
     address,
     options,

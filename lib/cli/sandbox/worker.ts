@@ -3,15 +3,10 @@
  *
  * @module
  */
-import { ensureBusDirectory } from "../../backends/directory/presence.ts";
-import { startRetention } from "../../backends/directory/prune/retention.ts";
 import { openRawBus } from "../../backends/open_raw.ts";
-import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
-import { TableCatalog } from "../../backends/store/catalog.ts";
-import type { Retention } from "../../backends/store/retention/retention.ts";
-import type { PruneRule } from "../../backends/store/retention/rules.ts";
+import { findBackend, type RawBusOptions } from "../../backends/registry.ts";
 import type { RawBus } from "../../core/bus/bus.ts";
-import { sleep } from "../../platform/async/timers.ts";
+import type { PruneRule } from "../../core/bus/upkeep.ts";
 import { type Caller, caller } from "../../platform/files/trust.ts";
 import { cacheProxyVariables, type ProxyVariables } from "../../platform/network/proxy.ts";
 import { delegateSocketCalls } from "../../platform/network/socket_calls.ts";
@@ -38,17 +33,11 @@ export interface ServedBus {
   /** The address of the bus. */
   readonly address: string;
   /** Options that are not in the address. */
-  readonly options: BusOptions;
+  readonly options: RawBusOptions;
   /** The retention limits that the server enforces on the bus. */
   readonly retention: readonly PruneRule[];
   /** Whether acknowledgements wait for the disk, if the bus is a directory or a database. */
   readonly sync: boolean;
-}
-
-/** An open bus, and its retention if this process removes its events. */
-interface OpenedBus {
-  readonly bus: RawBus;
-  readonly retention?: Retention;
 }
 
 /** The process that has started the worker. */
@@ -66,7 +55,7 @@ export interface Supervisor<Ready> {
    *
    * @throws {BusError} If the bus cannot be opened, or the directory cannot be made.
    */
-  openBus(): Promise<OpenedBus>;
+  openBus(): Promise<RawBus>;
 
   /** Reports that the worker is ready for its clients. */
   ready(report: Ready): void;
@@ -128,62 +117,13 @@ async function openServedBus(
   resources: AsyncDisposableStack,
   log: (message: string) => void,
   onFailure: (error: Error) => void,
-): Promise<OpenedBus> {
-  const { path, database } = locateBus(address);
-  if (path !== undefined) ensureBusDirectory(path);
-  const addRetention = (bus: RawBus, start: () => Retention): OpenedBus => {
-    if (retention.length > 0) return { bus, retention: resources.use(start()) };
-    resources.use(startExpirySweep(bus, start));
-    return { bus };
-  };
+): Promise<RawBus> {
   // The worker may read no modules. Deno loads those with literal specifiers in advance.
-  if (findBackend(address).name === "nats") {
-    const { NatsBus } = await import("../../backends/nats/mod.ts");
-    const bus = resources.use(await NatsBus.open(address, options));
-    if (retention.length > 0) await bus.setRetention({ rules: retention, log });
-    return { bus };
-  }
+  if (findBackend(address).name === "nats") await import("../../backends/nats/mod.ts");
   if (findBackend(address).name === "redis") await import("../../backends/redis/mod.ts");
-  if (database !== undefined) {
-    const sqlite = await import("../../backends/sqlite/mod.ts");
-    const bus = resources.use(new sqlite.SqliteBus(database, { sync }));
-    await bus.serve(onFailure);
-    return addRetention(bus, () => bus.startRetention({ rules: retention, log }));
-  }
-  if (path === undefined) return { bus: resources.use(await openRawBus(address, options)) };
-  const { DirectoryBus } = await import("../../backends/directory/directory_bus.ts");
-  const bus = resources.use(new DirectoryBus(path, { sync }));
-  bus.serve();
-  return addRetention(bus, () => startRetention(path, { rules: retention, log }));
-}
-
-/** Minimum time between two checks for expired events, in milliseconds. */
-const EXPIRY_CHECK_INTERVAL_MS = 10_000;
-
-/** Time between two checks for expired events, as a multiple of the time of one. A check may list a directory. */
-const EXPIRY_CHECK_FACTOR = 200;
-
-/** Starts a retention once an event has expired. Until then, the server removes nothing and opens nothing for it. */
-function startExpirySweep({ catalog }: RawBus, startRetention: () => Retention): AsyncDisposable {
-  const stop = new AbortController();
-  let retention: Retention | undefined;
-  const waitAndStart = async (catalog: TableCatalog) => {
-    let elapsedMs = 0;
-    while (retention === undefined) {
-      await sleep(Math.max(EXPIRY_CHECK_INTERVAL_MS, elapsedMs * EXPIRY_CHECK_FACTOR), stop.signal);
-      if (stop.signal.aborted) return;
-      const startedAt = performance.now();
-      // The server's health check reports a bus that cannot be read.
-      const hasExpired = await catalog.hasExpiredEvents().catch(() => false);
-      elapsedMs = performance.now() - startedAt;
-      if (hasExpired && !stop.signal.aborted) retention = startRetention();
-    }
-  };
-  if (catalog instanceof TableCatalog) waitAndStart(catalog);
-  return {
-    async [Symbol.asyncDispose]() {
-      stop.abort();
-      await retention?.close();
-    },
-  };
+  const policy = retention.length > 0 ? { rules: retention } : options.retention;
+  const bus = resources.use(await openRawBus(address, { ...options, sync, retention: policy, log }));
+  await bus.upkeep?.openStore(onFailure);
+  resources.use(bus.upkeep?.addServer());
+  return bus;
 }

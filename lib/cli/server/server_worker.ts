@@ -114,9 +114,8 @@ serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
   const tokenLoader = new TokenLoader(commandName, settings);
   const tokens = await tokenLoader.load(settings.files);
   // Do not wait for the bus once the server is stopped, since the bus may be unreachable for long.
-  const opened = await Promise.race([supervisor.openBus(), supervisor.stopped]);
-  if (opened === undefined) return;
-  const { bus, retention } = opened;
+  const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
+  if (bus === undefined) return;
   const { limits, maxConnections } = settings.options;
   const log = (message: string) => logLine(commandName, message, { level: "warning" });
   await using interfaces = new Interfaces(commandName, bus, settings, {
@@ -124,7 +123,6 @@ serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
     tls: settings.files.tls,
     tokens,
     limiter: new ClientLimiter({ ...limits, maxConnections, log }),
-    retention,
   });
   const start = async () => {
     await connect(bus);

@@ -22,6 +22,7 @@ import { type BatchEvent, type BatchOptions, publishEach, type PublishResult } f
 import { request } from "./request.ts";
 import { DurableSubscription } from "./subscription/durable.ts";
 import { normalizePeriod } from "./subscription/period.ts";
+import type { Pruned, PruneOptions } from "./upkeep.ts";
 
 /**
  * Maximum number of filters of a work group. A group can outlive its workers, and each of its filters takes about a
@@ -123,6 +124,12 @@ export abstract class AbstractBus implements RawBus {
       "unsupported",
       "cannot select events: the bus cannot change the filters of a subscription; use subscribe",
     );
+  }
+
+  /** Removes old events. By default, rejects; a bus that owns its store overrides it. */
+  prune(_options: PruneOptions): Promise<Pruned> {
+    const reason = "only a directory, a database and NATS can be pruned; set retention where the events are stored";
+    return Promise.reject(new BusError("unsupported", `cannot prune the bus: ${reason}`));
   }
 
   request(topic: string, payload: Uint8Array | string, options: RequestOptions = {}): Promise<RawEvent> {

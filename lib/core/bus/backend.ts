@@ -26,6 +26,8 @@ export interface Backend<Options = object> {
   readonly runsOn: "Deno" | "servers" | "all";
   /** Whether several processes can open the same bus. */
   readonly isShared: boolean;
+  /** Whether a server of Ollie owns the store, and so decides about its retention. `@default {false}` */
+  readonly isClient?: boolean;
   /** The backend's command-line options, by their names in `Options`. */
   readonly options: { readonly [Name in keyof Options]?: BackendOption };
   /** Example commands for the help, each with its effect. */
@@ -84,6 +86,8 @@ export interface BackendOption {
    * text in the file. If it is `N`, the value is a number.
    */
   readonly value?: string;
+  /** Converts the text of the value to the option's type. It throws a `BusError` for a wrong text. */
+  readonly parse?: (text: string) => unknown;
   /** The option's help text, in one sentence. */
   readonly help: string;
   /** The environment variable that holds the value if the flag is not given. */

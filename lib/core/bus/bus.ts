@@ -12,6 +12,7 @@ import type { BusSummary, EventCatalog, RecordedCursor } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
 import type { CursorStore } from "./position/cursor_store.ts";
 import type { Position, StartPosition } from "./position/position.ts";
+import type { Pruned, PruneOptions, Upkeep } from "./upkeep.ts";
 
 /** The publishing half of a bus. */
 export interface Publisher extends AsyncDisposable {
@@ -139,14 +140,20 @@ export interface RawBus extends Publisher {
   /** The delayed and the recurring events; `undefined` if the bus cannot list them. */
   readonly later?: DelayedEvents;
 
+  /** The upkeep that this process does; `undefined` unless the bus is a directory or a database. */
+  readonly upkeep?: Upkeep;
+
   /**
-   * Returns why retention cannot make room for the events of a topic: unfinished jobs fill the limit of its rule. A
-   * server then refuses restricted publishers; the bus itself does not. Only a directory and a database have this
-   * method, and they know only the retention that runs in this thread.
+   * Removes the events that exceed any of some limits, once, as `ollie prune` does. A directory and a database also
+   * remove their expired events.
    *
-   * @returns a reason and a remedy that any client may read; `undefined` if there is room
+   * @param options the limits, or rules with limits
+   * @returns the counts of removed events and bytes
+   * @throws {BusError} If an option is invalid, or the store is missing or cannot be written. The code is `unsupported`
+   *   on Redis, for the client of a hub or a 9P server, and for a rule that NATS cannot express.
+   * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
    */
-  findFullRule?(topic: string): string | undefined;
+  prune(options: PruneOptions): Promise<Pruned>;
 
   /**
    * Returns the identity of this bus: 32 hexadecimal digits, the same at whichever address the bus is reached. The

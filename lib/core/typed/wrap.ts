@@ -6,6 +6,7 @@
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { RawBus, RawSubscribeOptions } from "../bus/bus.ts";
+import type { Pruned, PruneOptions } from "../bus/upkeep.ts";
 import { adaptTextMark } from "../event/event.ts";
 import type { Bus } from "./bus.ts";
 import type { AnyEvents, EventMap } from "./names.ts";
@@ -19,6 +20,12 @@ import { toEventContent } from "./values.ts";
  * @typeParam Events the id and the value of each type
  */
 export interface OpenedBus<Events extends EventMap<Events> = AnyEvents> extends Bus<Events> {
+  /**
+   * Removes the events that exceed some limits or have expired, once, as `ollie prune` does.
+   *
+   * @throws {BusError} If an option is wrong, the store is missing, or a server owns the store.
+   */
+  prune(options: PruneOptions): Promise<Pruned>;
   /**
    * Checks that the bus can be used now, without publishing. It may wait for as long as a server is unreachable.
    *
@@ -35,6 +42,10 @@ class WrappedBus extends TypedBus {
   constructor(raw: RawBus) {
     super(createSource(raw));
     this.raw = raw;
+  }
+
+  prune(options: PruneOptions): Promise<Pruned> {
+    return this.raw.prune(options);
   }
 
   ping(): Promise<void> {

@@ -4,15 +4,32 @@
  * @module
  */
 
+/** Options of a wait. */
+export interface WaitOptions {
+  /** Whether the wait keeps the process alive. `@default {true}` */
+  readonly ref?: boolean;
+}
+
+/** Lets the process exit before a timer fires. */
+export function unrefTimer(timer: ReturnType<typeof setTimeout>): void {
+  // In a browser, a timer is a number.
+  if (typeof timer === "object") timer.unref();
+}
+
 /**
  * Waits for a promise, up to a maximum time. Does not return its value, so the caller cannot tell which of the two came
  * first.
  *
  * @throws what the promise rejects with, if it does so in time
  */
-export async function waitAtMost(milliseconds: number, promise: Promise<unknown>): Promise<void> {
+export async function waitAtMost(
+  milliseconds: number,
+  promise: Promise<unknown>,
+  options?: WaitOptions,
+): Promise<void> {
   const { promise: timeout, resolve } = Promise.withResolvers<void>();
   const timer = setTimeout(resolve, milliseconds);
+  if (options?.ref === false) unrefTimer(timer);
   try {
     await Promise.race([promise, timeout]);
   } finally {
@@ -35,7 +52,7 @@ export async function waitForDrain(timeoutMs: number, drained: Promise<unknown>,
 }
 
 /** Waits for some milliseconds, or until the signal is aborted. */
-export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void> {
+export function sleep(milliseconds: number, signal?: AbortSignal, options?: WaitOptions): Promise<void> {
   if (signal?.aborted) return Promise.resolve();
   return new Promise((resolve) => {
     const finish = () => {
@@ -44,6 +61,7 @@ export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void>
       resolve();
     };
     const timer = setTimeout(finish, milliseconds);
+    if (options?.ref === false) unrefTimer(timer);
     signal?.addEventListener("abort", finish);
   });
 }
@@ -64,9 +82,9 @@ export class Wakeup {
   }
 
   /** Waits for a notification, or until some milliseconds have passed. */
-  async wait(milliseconds = Infinity): Promise<void> {
+  async wait(milliseconds = Infinity, options?: WaitOptions): Promise<void> {
     const { promise } = this.#notified;
-    await (milliseconds === Infinity ? promise : waitAtMost(milliseconds, promise));
+    await (milliseconds === Infinity ? promise : waitAtMost(milliseconds, promise, options));
     this.#notified = Promise.withResolvers();
   }
 }

@@ -92,12 +92,12 @@ export function identifyCaller(): void {
  *
  * @example
  * ```ts
- * import { DirectoryBus, trustPath } from "@ollie/ollie/directory";
+ * import { openBus, trustPath } from "@ollie/ollie";
  *
  * const volume = Deno.makeTempDirSync();
  * Deno.chmodSync(volume, 0o777);
  * trustPath(volume);
- * await using bus = new DirectoryBus(`${volume}/bus`);
+ * await using bus = await openBus(`${volume}/bus`);
  * await bus.publish("color", "red");
  * ```
  */

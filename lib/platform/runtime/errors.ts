@@ -45,6 +45,12 @@ export function isSystemError(thrown: unknown, kind: keyof typeof SYSTEM_ERROR_C
   return deno === undefined ? hasCode(thrown, ...SYSTEM_ERROR_CODES[kind]) : thrown instanceof deno.errors[kind];
 }
 
+/** Whether a thrown value, or one of its causes, shows that this process may not write a file. */
+export function isWriteRefused(thrown: unknown): boolean {
+  if (isSystemError(thrown, "PermissionDenied") || isSystemError(thrown, "NotCapable")) return true;
+  return hasCode(thrown, "EROFS") || (thrown instanceof Error && isWriteRefused(thrown.cause));
+}
+
 /** Returns an error for which {@linkcode isSystemError} is true. */
 export function createSystemError(kind: keyof typeof SYSTEM_ERROR_CODES, message?: string): Error {
   const deno = getDenoRuntime();

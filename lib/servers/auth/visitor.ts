@@ -301,7 +301,7 @@ export class Visitor {
     this.checkPublish(event);
     if (!isCharged) this.#usage?.charge(1, measureEvent(event));
     const { topic, payload, options = {} } = event;
-    const fullRule = this.isRestricted ? this.#bus.findFullRule?.(topic) : undefined;
+    const fullRule = this.isRestricted ? this.#bus.upkeep?.findFullRule(topic) : undefined;
     if (fullRule !== undefined) throw new LimitError(`cannot publish ${JSON.stringify(topic)}: ${fullRule}`);
     const { key, producer } = options;
     return {

@@ -98,7 +98,7 @@ export class Hub {
   readonly #context: HubContext;
   readonly #fanOut: FanOut;
   readonly #limiter: ClientLimiter;
-  readonly #retentionReader: Disposable | undefined;
+  readonly #upkeep: Disposable | undefined;
   readonly #batchCache = new BatchCache();
   readonly #clients = new Map<HubSocket, ClientRequests>();
   /** Clients that have disconnected before the bus has taken all their events. */
@@ -157,7 +157,7 @@ export class Hub {
     };
     this.#fanOut = new FanOut(this.#context);
     this.#limiter = options.limiter ?? new ClientLimiter({ log: options.log });
-    this.#retentionReader = options.retention?.addReader(() => this.#fanOut.position);
+    this.#upkeep = bus.upkeep?.addServer(() => this.#fanOut.position);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.ready = promise;
     this.#started = Promise.race([promise.catch(() => this.#closing.promise), this.#closing.promise]);
@@ -400,7 +400,7 @@ export class Hub {
     this.#context.presence.close();
     await Promise.allSettled(this.#context.leavingWorkers);
     this.#context.scheduler.close();
-    this.#retentionReader?.[Symbol.dispose]();
+    this.#upkeep?.[Symbol.dispose]();
     await this.#fanOut.close();
   }
 

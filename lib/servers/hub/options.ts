@@ -53,11 +53,6 @@ export interface HubConnection {
 /** Options of a {@linkcode Hub}. */
 export interface HubOptions {
   /**
-   * The result of `startRetention` for the bus. It then removes no event before the hub has read it, and `/metrics`
-   * reports whether it is behind.
-   */
-  readonly retention?: { readonly isBehind: boolean; addReader(getPosition: () => string | undefined): Disposable };
-  /**
    * Maximum bytes queued for a connection. The hub closes one that exceeds it, with code 1013.
    *
    * @default {1_048_576}

@@ -168,7 +168,9 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
     for (const client of clients) client.checkTimeouts(now);
     sessions.expire(Date.now());
   }, TIMEOUT_CHECK_INTERVAL_MS);
+  const upkeep = bus.upkeep?.addServer();
   const shutDown = async () => {
+    upkeep?.[Symbol.dispose]();
     clearInterval(checkTimer);
     listener.close();
     await Promise.all(Array.from(clients, (client) => client.shutDown()));

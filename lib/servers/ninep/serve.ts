@@ -57,8 +57,6 @@ export interface ServeNinepOptions {
    * @default {16_384}
    */
   readonly maxFids?: number;
-  /** The result of `startRetention` for the bus. `stats` reports whether it is behind. */
-  readonly retention?: { readonly isBehind: boolean };
   /** Receives messages for the operator, such as that the server refuses connections. `@default {console.error}` */
   readonly log?: (message: string) => void;
 }
@@ -141,12 +139,12 @@ export function serveOnListeners(
   listening: readonly NinepListener[],
   options: Omit<ServeNinepOptions, "listen" | "mode" | "anonymous"> & Pick<NinepServerOptions, "trace">,
 ): ServedNinep {
-  const { maxConnections = 1000, maxFids, trace, retention, log } = guardCallbacks(options);
+  const { maxConnections = 1000, maxFids, trace, log } = guardCallbacks(options);
   const tree = new EventTree(bus, {
     stats: () => ({
       connections: server.connections,
       fids: server.fids,
-      ...retention && { retention_behind: Number(retention.isBehind) },
+      ...bus.upkeep?.hasRetention && { retention_behind: Number(bus.upkeep.isBehind) },
     }),
   });
   const server: NinepServer = new NinepServer(tree.root, { maxFids, trace, log });
@@ -163,7 +161,9 @@ export function serveOnListeners(
       log,
     })
   );
+  const upkeep = bus.upkeep?.addServer();
   const close = async () => {
+    upkeep?.[Symbol.dispose]();
     listeners.dispose();
     await Promise.all(accepting);
     await server.close();

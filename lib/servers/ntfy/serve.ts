@@ -59,8 +59,10 @@ export function serveNtfy(served: BusHandle, options: ServeNtfyOptions = {}): Se
   const server = new NtfyServer({ bus, tokens, anonymous, limiter, originPolicy, maxMessageBytes, onReport, log });
   const { handle } = server;
   const http = startListening({ hostname, port, tls, maxConnections, maxMessageBytes, handle, log }, serveOnWs);
+  const upkeep = bus.upkeep?.addServer();
   let closed: Promise<void> | undefined;
   const close = () => {
+    upkeep?.[Symbol.dispose]();
     server.close();
     return closed ??= http.shutdown();
   };

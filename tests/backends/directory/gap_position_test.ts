@@ -1,7 +1,7 @@
 /** The gaps of subscribers that resume at a position, or are far behind. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { prune } from "../../../lib/backends/directory/mod.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "./bus_files.ts";
@@ -21,7 +21,7 @@ Deno.test("a late event that prune removes is a gap, and a received event is not
     const from = resumeAt(start);
     await start.return();
     make(directory.path, [arriving]);
-    await prune(directory.path, { keep: 2 });
+    await pruneDirectory(directory.path, { keep: 2 });
     assert.deepEqual(await toldFrom(bus, from), expected);
   }
 });
@@ -30,7 +30,7 @@ Deno.test("a position records which events were removed before it was returned",
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   make(directory.path, names);
-  await prune(directory.path, { keep: 6 });
+  await pruneDirectory(directory.path, { keep: 6 });
   for (const from of ["start", "now"] as const) {
     await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, from, resumable: true });
     await subscription.ready;
@@ -41,7 +41,7 @@ Deno.test("a position records which events were removed before it was returned",
   const position = resumeAt(subscription);
   const later = [nameAt(100), nameAt(101)];
   make(directory.path, later);
-  await prune(directory.path, { keep: 1 });
+  await pruneDirectory(directory.path, { keep: 1 });
   assert.deepEqual(await toldFrom(bus, position), [gap(undefined, later[0]), later[1]]);
 });
 
@@ -52,6 +52,6 @@ Deno.test("a subscriber gets a gap for a live event that is removed before it ha
   await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await events.ready;
   const [removed, kept] = [await bus.publish("n", ""), await bus.publish("n", "")];
-  await prune(directory.path, { keep: 1 });
+  await pruneDirectory(directory.path, { keep: 1 });
   assert.deepEqual(await told(events, 2), [gap(undefined, removed.id), kept.id]);
 });

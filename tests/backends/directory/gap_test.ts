@@ -1,8 +1,8 @@
 /** The gap errors that subscribers to a directory receive for removed events. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { prune } from "../../../lib/backends/directory/mod.ts";
 import { GapError } from "../../../mod.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { cursorAtStart, make, nameAt, readStored } from "./bus_files.ts";
@@ -15,7 +15,7 @@ Deno.test("a subscription that resumes before removed events reports a gap in th
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   make(directory.path, [a, b, c, d, e, nameAt(2, "other")]);
-  await prune(directory.path, { keep: 2 });
+  await pruneDirectory(directory.path, { keep: 2 });
   const left = [d, e];
   assert.deepEqual(await toldFrom(bus, "start"), left);
   assert.deepEqual(await toldFrom(bus, { last: 5 }), left);
@@ -37,7 +37,7 @@ Deno.test("a late event that was removed unseen is a gap, and one that still exi
   make(path, [first, second]);
   assert.deepEqual(await readStored(path, { cursor }), [first, second]);
   make(path, [late, last]);
-  await prune(path, { keep: 1 });
+  await pruneDirectory(path, { keep: 1 });
   make(path, [early]);
   assert.deepEqual(await readStored(path, { cursor }), [`gap ${late}`, last, early]);
 });
@@ -48,10 +48,10 @@ Deno.test("an event that prune kept as the last of its topic is a gap once it is
   await using bus = new DirectoryBus(path);
   const limits = { keep: 1, keepLatest: true };
   make(path, [nameAt(1, "n"), nameAt(2, "n.b"), nameAt(3, "n.b")]);
-  await prune(path, limits);
+  await pruneDirectory(path, limits);
   const cursor = await cursorAtStart(path);
   make(path, [nameAt(4, "n")]);
-  await prune(path, limits);
+  await pruneDirectory(path, limits);
   assert.deepEqual(await readStored(path, { cursor }, "n"), [`gap ${nameAt(1, "n")}`, nameAt(4, "n")]);
   assert.deepEqual(await toldFrom(bus, "start"), [nameAt(4, "n")]);
 });
@@ -84,7 +84,7 @@ Deno.test("a gap error ends a loop, but not its subscription", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   make(directory.path, names);
-  await prune(directory.path, { keep: 2 });
+  await pruneDirectory(directory.path, { keep: 2 });
   await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: a } });
   await assert.rejects(
     async () => {

@@ -1,9 +1,9 @@
 /** Subscriptions that begin with the last events of their topics. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { prune } from "../../../lib/backends/directory/mod.ts";
 import type { RawSubscription } from "../../../lib/core/bus/bus.ts";
 import { within } from "../../support/deadline.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { countListings, make, nameAt } from "./bus_files.ts";
 import { gap, resumeAt, told, toldFrom } from "./reported_gaps.ts";
@@ -76,7 +76,7 @@ Deno.test("when the last event of a topic is removed, a running bus returns the 
   assert.deepEqual(await findLatest(bus), [blue, newRed]);
   Deno.removeSync(`${path}/events/${newRed}`);
   assert.deepEqual(await findLatest(bus), [red, blue]);
-  await prune(path, { keep: 1 });
+  await pruneDirectory(path, { keep: 1 });
   assert.deepEqual(await findLatest(bus), [blue]);
   await using live = bus.subscribe(">", { from: "latest" });
   assert.deepEqual(await collectIds(live, 1), [blue]);
@@ -89,8 +89,8 @@ Deno.test("a subscriber that resumes among the latest events gets a gap for one 
   await using events = bus.subscribe(">", { from: "latest", resumable: true });
   assert.deepEqual(await told(events, 1), [newRed]);
   const from = resumeAt(events);
-  await prune(directory.path, { keep: 2 });
+  await pruneDirectory(directory.path, { keep: 2 });
   assert.deepEqual(await toldFrom(bus, from, ">"), [newBlue, green]);
-  await prune(directory.path, { keep: 1 });
+  await pruneDirectory(directory.path, { keep: 1 });
   assert.deepEqual(await toldFrom(bus, from, ">"), [gap(undefined, newBlue), green]);
 });

@@ -1,8 +1,8 @@
 /** Subscriptions that resume at an earlier position, as clients of servers do, while events arrive with old names. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { prune } from "../../../lib/backends/directory/mod.ts";
 import { within } from "../../support/deadline.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { Arriving, Client } from "./arrivals.ts";
 import { readStored } from "./bus_files.ts";
@@ -66,7 +66,7 @@ Deno.test("a client gets a gap for an old event that arrived and was pruned whil
   arriving.arrive(1000);
   const from = await readPosition(directory.path);
   const old = arriving.arrive(3_600_000);
-  await prune(directory.path, { keep: 1 });
+  await pruneDirectory(directory.path, { keep: 1 });
   assert.deepEqual(await readStored(directory.path, { from }), [`gap ${old}`]);
 });
 

@@ -7,9 +7,9 @@ import {
   type RawPublishOptions,
   type RawSubscribeOptions,
 } from "../../../lib/backends/mod.ts";
-import { prune } from "../../../lib/backends/directory/mod.ts";
 import { generateIdentity } from "../../../lib/core/bus/identity.ts";
 import { until, within } from "../../support/deadline.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 import { awaitReady, REJECT_ON_LOSS, take, takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { listNames, make, nameAt } from "./bus_files.ts";
@@ -170,7 +170,7 @@ Deno.test("headers that arrive after the wait count for expiry and retention", a
   assert.deepEqual(await readTopics(bus, "retained"), ["!old", "!lamp"]);
   scene.copy("headers");
   assert.deepEqual([await readTopics(bus, "retained"), await readTopics(bus)], [["lamp"], ["lamp", "plain"]]);
-  assert.equal((await prune(path, {})).events, 1);
+  assert.equal((await pruneDirectory(path, {})).events, 1);
 });
 
 Deno.test("a job fails without its headers, and its retry ends as expired once they say so", async () => {
@@ -196,9 +196,9 @@ Deno.test("prune keeps headers without an event for an hour after their arrival,
   const directory = `${scene.path}/headers`;
   scene.copy("headers");
   for (const { name } of Deno.readDirSync(directory)) Deno.utimeSync(`${directory}/${name}`, 1, 1);
-  await prune(scene.path, {});
+  await pruneDirectory(scene.path, {});
   assert.equal([...Deno.readDirSync(directory)].length, 1);
   using _ = shiftArrivals(() => -3_600_000);
-  await prune(scene.path, {});
+  await pruneDirectory(scene.path, {});
   assert.deepEqual([...Deno.readDirSync(directory)], []);
 });

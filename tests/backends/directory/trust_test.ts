@@ -1,6 +1,5 @@
 /** Files of other users in a bus's directory: links are not followed, and pipes do not block. */
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { prune } from "../../../lib/backends/directory/mod.ts";
 import { UnreadableEventError } from "../../../mod.ts";
 import { assumeConfinement } from "../../support/confinement.ts";
 import { within } from "../../support/deadline.ts";
@@ -8,6 +7,7 @@ import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { listNames, make, nameAt, useCursor } from "./bus_files.ts";
 import assert from "node:assert/strict";
+import { pruneDirectory } from "../../support/prune.ts";
 
 const names = Array.from({ length: 5 }, (_, i) => nameAt(i));
 
@@ -67,7 +67,7 @@ for (const part of ["tmp", "events", "via", "headers"] as const) {
     if (part === "events") Deno.removeSync(`${path}/events`);
     Deno.symlinkSync(elsewhere, `${path}/${part}`);
     const refusal = new RegExp(`/${part} is a symbolic link, which is not followed; link the bus's directory instead`);
-    await assert.rejects(prune(path, { keep: 1 }), refusal);
+    await assert.rejects(pruneDirectory(path, { keep: 1 }), refusal);
     await using bus = new DirectoryBus(path);
     await assert.rejects(bus.publish("n", "x", { via: ["0".repeat(32)], headers: { a: "1" } }), refusal);
     if (part === "events") {
@@ -89,7 +89,7 @@ Deno.test("prune removes nothing from a directory that replaces another during t
   const other = `${directory.path}/other`;
   make(path, names);
   make(other, names);
-  const pruning = prune(path, {
+  const pruning = pruneDirectory(path, {
     keep: 1,
     onProgress: ({ phase, done }) => {
       if (phase !== "removing" || done !== 2) return;

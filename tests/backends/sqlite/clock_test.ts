@@ -1,6 +1,6 @@
 /** A database as time passes, and under a clock that jumps. */
 import assert from "node:assert/strict";
-import { prune } from "../../../lib/backends/sqlite/mod.ts";
+import { pruneDatabase } from "../../support/prune.ts";
 import { readTexts, testOnDatabase as test } from "./database.ts";
 
 const DAY_MS = 86_400_000;
@@ -19,8 +19,8 @@ test("copies keep their time and order, are stored once, and age from their arri
   assert.deepEqual(copies.map(({ time }) => time), Array(5).fill(OLD));
   assert.deepEqual(await readTexts(bus), ["2", "1", "", "new"]);
   assert.deepEqual(await readTexts(bus, { resumable: true }), ["new", "2", "1", ""]);
-  assert.equal((await prune(path, { olderThanMs: DAY_MS })).events, 0);
-  assert.equal((await withClock(2 * DAY_MS, () => prune(path, { olderThanMs: DAY_MS }))).events, 4);
+  assert.equal((await pruneDatabase(path, { olderThanMs: DAY_MS })).events, 0);
+  assert.equal((await withClock(2 * DAY_MS, () => pruneDatabase(path, { olderThanMs: DAY_MS }))).events, 4);
 });
 
 test("an event from a clock that was ahead is not the latest for ever", async (bus) => {

@@ -16,7 +16,7 @@ function isLockedByThisProcess(path: string): boolean {
 
 /** Publishes an event from a new thread, which then ends. */
 async function publishInThread(path: string): Promise<void> {
-  const source = `import { SqliteBus } from "${import.meta.resolve("../../../lib/backends/sqlite/mod.ts")}";
+  const source = `import { SqliteBus } from "${import.meta.resolve("../../../lib/backends/mod.ts")}";
     const bus = new SqliteBus("${path}"); await bus.publish("a", "thread"); await bus.close();`;
   await once(new Worker(new URL(`data:text/javascript,${encodeURIComponent(source)}`)), "exit");
 }

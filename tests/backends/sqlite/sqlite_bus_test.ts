@@ -1,10 +1,10 @@
 /** What a database promises beyond the conformance suite. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import type { SqliteBus } from "../../../lib/backends/mod.ts";
-import { prune } from "../../../lib/backends/sqlite/mod.ts";
+import { SqliteBus } from "../../../lib/backends/mod.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { until } from "../../support/deadline.ts";
+import { pruneDatabase } from "../../support/prune.ts";
 import { take, takeJob, takeTexts } from "../../support/reading.ts";
 import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
 
@@ -60,7 +60,7 @@ test("a cursor gets a gap only for removed events that it wants and has not rece
   for (const [topic, expected] of [["b", ["kept"]], ["a", ["GAP", "kept"]]] as const) {
     await bus.publish(topic, "removed");
     await bus.publish("a", "kept");
-    await prune(path, { keep: 1 });
+    await pruneDatabase(path, { keep: 1 });
     assert.deepEqual([await resume(), await resume()], [expected, []]);
   }
 });
@@ -80,7 +80,7 @@ test("prune keeps the events that a group has not finished", async (bus, path) =
   for (const payload of "123") await bus.publish("a", payload);
   await using jobs = bus.work("g");
   await (await takeJob(jobs)).ack();
-  const { events, unfinished } = await prune(path, { keep: 0 });
+  const { events, unfinished } = await pruneDatabase(path, { keep: 0 });
   assert.deepEqual([events, unfinished, await readTexts(bus)], [1, 2, ["2", "3"]]);
 });
 
@@ -95,7 +95,7 @@ test("prune removes the old epochs of publishers whose events are gone", async (
     INSERT INTO epochs SELECT i, 'e' || i FROM n; INSERT OR REPLACE INTO state VALUES (1, 102399, 0)`,
   );
   await bus.publish("a", "2");
-  await prune(path, { keep: 10 });
+  await pruneDatabase(path, { keep: 10 });
   assert.equal(other.prepare("SELECT count(*) AS count FROM epochs").get()?.count, 100_002);
   assert.deepEqual(await readTexts(bus, { from: { after } }), ["2"]);
 });
@@ -140,7 +140,7 @@ for (const [what, error, spoil] of SPOILED) {
         () => bus.publish("a", "2"),
         () => readTexts(bus),
         () => bus.work("g").ready,
-        () => prune(path, { keep: 0 }),
+        () => pruneDatabase(path, { keep: 0 }),
       ]
     ) {
       await assert.rejects(use, { name: "BusError", message: error });
@@ -212,10 +212,12 @@ test("a batch stops on request at an event that its producer no longer awaits", 
   assert.deepEqual(await readTexts(bus), ["2"]);
 });
 
-test("two retentions of one bus do not disturb each other", async (bus) => {
+test("two retentions of one database do not disturb each other", async (bus, path) => {
   await bus.publishBatch(Array.from({ length: 20 }, (_, at) => ({ topic: "ab"[at % 2], payload: "" })));
   const messages: string[] = [];
-  for (const filter of "ab") bus.startRetention({ filter, keep: 1, log: (message) => messages.push(message) });
+  const log = (message: string) => messages.push(message);
+  await using _a = new SqliteBus(path, { retention: { filter: "a", keep: 1 }, log });
+  await using _b = new SqliteBus(path, { retention: { filter: "b", keep: 1 }, log });
   await until("the first runs", async () => messages.length > 0 || (await readTexts(bus)).length === 2);
   assert.deepEqual(messages, []);
 });

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { DirectoryBus, HubBus, SqliteBus } from "../../../lib/backends/mod.ts";
-import { type PrunePolicy, startRetention } from "../../../lib/backends/directory/mod.ts";
 import type { RawPublishOptions } from "../../../lib/core/bus/bus.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/serve.ts";
+import type { PrunePolicy } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -13,10 +13,12 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 class Fixture implements AsyncDisposable {
   readonly bus: DirectoryBus | SqliteBus;
   readonly log: string[] = [];
+  readonly #store: typeof DirectoryBus | typeof SqliteBus;
   readonly #resources = new AsyncDisposableStack();
   readonly #path = `${this.#resources.use(temporaryDirectory()).path}/bus`;
 
   constructor(store: typeof DirectoryBus | typeof SqliteBus) {
+    this.#store = store;
     this.bus = this.#resources.use(new store(this.#path, { sync: false }));
   }
 
@@ -36,23 +38,18 @@ class Fixture implements AsyncDisposable {
     }
   }
 
-  /** Starts retention, and waits for its first warning. Each run of these tests has one, since jobs hold events. */
-  async limit(policy: PrunePolicy) {
-    const options = { ...policy, log: (message: string) => this.log.push(message) };
-    const { bus } = this;
+  /** Opens the store with retention, and waits for its first warning. Each run has one, since jobs hold events. */
+  async limit(retention: PrunePolicy): Promise<DirectoryBus | SqliteBus> {
     this.log.length = 0;
-    const retention = bus instanceof SqliteBus
-      ? bus.startRetention(options)
-      : startRetention(`${this.#path}/`, options);
-    this.#resources.use(retention);
+    const limited = this.#resources.use(new this.#store(this.#path, { retention, log: (line) => this.log.push(line) }));
     await until("the first run", () => this.log.length > 0);
-    return retention;
+    return limited;
   }
 
   /** Returns the topics that are full under a policy. */
   async selectFull(policy: PrunePolicy, ...topics: string[]): Promise<string[]> {
-    await using _ = await this.limit(policy);
-    return topics.filter((topic) => this.bus.findFullRule(topic) !== undefined);
+    await using limited = await this.limit(policy);
+    return topics.filter((topic) => limited.upkeep.findFullRule(topic) !== undefined);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -76,14 +73,14 @@ function test(name: string, run: (fixture: Fixture) => Promise<void>): void {
 }
 
 test("servers refuse restricted users while dead jobs fill a rule", async (fixture) => {
-  const { bus, log } = fixture;
+  await fixture.addJobs("job:1", 5, "fail");
+  const bus = await fixture.limit({ rules: [{ filter: "other" }, { keep: 2 }] });
+  const { log } = fixture;
   const tokens = await Tokens.parse("1 eve pub=>\n2 admin");
   await using hub = await serveHub(bus, { port: 0, tokens, dashboard: false });
   await using ntfy = await serveNtfy(bus, { port: 0, tokens });
   await using eve = new HubBus(hub.url, { token: "1" });
   await using admin = new HubBus(hub.url, { token: "2" });
-  await fixture.addJobs("job:1", 5, "fail");
-  const retention = await fixture.limit({ rules: [{ filter: "other" }, { keep: 2 }] });
 
   const message =
     / cannot publish "job:2": unfinished jobs fill the retention limit keep=2; retry later, or ask the operator$/;
@@ -94,7 +91,7 @@ test("servers refuse restricted users while dead jobs fill a rule", async (fixtu
   }
   await eve.publish("other", "");
   await admin.publish("news", "");
-  assert(retention.isBehind);
+  assert(bus.upkeep.isBehind);
   assert.equal(log.length, 1);
   assert.match(log[0], /rule topic=>,keep=2 is full.* dead jobs of the group invoices .*"ollie jobs drop -g invoices /);
 });
@@ -104,11 +101,11 @@ test("a rule has room again after its dead jobs are dropped, without a new event
   await fixture.addJobs("job:1", 5, "fail");
   // A directory that has changed lately is pruned again anyway.
   using _ = setClock(Date.now() + 60_000);
-  await fixture.limit({ keep: 2 });
-  assert(bus.findFullRule("job:1"));
+  const { upkeep } = await fixture.limit({ keep: 2 });
+  assert(upkeep.findFullRule("job:1"));
   const fullAt = performance.now();
   await bus.groups.drop("invoices");
-  await until("room", () => bus.findFullRule("job:1") === undefined);
+  await until("room", () => upkeep.findFullRule("job:1") === undefined);
   assert(performance.now() - fullAt < 50_000, "before the check for expired events, which runs each minute");
 });
 
@@ -118,7 +115,9 @@ test("a rule is full only once the held events beyond its limit exceed that limi
   assert.deepEqual(await fixture.selectFull({ keep: 3 }, "job:1"), []);
   assert.deepEqual(await fixture.selectFull({ filter: "job:*", keep: 2 }, "job:2", "other"), ["job:2"]);
   assert.deepEqual(await fixture.selectFull({ keepPerTopic: 2 }, "job:1", "job:2"), ["job:1"]);
-  assert.equal(fixture.bus.findFullRule("job:1"), undefined, "a closed retention refuses nothing");
+  const limited = await fixture.limit({ keep: 2 });
+  await limited.close();
+  assert.equal(limited.upkeep.findFullRule("job:1"), undefined, "a closed retention refuses nothing");
 });
 
 test("waiting jobs fill a rule only after ten seconds", async (fixture) => {

@@ -1,8 +1,8 @@
 /** Keys, producers and schedules mean the same on each embedded store, also as time passes and clocks jump. */
 import assert from "node:assert/strict";
-import { prune as pruneDirectory, type PruneOptions } from "../../../lib/backends/directory/mod.ts";
-import { prune as pruneDatabase } from "../../../lib/backends/sqlite/mod.ts";
 import { openRawBus, type RawBus, type RawPublishOptions } from "../../../lib/backends/mod.ts";
+import type { PruneOptions } from "../../../mod.ts";
+import { pruneDatabase, pruneDirectory } from "../../support/prune.ts";
 import { take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { readTexts } from "../sqlite/database.ts";

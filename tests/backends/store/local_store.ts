@@ -1,8 +1,7 @@
 /** Runs a test on a directory and on a database, with the `prune` of each. */
 import { DirectoryBus, type RawBus, SqliteBus } from "../../../lib/backends/mod.ts";
-import { prune as pruneDirectory, type PruneOptions } from "../../../lib/backends/directory/mod.ts";
-import { prune as pruneDatabase } from "../../../lib/backends/sqlite/mod.ts";
-import type { Pruned } from "../../../lib/backends/store/retention/pruning.ts";
+import type { Pruned, PruneOptions } from "../../../mod.ts";
+import { pruneDatabase, pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const STORES = [["a directory", DirectoryBus, pruneDirectory], ["a database", SqliteBus, pruneDatabase]] as const;

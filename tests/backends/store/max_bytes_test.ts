@@ -1,8 +1,8 @@
 /** What a limit of bytes counts on a directory and a database, and the order in which it removes events. */
 import assert from "node:assert/strict";
-import { prune as pruneDirectory, type PruneOptions } from "../../../lib/backends/directory/mod.ts";
-import { prune as pruneDatabase } from "../../../lib/backends/sqlite/mod.ts";
 import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
+import type { PruneOptions } from "../../../mod.ts";
+import { pruneDatabase, pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const RETAIN = { headers: { retain: "true" } };

@@ -24,7 +24,7 @@ Deno.test("retention is behind, and logs that once, after events take a store ab
       };
     },
     close() {},
-  }, { keep: 1000, log: (message) => log.push(message) });
+  }, { policy: { keep: 1000 }, log: (message) => log.push(message) });
   await until("six runs", () => states.length >= 6).finally(() => retention.close());
   assert.deepEqual(states.slice(1, 6), [false, false, true, true, true]);
   assert.deepEqual(log.map((line) => line.split(",")[0]), ["bus: retention is behind"]);

@@ -33,7 +33,11 @@ Deno.test("the table in the docs shows the capabilities of each backend", async 
 });
 
 Deno.test("a hub without deduplication takes a webhook, but refuses an Idempotency-Key", async () => {
-  await using bus = new MemoryBus();
+  await using bus = new class extends MemoryBus {
+    override get capabilities() {
+      return { ...super.capabilities, deduplication: false };
+    }
+  }();
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   const post = async (headers: HeadersInit) => {
     return await (await fetch(new URL("pub/n", hub.url), { method: "POST", body: "1", headers })).text();

@@ -1,10 +1,10 @@
 /** The limits and the keys of delayed events. */
 import assert from "node:assert/strict";
 import { DirectoryBus, HubBus, MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
-import { prune } from "../../../lib/backends/directory/mod.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { ollie, succeed } from "../../support/ollie.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const FAR = "2999-12-24T18:00:00.000000000Z";
@@ -25,7 +25,7 @@ Deno.test("prune keeps delayed events", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   for (let i = 0; i < 4; i++) await bus.publish("n", "", { due: FAR });
-  assert.equal((await prune(directory.path, { keep: 1 })).events, 0);
+  assert.equal((await pruneDirectory(directory.path, { keep: 1 })).events, 0);
   assert.equal((await bus.later.list()).length, 4);
 });
 

@@ -1,9 +1,7 @@
 /** Events that expire while they are stored or queued. The model covers those that have expired on arrival. */
 import assert from "node:assert/strict";
 import { DirectoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
-import { prune as pruneDirectory } from "../../../lib/backends/directory/mod.ts";
 import { MemoryBus } from "../../../lib/backends/memory/memory_bus.ts";
-import { prune as pruneDatabase } from "../../../lib/backends/sqlite/mod.ts";
 import { REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../../lib/conformance/support/reading.ts";
 import type { RawBus, RawSubscribeOptions } from "../../../lib/core/bus/bus.ts";
 import { reply } from "../../../lib/core/bus/request.ts";
@@ -12,6 +10,7 @@ import { WorkerJobs } from "../../../lib/core/work/worker_jobs.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { readHistoryPage } from "../../../lib/servers/shared/history.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
+import { pruneDatabase, pruneDirectory } from "../../support/prune.ts";
 import { secondsLater } from "../../servers/mqtt/packet_client.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

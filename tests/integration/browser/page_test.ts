@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/directory_bus.ts";
-import { prune } from "../../../lib/backends/directory/mod.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, startHub, Tabs } from "./browser.ts";
 import { publish, says, tailIs } from "./page_parts.ts";
@@ -317,7 +317,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await tailIs(page, ["n 1"]);
     await hub.kill();
     for (const payload of ["2", "3"]) await bus.publish("n", payload);
-    await prune(directory.path, { keep: 1 });
+    await pruneDirectory(directory.path, { keep: 1 });
     await hub.restart();
     await says(page, "#notice-text", /^Some events up to \d\d:\d\d:\d\d\.\d{3} are missing: they were removed/);
     await tailIs(page, ["n 3", "n 1"]);

@@ -2,7 +2,7 @@
 import { mkdtempSync } from "node:fs";
 import { MemoryBus } from "@ollie/ollie";
 import { testBackend } from "@ollie/ollie/unstable/conformance";
-import { prune, SqliteBus } from "@ollie/ollie/sqlite";
+import { SqliteBus } from "@ollie/ollie/unstable/backend";
 
 testBackend({ name: "memory", open: (stack) => Promise.resolve(stack.use(new MemoryBus())) });
 
@@ -13,7 +13,7 @@ testBackend({
       const path = `${mkdtempSync("bus-")}/bus.db`;
       return {
         open: () => new SqliteBus(path),
-        remove: ({ length }, count, options) => prune(path, { ...options, keep: length - count }),
+        remove: ({ length }, count, options) => new SqliteBus(path).prune({ ...options, keep: length - count }),
       };
     }),
 });

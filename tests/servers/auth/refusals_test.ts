@@ -203,7 +203,7 @@ for (
     Deno.test(`an event with ${rule} is ${expected.outcome} by ${way}`, async () => {
       await using servers = await serve(permissions, expected.limits);
       const { bus } = servers;
-      if (expected.isRuleFull) bus.findFullRule = () => "unfinished jobs fill the retention limit";
+      if (expected.isRuleFull) bus.upkeep.findFullRule = () => "unfinished jobs fill the retention limit";
       if (earlier) assert.equal(await publish(servers, "chat", earlier.payload, earlier.options ?? {}), "allowed");
       const events = servers.use(bus.subscribe(">"));
       await events.ready;

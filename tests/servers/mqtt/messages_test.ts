@@ -1,10 +1,10 @@
 /** The flags and properties of a message reach the subscribers, as their subscriptions ask. */
 import assert from "node:assert/strict";
-import { prune } from "../../../lib/backends/directory/mod.ts";
 import { NO_CAPABILITIES } from "../../../lib/core/bus/capabilities.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { RefusedEventError } from "../../../mod.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 import { take, takeTexts } from "../../support/reading.ts";
 import { DURABLE, PacketClient, secondsLater } from "./packet_client.ts";
 import { serveDirectory, serveMemory } from "./served_directory.ts";
@@ -25,7 +25,7 @@ Deno.test("a retained message outlasts later messages and a prune", async () => 
   using client = await PacketClient.connect(served.url);
   await client.publish("door", "keep", { retain: true });
   await client.publish("door", "other");
-  await prune(served.path, { keep: 0 });
+  await pruneDirectory(served.path, { keep: 0 });
   await client.subscribe("door");
   const { payload, retain } = await client.next("publish");
   assert.deepEqual([`${payload}`, retain], ["keep", true]);

@@ -1,8 +1,8 @@
 /** What a session keeps while its client is away: messages in flight, and the will. */
 import assert from "node:assert/strict";
-import { prune } from "../../../lib/backends/directory/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { DURABLE, PacketClient, secondsLater } from "./packet_client.ts";
 import { serveDirectory, serveMemory } from "./served_directory.ts";
@@ -83,7 +83,7 @@ Deno.test("the server releases a message of quality 2 whose event was removed in
   await first.publish("a", "removed", { qos: 2 });
   const { messageId } = await first.next("publish");
   await first.disconnect();
-  await prune(served.path, { keep: 0 });
+  await pruneDirectory(served.path, { keep: 0 });
   await served.bus.publish("a", "new");
   using second = await PacketClient.connect(served.url, DURABLE);
   assert.equal((await second.next("pubrel")).messageId, messageId);

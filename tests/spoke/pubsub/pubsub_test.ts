@@ -1,12 +1,12 @@
 /** `createPubSub` over a bus and over a Spoke. */
 import assert from "node:assert/strict";
-import { prune } from "../../../lib/backends/directory/mod.ts";
 import { HubBus, MemoryBus } from "../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { createPubSub, filter, map, pipe, Repeater } from "../../../lib/spoke/pubsub/mod.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";
 import { until, within } from "../../support/deadline.ts";
+import { pruneDirectory } from "../../support/prune.ts";
 
 interface Events {
   said: [room: string, payload: { n: number }];
@@ -77,7 +77,7 @@ for (const [name, open] of Object.entries(SOURCES)) {
     const pubSub = createPubSub<Events>(source);
     const { id } = await pubSub.publish("value", 1);
     for (const value of [2, 3]) await pubSub.publish("value", value);
-    await prune(hub.path, { keep: 1 });
+    await pruneDirectory(hub.path, { keep: 1 });
     await assert.rejects(take(pubSub.subscribe("value", { from: { after: id } }), 1), /were removed/);
     const gaps: Error[] = [];
     const lenient = pubSub.subscribe("value", { from: { after: id }, onGap: (gap) => gaps.push(gap) });

@@ -200,7 +200,7 @@ for (const [volume, prepare] of [["of another user", "chown 1000"], ["with the m
     const [variable] = /OLLIE_TRUSTED_PATHS=\S+/.exec(stderr) ?? assert.fail(stderr);
     const program = `
       import { openBus } from "${import.meta.resolve("../../../mod.ts")}";
-      import { trustPath } from "${import.meta.resolve("../../../lib/backends/directory/mod.ts")}";
+      import { trustPath } from "${import.meta.resolve("../../../mod.ts")}";
       trustPath("${path}");
       for (const address of ["${path}/bus", "sqlite:${path}/a.db"]) {
         await using bus = await openBus(address);

@@ -9,7 +9,7 @@ import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { NotRegularFileError, openRegularFile } from "../../../platform/files/regular_file.ts";
 import { caller } from "../../../platform/files/trust.ts";
 import { createPrivateDirectory } from "../../../platform/files/writer.ts";
-import { isOutOfDescriptors, warn } from "../../../platform/runtime/errors.ts";
+import { isOutOfDescriptors, tryOrUndefined, warn } from "../../../platform/runtime/errors.ts";
 import { hasPermission } from "../../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import { MAX_DATABASE_PATH_BYTES, resolveDatabasePath, UntrustedFileError } from "../database_file.ts";
@@ -71,6 +71,15 @@ export async function tryOpenSharedIndex(bus: PinnedPath): Promise<EventIndex | 
     warn({ message: `cannot use the index of ${bus.name}: ${error.message}; remove it, and start this program again` });
     return undefined;
   }
+}
+
+/** Whether the shared index exists, and this process may write it. */
+export function mayWriteSharedIndex(busPath: string): boolean {
+  return tryOrUndefined(() => {
+    const directory = findSharedIndexPath(busPath);
+    if (directory !== undefined) openRegularFile(`${directory}/lock`, { write: true }).close();
+    return directory;
+  }) !== undefined;
 }
 
 /** Returns the directory of the shared index; `undefined` if this process must not have one. */

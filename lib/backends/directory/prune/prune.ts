@@ -7,10 +7,11 @@
  *
  * @module
  */
+import type { Pruned, PruneOptions } from "../../../core/bus/upkeep.ts";
 import { hasPassed } from "../../../core/event/headers.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
-import { PinnedPath } from "../../../platform/files/pinned_path.ts";
+import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { isSameInode } from "../../../platform/files/regular_file.ts";
 import { caller } from "../../../platform/files/trust.ts";
 import { generateTemporaryPath, syncPath, TEMPORARY_FILE_PREFIX, tryLinkFile } from "../../../platform/files/writer.ts";
@@ -19,14 +20,8 @@ import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
 import { releaseKeys, sweepKeys } from "../../store/ledger.ts";
-import {
-  type Pruned,
-  type PruneOptions,
-  Pruner,
-  type PruneRun,
-  type RunOptions,
-} from "../../store/retention/pruning.ts";
-import { listRules, type Rule } from "../../store/retention/rules.ts";
+import { Pruner, type PruneRun, type RunOptions } from "../../store/retention/pruning.ts";
+import { checkPruneOptions, type Rule } from "../../store/retention/rules.ts";
 import { addExpiredJobs, compileHolds, type HoldFinder } from "../../store/work/group_position.ts";
 import { releaseForgotten } from "../../store/work/job_store.ts";
 import {
@@ -57,31 +52,12 @@ const MIN_ORPHAN_AGE_MS = 3_600_000;
 const TEMPORARY_NAME_PATTERN = new RegExp(`^${TEMPORARY_FILE_PREFIX}.*-[0-9a-f-]{36}$`);
 
 /**
- * Removes old events from a directory, as `ollie prune` does, and the files that killed publishers have left in it.
+ * Implements `prune` of a directory.
  *
- * @param options the limits, or rules with limits; without any, only expired events are removed
- * @returns the counts of removed events and bytes
  * @throws {BusError} If there is no bus, or a file cannot be removed. The message counts the events removed before.
- * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
- *
- * @example
- * ```ts
- * import { DirectoryBus, prune } from "@ollie/ollie/directory";
- * import assert from "node:assert/strict";
- *
- * const path = Deno.makeTempDirSync();
- * await using bus = new DirectoryBus(path);
- * for (const color of ["red", "green", "blue"]) await bus.publish("color", color);
- * const { events, bytes } = await prune(path, { keep: 1 });
- * assert.deepEqual([events, bytes], [2, 530]);
- *
- * // Alerts stay, and of all other events the newest one.
- * for (const topic of ["alerts.fire", "size"]) await bus.publish(topic, "large");
- * assert.equal((await prune(path, { rules: [{ filter: "alerts.>" }, { keep: 1 }] })).events, 1);
- * ```
  */
-export async function prune(directory: string, options: PruneOptions): Promise<Pruned> {
-  return (await pruneOnce(new PinnedPath(directory), listRules(options), options)).removed;
+export async function pruneDirectory(bus: PinnedPath, options: PruneOptions): Promise<Pruned> {
+  return (await pruneOnce(bus, checkPruneOptions(options), options)).removed;
 }
 
 /** Keeps the shared index open between runs. */
@@ -101,11 +77,11 @@ function findFollowedIndex({ index, usedAt = Infinity }: IndexCache = {}): Event
 }
 
 /**
- * Prunes as {@linkcode prune} does, for a caller that prunes repeatedly.
+ * Prunes as {@linkcode pruneDirectory} does, for a caller that prunes repeatedly.
  *
  * @param indexCache holds the shared index between runs, since each opening that writes takes an epoch; the caller
  * closes it
- * @throws {BusError} as {@linkcode prune} does
+ * @throws {BusError} as {@linkcode pruneDirectory} does
  */
 export async function pruneOnce(
   bus: PinnedPath,

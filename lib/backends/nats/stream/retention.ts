@@ -5,14 +5,13 @@
  * @see https://docs.nats.io/nats-concepts/jetstream/streams
  * @module
  */
+import { NOTHING_PRUNED, type Pruned, type PruneOptions, type PrunePolicy } from "../../../core/bus/upkeep.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
+import type { Log } from "../../../platform/runtime/callbacks.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { measureStoredEvent } from "../../store/event_table.ts";
-import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
-import type { RetentionOptions } from "../../store/retention/retention.ts";
 import { listRules } from "../../store/retention/rules.ts";
 import { parseEventId } from "../event_id.ts";
 import { DiscardPolicy } from "../library.ts";
@@ -37,9 +36,8 @@ const PER_TOPIC_UNSUPPORTED =
  * @param copies the side stream of the bus's retained events
  * @throws {BusError} If a stream cannot express the policy.
  */
-export async function limitStream(stream: Stream, options: RetentionOptions, copies?: SideStream): Promise<void> {
+export async function limitStream(stream: Stream, policy: PrunePolicy, log: Log, copies?: SideStream): Promise<void> {
   const { name } = stream;
-  const { log, ...policy } = guardCallbacks(options);
   const createError = (reason: string) =>
     new BusError("unsupported", `cannot limit the stream ${JSON.stringify(name)}: ${reason}`);
   // No rule can follow one for all topics.
@@ -61,7 +59,7 @@ export async function limitStream(stream: Stream, options: RetentionOptions, cop
   const limits = [
     ["max_age", olderThanMs === undefined ? undefined : Math.round(olderThanMs * 1e6)],
     ["max_msgs", keep],
-    ["max_bytes", maxBytes],
+    ["max_bytes", maxBytes && Math.ceil(maxBytes)],
   ] as const;
   await updateConfig(stream, ({ config }) => {
     const newConfig = { ...config, discard: DiscardPolicy.Old };
@@ -75,7 +73,7 @@ export async function limitStream(stream: Stream, options: RetentionOptions, cop
   });
   // Publishers must learn the new duplicate window.
   await stream.fetchState();
-  if (copies && maxBytes !== undefined) await limitStream((await copies.open(true)).stream, { maxBytes });
+  if (copies && maxBytes !== undefined) await limitStream((await copies.open(true)).stream, { maxBytes }, log);
 }
 
 /**
@@ -90,9 +88,8 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
   const { force, dryRun, signal, onProgress } = options;
   const createError = (reason: string) =>
     new BusError("unsupported", `cannot prune the stream ${JSON.stringify(name)}: ${reason}`);
-  const emptyResult = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0, latest: 0 };
   const [rule, ...others] = listRules(options);
-  if (rule === undefined) return emptyResult;
+  if (rule === undefined) return { ...NOTHING_PRUNED };
   if (others.length > 0) throw createError("NATS cannot express several rules; prune once for each filter");
   const { filters, olderThanMs = Infinity, keep = Infinity, maxBytes = Infinity, keepLatest } = rule;
   if (keepLatest) throw createError(KEEP_LATEST_UNSUPPORTED);
@@ -115,7 +112,9 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
   const side = maxBytes < Infinity ? await copies?.open(false) : undefined;
   // The topic of a copy begins with the prefix of its bus.
   const filter = filters.map((own) => `${prefix}.${matchesAll(own) ? ">" : own}`);
-  const purgedCopies = side ? await purgeStream(side.stream, { filter, maxBytes, dryRun, signal }) : emptyResult;
+  const purgedCopies = side
+    ? await purgeStream(side.stream, { filter, maxBytes, dryRun, signal })
+    : { ...NOTHING_PRUNED };
 
   const { last } = await stream.fetchState();
   const matches = compileFilters(filters);

@@ -1,5 +1,5 @@
 /**
- * Removes old events of a Redis stream while others are published.
+ * Removes old events of a Redis stream while its bus is connected.
  *
  * `XADD` could do it, too, but then no subscriber could find out whether it has missed an event: `XREAD` skips removed
  * entries silently, and the stream remembers the newest removed entry only if `XDEL` has removed it. So the script
@@ -7,9 +7,12 @@
  *
  * @module
  */
+import type { PrunePolicy } from "../../../core/bus/upkeep.ts";
+import { filterCovers } from "../../../core/filter/filter.ts";
+import { unrefTimer } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import { parseDuration } from "../../../platform/time/duration.ts";
-import type { RedisConnection } from "../redis_server.ts";
+import { listRules } from "../../store/retention/rules.ts";
+import type { RedisConnection, RedisServer } from "../redis_server.ts";
 import type { StreamKeys } from "./keys.ts";
 
 /** Number of published events, and time in milliseconds, after which old events are removed, whichever comes first. */
@@ -43,29 +46,36 @@ for at = 1, #some, 2 do
 end
 return 1`;
 
-/** Keeps a stream within a limit. */
+/** Keeps a stream within limits. */
 export class Retention {
   readonly #keys: StreamKeys;
-  readonly #arguments: readonly [count: string, ageMs: string];
+  /** The arguments of the script, for each limit. */
+  readonly #limits: [count: string, ageMs: string][] = [];
   #publishedSinceTrim = TRIM_INTERVAL_EVENTS;
   #trimmedAt = 0;
 
-  /**
-   * @param limit a number of events, or an age with its unit
-   * @throws {BusError} If the limit is neither a number of events nor an age.
-   */
-  constructor(keys: StreamKeys, limit: string) {
+  /** @throws {BusError} If a stream cannot express the policy. */
+  constructor(keys: StreamKeys, policy: PrunePolicy) {
     this.#keys = keys;
-    const duration = parseDuration(limit);
-    if (/^[1-9]\d{0,14}$/.test(limit)) this.#arguments = [limit, ""];
-    else if (duration?.hasUnit && duration.milliseconds >= 1) {
-      this.#arguments = ["", String(Math.floor(duration.milliseconds))];
-    } else {
-      throw new BusError(
-        "invalid",
-        `cannot keep ${JSON.stringify(limit)} events: write a number such as 100000, or an age such as 7d`,
-      );
+    const createError = (reason: string) =>
+      new BusError("unsupported", `cannot limit the stream ${JSON.stringify(keys.stream)}: ${reason}`);
+    // No rule can follow one for all topics.
+    const [rule] = listRules(policy);
+    if (rule === undefined) return;
+    const { filters, keep = Infinity, olderThanMs = Infinity, maxBytes, keepLatest, isPerTopic } = rule;
+    if (maxBytes !== undefined || keepLatest || isPerTopic || !filters.some((filter) => filterCovers(filter, ">"))) {
+      throw createError("Redis takes only keep and olderThanMs, for all topics; use a directory or a database");
     }
+    if (keep === 0 || olderThanMs < 1) throw createError("subscribers would miss its events; give a limit from 1");
+    if (keep < Infinity) this.#limits.push([String(keep), ""]);
+    if (olderThanMs < Date.now()) this.#limits.push(["", String(Math.floor(olderThanMs))]);
+  }
+
+  /** Removes old events also while this bus publishes none, until the returned function is called. */
+  startTimer(server: RedisServer): () => void {
+    const timer = setInterval(() => server.connection && this.recordPublished(0, server.connection), TRIM_INTERVAL_MS);
+    unrefTimer(timer);
+    return () => clearInterval(timer);
   }
 
   /**
@@ -79,7 +89,9 @@ export class Retention {
     this.#publishedSinceTrim = 0;
     this.#trimmedAt = Date.now();
     const { stream, latest } = this.#keys;
-    // A later publish retries.
-    connection.send(["EVAL", TRIM_SCRIPT, 2, stream, latest, ...this.#arguments]).catch(() => {});
+    // The next removal retries.
+    for (const limit of this.#limits) {
+      connection.send(["EVAL", TRIM_SCRIPT, 2, stream, latest, ...limit]).catch(() => {});
+    }
   }
 }

@@ -7,6 +7,7 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
+import { NOTHING_PRUNED, type Pruned, type PruneOptions, type PrunePolicy } from "../../../core/bus/upkeep.ts";
 import { TimeSlice } from "../../../platform/async/event_loop.ts";
 import { wrapError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
@@ -15,58 +16,10 @@ import { locatePosition, parsePosition } from "../log.ts";
 import type { Counts } from "../summaries.ts";
 import type { HoldFinder } from "../work/group_position.ts";
 import { type FullQuota, HeldEvents } from "./full_rules.ts";
-import { hasLimit, PRUNE_BATCH_SIZE, type PrunePolicy, type Quota, type Rule, RuleEvents } from "./rules.ts";
+import { hasLimit, PRUNE_BATCH_SIZE, type Quota, type Rule, RuleEvents } from "./rules.ts";
 
 /** Number of keys that one query skips, in about a millisecond. */
 const KEYS_PER_STEP = 2048;
-
-/** Limits and options of `prune`. */
-export interface PruneOptions extends PrunePolicy {
-  /**
-   * Whether to remove events that a work group has not finished, too. Their jobs are then dead.
-   *
-   * @default {false}
-   */
-  readonly force?: boolean;
-  /**
-   * Whether to count the events that exceed the limits, and remove none.
-   *
-   * @default {false}
-   */
-  readonly dryRun?: boolean;
-  /** Stops early when aborted. The result counts what was removed before. */
-  readonly signal?: AbortSignal;
-  /** Receives the progress, after each step. */
-  readonly onProgress?: (progress: PruneProgress) => void;
-}
-
-/** Progress of a run. */
-export interface PruneProgress {
-  /** The current phase. */
-  readonly phase: "looking" | "removing";
-  /** Number of events or files that this phase has handled. */
-  readonly done: number;
-  /** Total number of events or files in this phase, if known. */
-  readonly total: number | undefined;
-}
-
-/** The events that were removed, or would be with `dryRun`. */
-export interface Pruned {
-  /** Number of events. */
-  readonly events: number;
-  /** Bytes of the events, as `maxBytes` counts them. */
-  readonly bytes: number;
-  /** Number of files in a directory's `tmp/` that killed writers have left. */
-  readonly orphans: number;
-  /** Number of events that are dated in the future, and stay. */
-  readonly ahead: number;
-  /** Number of events beyond the limits that stay, since a work group has not finished them. */
-  readonly unfinished: number;
-  /** Number of events beyond the limits that stay, since they are the retained ones of their topics. */
-  readonly retained: number;
-  /** Number of events beyond the limits that stay, since they are the latest of a topic in which an older one stays. */
-  readonly latest: number;
-}
 
 /** Options of one run. */
 export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
@@ -103,7 +56,7 @@ export interface PruneRun {
 /** One run over one bus. */
 export abstract class Pruner implements PruneRun {
   /** The counts so far. */
-  readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0, latest: 0 };
+  readonly removed = { ...NOTHING_PRUNED };
   readonly rules: RuleRun[] = [];
   hasUnread = false;
   fullQuotas: readonly FullQuota[] = [];

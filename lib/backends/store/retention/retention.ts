@@ -1,19 +1,19 @@
 /**
- * Prunes a bus periodically while a server runs.
+ * Prunes a bus periodically while it is open.
  *
  * The time until the next run depends on the rate of new events, so that few are over the limits. It also depends on
  * the duration of a run, so that all runs together take a small share of the time.
  *
  * @module
  */
-import type { Position } from "../../../core/bus/position/position.ts";
+import type { PrunePolicy } from "../../../core/bus/upkeep.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { throttleLog } from "../../../platform/network/accept.ts";
-import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
+import type { Log } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { compileFullQuotas, formatRefusal, formatWarning, type FullQuota } from "./full_rules.ts";
 import type { PruneRun, RunOptions } from "./pruning.ts";
-import { listRules, type PrunePolicy, type Rule } from "./rules.ts";
+import { listRules, type Rule } from "./rules.ts";
 
 /** By how much a bus may exceed a limit while the rate of events does not change, as a share of the limit. */
 const OVERSHOOT_TOLERANCE = 1 / 20;
@@ -69,31 +69,13 @@ const UNFINISHED_WARNING =
 const BEHIND_WARNING =
   "retention is behind, since events arrive faster than it removes them; publish fewer, or use a faster disk or store";
 
-/** Limits and options of `startRetention`. */
-export interface RetentionOptions extends PrunePolicy {
-  /** Receives messages for the operator, such as that events cannot be removed. `@default {console.error}` */
-  readonly log?: (message: string) => void;
-}
-
-/** A bus that `startRetention` keeps within limits. */
-export interface Retention extends AsyncDisposable {
-  /**
-   * Whether a rule is full. It is also true for a minute after events have arrived faster than they were removed, or a
-   * removal has failed.
-   */
-  readonly isBehind: boolean;
-  /** Answers `findFullRule` of the bus, from the last run. */
-  findFullRule(topic: string): string | undefined;
-  /**
-   * Keeps the events that a reader has yet to receive, whatever the limits. A hub that has this object as its option
-   * `retention` adds itself. Add no reader that can stall.
-   *
-   * @param getPosition returns the position of the reader's subscription to all events
-   * @returns an object whose disposal removes the reader
-   */
-  addReader(getPosition: () => Position | undefined): Disposable;
-  /** Stops removing events. */
-  close(): Promise<void>;
+/** Options of a {@linkcode RetentionLoop}. */
+export interface RetentionOptions {
+  readonly policy: PrunePolicy;
+  /** Receives messages for the operator. It must not throw. */
+  readonly log: Log;
+  /** Returns the positions of the readers whose events must stay. */
+  readonly listReaders?: RunOptions["listReaders"];
 }
 
 /** The store of a bus, as a {@linkcode RetentionLoop} uses it. */
@@ -107,13 +89,13 @@ export interface RetentionTarget {
   close(): void | Promise<void>;
 }
 
-/** Prunes one bus until it is closed. */
-export class RetentionLoop implements Retention {
+/** Prunes one bus until it is closed. Between its runs, it does not keep the process alive. */
+export class RetentionLoop {
   readonly #target: RetentionTarget;
   readonly #rules: readonly Rule[];
-  readonly #log: (message: string) => void;
+  readonly #log: Log;
   readonly #logThrottled: (kind: string, message: string) => void;
-  readonly #readers = new Set<() => Position | undefined>();
+  readonly #listReaders: RunOptions["listReaders"];
   readonly #stop = new AbortController();
   /** Resolves after the last run; it does not reject. */
   readonly #running: Promise<void>;
@@ -131,11 +113,11 @@ export class RetentionLoop implements Retention {
   /** Finds the full quota of a topic; `undefined` while there is none. */
   #findFullQuota: ((topic: string) => FullQuota | undefined) | undefined;
 
-  constructor(target: RetentionTarget, options: RetentionOptions) {
-    const { log, ...policy } = guardCallbacks(options);
+  constructor(target: RetentionTarget, { policy, log, listReaders }: RetentionOptions) {
     this.#target = target;
     this.#rules = listRules(policy);
     this.#log = log;
+    this.#listReaders = listReaders;
     this.#logThrottled = throttleLog(log);
     this.#running = this.#run();
   }
@@ -149,19 +131,10 @@ export class RetentionLoop implements Retention {
     return quota && formatRefusal(quota);
   }
 
-  addReader(getPosition: () => Position | undefined): Disposable {
-    this.#readers.add(getPosition);
-    return { [Symbol.dispose]: () => void this.#readers.delete(getPosition) };
-  }
-
   async close(): Promise<void> {
     this.#stop.abort();
     await this.#running;
     await this.#target.close();
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
   }
 
   async #run(): Promise<void> {
@@ -180,7 +153,7 @@ export class RetentionLoop implements Retention {
         delayMs = FAILURE_RETRY_MS;
         this.#versionAtLastRun = undefined;
       }
-      await sleep(delayMs, signal);
+      await sleep(delayMs, signal, { ref: false });
     }
     this.#setFullQuotas([]);
   }
@@ -206,7 +179,7 @@ export class RetentionLoop implements Retention {
     const { removed, rules, scanMs, hasUnread, fullQuotas } = await this.#target.prune(this.#rules, {
       isQuick: !removesOrphans,
       signal: this.#stop.signal,
-      listReaders: () => [...this.#readers].flatMap((getPosition) => getPosition() ?? []),
+      listReaders: this.#listReaders,
       onProgress: ({ phase }) => {
         if (phase === "removing" && !removesOrphans && performance.now() > startedAt + BEHIND_RUN_MS) {
           this.#reportBehind();

@@ -6,44 +6,25 @@
  *
  * @module
  */
+import type { PruneLimits, PruneOptions, PrunePolicy, PruneRule } from "../../../core/bus/upkeep.ts";
 import { compileFilters, filterCovers, toFilterList } from "../../../core/filter/filter.ts";
+import {
+  anyOf,
+  BOOLEAN,
+  checkOptions,
+  FUNCTION,
+  integerFrom,
+  isRecord,
+  MILLISECONDS,
+  type OptionRule,
+  type OptionRules,
+  SIGNAL,
+  TEXT,
+  TEXT_LIST,
+} from "../../../platform/runtime/options.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { EventTable, Row, RowQuery } from "../event_table.ts";
 import type { Counts } from "../summaries.ts";
-
-/** Limits of a bus. An event over any of them is removed. Only a limit of bytes removes a retained event. */
-export interface PruneLimits {
-  /**
-   * Maximum age of an event in milliseconds. Both its date and the time when it was written to this bus must be older.
-   * So a new copy of an old event stays.
-   */
-  readonly olderThanMs?: number;
-  /** Maximum number of events. The newest stay. */
-  readonly keep?: number;
-  /**
-   * Maximum bytes of all events together. An event counts as its payload, its topic, its headers and `via` as JSON, and
-   * 256 bytes. The oldest events are removed first, and retained events after all others.
-   */
-  readonly maxBytes?: number;
-  /** Maximum number of events of each topic. Its rule cannot have `keep` or `maxBytes`, which topics share. */
-  readonly keepPerTopic?: number;
-  /** Maximum bytes of the events of each topic. Its rule cannot have `keep` or `maxBytes`. */
-  readonly maxBytesPerTopic?: number;
-  /** Whether the last event of each topic stays as a retained event does. `@default {false}` */
-  readonly keepLatest?: boolean;
-}
-
-/** Limits for some topics. They count only the events to which the rule applies. Without a limit, these all stay. */
-export interface PruneRule extends PruneLimits {
-  /** The topics of the rule: one filter or several. `@default {">"}` */
-  readonly filter?: string | readonly string[];
-}
-
-/** One rule, or several. The first rule that matches an event applies, and an event that no rule matches stays. */
-export interface PrunePolicy extends PruneRule {
-  /** Rules in their order. Limits beside this list are one more rule, after these. */
-  readonly rules?: readonly PruneRule[];
-}
 
 /** A rule whose filters have been checked. */
 export interface Rule extends Omit<PruneLimits, "keepPerTopic" | "maxBytesPerTopic"> {
@@ -57,6 +38,55 @@ export const PRUNE_BATCH_SIZE = 256;
 
 /** Each page of rows takes some time for each topic of a rule. Larger pages bound the topics for each row to this. */
 const MAX_TOPICS_PER_ROW = 16;
+
+const BYTES: OptionRule = { ...MILLISECONDS, expected: "a number of bytes from 0" };
+
+const RULE_OPTIONS: OptionRules<PruneRule> = {
+  olderThanMs: MILLISECONDS,
+  keep: integerFrom(0),
+  maxBytes: BYTES,
+  keepPerTopic: integerFrom(0),
+  maxBytesPerTopic: BYTES,
+  keepLatest: BOOLEAN,
+  filter: anyOf(TEXT, TEXT_LIST),
+};
+
+const POLICY_OPTIONS: OptionRules<PrunePolicy> = {
+  ...RULE_OPTIONS,
+  rules: { expected: "an array of objects", accepts: (value) => Array.isArray(value) && value.every(isRecord) },
+};
+
+const PRUNE_OPTIONS: OptionRules<PruneOptions> = {
+  ...POLICY_OPTIONS,
+  force: BOOLEAN,
+  dryRun: BOOLEAN,
+  signal: SIGNAL,
+  onProgress: FUNCTION,
+};
+
+/**
+ * Checks the option `retention` of a bus, and returns its rules as {@linkcode listRules} does.
+ *
+ * @throws {BusError} If a member is unknown or has a wrong value.
+ */
+export function checkRetention(policy: PrunePolicy): Rule[] {
+  return checkPolicy("set the retention", policy, POLICY_OPTIONS);
+}
+
+/**
+ * Checks the options of `prune`, and returns their rules as {@linkcode listRules} does.
+ *
+ * @throws {BusError} If an option is unknown or has a wrong value.
+ */
+export function checkPruneOptions(options: PruneOptions): Rule[] {
+  return checkPolicy("call prune", options, PRUNE_OPTIONS);
+}
+
+function checkPolicy(action: string, policy: PrunePolicy, known: OptionRules<PrunePolicy>): Rule[] {
+  checkOptions(action, policy, known);
+  policy.rules?.forEach((rule, index) => checkOptions(`${action} with rules[${index}]`, rule, RULE_OPTIONS));
+  return listRules(policy);
+}
 
 /** Whether a rule can remove events. */
 export function hasLimit({ olderThanMs, keep, maxBytes, keepPerTopic, maxBytesPerTopic }: PruneLimits): boolean {

@@ -158,7 +158,7 @@ async function serveWorker(bus: RawBus, worker: StartWorkerMessage): Promise<voi
 }
 
 serveSandboxed<MessagePort>(async (port, supervisor) => {
-  const { bus } = await Promise.race([supervisor.openBus(), supervisor.stopped]) ?? {};
+  const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
   if (bus === undefined) return;
   port.onmessage = ({ data }: MessageEvent<StartWorkerMessage>) => serveWorker(bus, data);
   supervisor.ready();

@@ -242,7 +242,7 @@ export class HubServer {
     const groups = await this.#groupMetrics.list((group) => visitor.mayWork(group));
     const stats = {
       isReady: this.hub.outage === undefined,
-      isRetentionBehind: this.#options.retention?.isBehind ?? false,
+      isRetentionBehind: this.#bus.upkeep?.isBehind ?? false,
       streams: this.#responses.size,
       sockets: this.#sockets.size,
       clients: this.#responses.stats,

@@ -1,8 +1,8 @@
 /** The index caches small payloads. The files stay the truth, and their permissions hold. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { assumeConfinement } from "../../../support/confinement.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { storedTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -43,6 +43,6 @@ Deno.test("an index that a group shares has no payload that the group may not re
   Deno.chmodSync(await publish(path, "for the owner"), 0o600);
   await replay(path);
   assert.deepEqual([isInIndex(path, "for the group"), isInIndex(path, "for the owner")], [true, false]);
-  await prune(path, { keep: 0 });
+  await pruneDirectory(path, { keep: 0 });
   assert(!isInIndex(path, "for the group"));
 });

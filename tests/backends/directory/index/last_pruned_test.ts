@@ -1,7 +1,7 @@
 /** A subscriber with a private index learns of events that prune has removed before it saw them. */
 import assert from "node:assert/strict";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { until } from "../../../support/deadline.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { make, nameAt, readStored } from "../bus_files.ts";
 
@@ -20,7 +20,7 @@ Deno.test("a private index reports events that came and went between two runs, o
   using reader = privateReader();
   assert.deepEqual(await reader.resume(), []);
   make(reader.path, [nameAt(1), nameAt(2)]);
-  await prune(reader.path, { keep: 0 });
+  await pruneDirectory(reader.path, { keep: 0 });
   assert.deepEqual([await reader.resume(), await reader.resume()], [["gap"], []]);
 });
 
@@ -29,7 +29,7 @@ Deno.test("a private index reports no gap for events that it has delivered", asy
   for (let i = 0; i < 6; i += 2) {
     make(reader.path, [nameAt(i), nameAt(i + 1)]);
     assert.deepEqual(await reader.resume(), [nameAt(i), nameAt(i + 1)]);
-    await prune(reader.path, { keep: i % 4 });
+    await pruneDirectory(reader.path, { keep: i % 4 });
   }
   assert.deepEqual(await reader.resume(), []);
 });
@@ -37,7 +37,7 @@ Deno.test("a private index reports no gap for events that it has delivered", asy
 Deno.test("a new private index reports no gap for earlier removals", async () => {
   using reader = privateReader();
   make(reader.path, [nameAt(1), nameAt(2)]);
-  await prune(reader.path, { keep: 1 });
+  await pruneDirectory(reader.path, { keep: 1 });
   assert.deepEqual(await reader.resume(), [nameAt(2)]);
 });
 
@@ -50,7 +50,7 @@ Deno.test("a private index reports a late event that was pruned together with a 
     make(reader.path, [nameAt(1)]);
     return changed(nameAt(1)) > changed(nameAt(5));
   });
-  await prune(reader.path, { keep: 0 });
+  await pruneDirectory(reader.path, { keep: 0 });
   assert.deepEqual(await reader.resume(), ["gap"]);
 });
 
@@ -58,11 +58,11 @@ Deno.test("a private index reports a missed event after the clock was set back",
   using reader = privateReader();
   make(reader.path, [nameAt(1)]);
   await reader.resume();
-  await prune(reader.path, { keep: 0 });
+  await pruneDirectory(reader.path, { keep: 0 });
   const [record] = JSON.parse(Deno.readTextFileSync(`${reader.path}/pruned`));
   Deno.writeTextFileSync(`${reader.path}/pruned`, JSON.stringify([{ ...record, time: record.time + 86_400_000 }]));
   make(reader.path, [nameAt(2)]);
-  await prune(reader.path, { keep: 0 });
+  await pruneDirectory(reader.path, { keep: 0 });
   assert.deepEqual(await reader.resume(), ["gap"]);
 });
 
@@ -71,7 +71,7 @@ for (const [filter, expected] of [["alerts.>", [nameAt(1, "alerts.a")]], ["senso
     using reader = privateReader();
     await reader.resume(filter);
     make(reader.path, [nameAt(1, "alerts.a"), nameAt(2, "sensor.a"), nameAt(3, "other")]);
-    for (const pruned of ["sensor.>", "other"]) await prune(reader.path, { filter: pruned, keep: 0 });
+    for (const pruned of ["sensor.>", "other"]) await pruneDirectory(reader.path, { filter: pruned, keep: 0 });
     assert.deepEqual([await reader.resume(filter), await reader.resume(filter)], [expected, []]);
   });
 }
@@ -80,7 +80,7 @@ Deno.test("a private index reports a gap when more topics were pruned than have 
   using reader = privateReader();
   await reader.resume("n0");
   make(reader.path, Array.from({ length: 520 }, (_, i) => nameAt(i, `n${i}`)));
-  await prune(reader.path, { keep: 0 });
+  await pruneDirectory(reader.path, { keep: 0 });
   assert.deepEqual([await reader.resume("n0"), await reader.resume("n0")], [["gap"], []]);
 });
 
@@ -89,7 +89,7 @@ Deno.test("a new index reports a gap in its place when older events of another t
   const { path } = directory;
   const [first, removed, last] = [nameAt(1, "alerts"), nameAt(2, "sensor"), nameAt(3, "alerts")];
   make(path, [first, removed, last]);
-  await prune(path, { filter: "sensor", keep: 0 });
+  await pruneDirectory(path, { filter: "sensor", keep: 0 });
   Deno.removeSync(`${path}/index`, { recursive: true });
   assert.deepEqual(await readStored(path, { from: { after: first } }), [`gap ${removed}`, last]);
   assert.deepEqual(await readStored(path, { from: { after: removed } }), [last]);

@@ -1,8 +1,9 @@
 /** Prune after a clock was ahead. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune, type PruneLimits } from "../../../../lib/backends/directory/mod.ts";
 import { formatName, parseNameTime } from "../../../../lib/backends/directory/name.ts";
+import type { PruneLimits } from "../../../../mod.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt } from "../bus_files.ts";
 
@@ -15,9 +16,9 @@ async function pruneAfter(batches: readonly string[][], limits: PruneLimits): Pr
   using directory = temporaryDirectory();
   for (const batch of batches) {
     make(directory.path, batch, "x");
-    await prune(directory.path, {});
+    await pruneDirectory(directory.path, {});
   }
-  await prune(directory.path, limits);
+  await pruneDirectory(directory.path, limits);
   return listNames(directory.path);
 }
 
@@ -50,7 +51,7 @@ Deno.test("prune goes by the date or the write of an event when the other is in 
   Deno.utimeSync(`${path}/events/${PRESENT[0]}`, 0, new Date(Date.now() + YEAR_MS));
   Deno.utimeSync(`${path}/events/${AHEAD[0]}`, 0, 0);
   Deno.utimeSync(`${path}/events/${AHEAD[1]}`, 0, new Date());
-  await prune(path, { olderThanMs: 3_600_000 });
+  await pruneDirectory(path, { olderThanMs: 3_600_000 });
   assert.deepEqual(listNames(path), AHEAD.slice(1));
 });
 
@@ -59,7 +60,7 @@ Deno.test("the summary names the last arrival as pruned when an earlier one was 
   const { path } = directory;
   for (const name of [AHEAD[0], nameAt(0, "other")]) {
     make(path, [name]);
-    await prune(path, { keep: 0 });
+    await pruneDirectory(path, { keep: 0 });
   }
   await using bus = new DirectoryBus(path);
   assert.equal((await bus.summary()).pruned, parseNameTime(nameAt(0)));

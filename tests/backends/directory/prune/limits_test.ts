@@ -1,7 +1,8 @@
 /** The events that each limit of prune selects. */
 import assert from "node:assert/strict";
-import { prune, type PruneLimits } from "../../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../../lib/backends/directory/name.ts";
+import type { PruneLimits } from "../../../../mod.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt } from "../bus_files.ts";
 
@@ -14,7 +15,7 @@ const SIZE = 267;
 async function listRemoved(names: readonly string[], limits: PruneLimits): Promise<string[]> {
   using bus = temporaryDirectory();
   make(bus.path, names, "0123456789");
-  await prune(bus.path, limits);
+  await pruneDirectory(bus.path, limits);
   const left = listNames(bus.path);
   return names.filter((name) => !left.includes(name)).sort();
 }

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { BusError } from "../../../../mod.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames, make, nameAt } from "../bus_files.ts";
 import { shiftArrivals } from "../scripted_watch.ts";
@@ -46,11 +46,15 @@ Deno.test("prune removes the oldest events beyond each limit, and beyond several
     }
     const kept = { ahead: 0, unfinished: 0, retained: 0, latest: 0 };
     const expected = { events: 5 - stay, bytes: size * (5 - stay), orphans: 0, ...kept };
-    assert.deepEqual(await prune(directory.path, { ...limits, dryRun: true }), expected, JSON.stringify(limits));
+    assert.deepEqual(
+      await pruneDirectory(directory.path, { ...limits, dryRun: true }),
+      expected,
+      JSON.stringify(limits),
+    );
     assert.deepEqual(listNames(directory.path), all);
-    assert.deepEqual(await prune(directory.path, limits), expected, JSON.stringify(limits));
+    assert.deepEqual(await pruneDirectory(directory.path, limits), expected, JSON.stringify(limits));
     assert.deepEqual(listNames(directory.path), all.slice(5 - stay), JSON.stringify(limits));
-    assert.deepEqual((await prune(directory.path, limits)).events, 0);
+    assert.deepEqual((await pruneDirectory(directory.path, limits)).events, 0);
   }
 });
 
@@ -64,7 +68,7 @@ Deno.test("prune removes neither the last event dated in the future nor files th
   new Deno.Command("mkfifo", { args: [`${path}/events/${nameAt(4)}`] }).outputSync();
   new Deno.Command("bash", { args: ["-c", `touch "$1/${nameAt(5)}"$'\\xff'`, "-", `${path}/events`] }).outputSync();
   const others = listNames(path).filter((name) => !events.includes(name));
-  const { events: count, ahead: left } = await prune(path, { keep: 1, olderThanMs: HOUR_MS });
+  const { events: count, ahead: left } = await pruneDirectory(path, { keep: 1, olderThanMs: HOUR_MS });
   assert.deepEqual([count, left], [4, 1]);
   assert.deepEqual(listNames(path), others);
 });
@@ -73,10 +77,10 @@ Deno.test("prune removes a new event with an old date because of `keep`, but not
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path, { clock: () => 1_777_777_777_000_000_000n });
   const { id } = await bus.publish("n", "x");
-  assert.equal((await prune(directory.path, { olderThanMs: HOUR_MS })).events, 0);
+  assert.equal((await pruneDirectory(directory.path, { olderThanMs: HOUR_MS })).events, 0);
   const newer = nameAgo(1000);
   make(directory.path, [newer]);
-  await prune(directory.path, { keep: 1 });
+  await pruneDirectory(directory.path, { keep: 1 });
   assert.deepEqual(listNames(directory.path), [newer]);
   assert.notEqual(id, newer);
 });
@@ -91,8 +95,8 @@ Deno.test("prune removes files in tmp/ after an hour", async () => {
     const time = new Date(Date.now() - age * 60_000);
     Deno.utimeSync(`${path}/tmp/${name}`, time, time);
   }
-  assert.equal((await prune(path, { dryRun: true })).orphans, 3);
-  assert.equal((await prune(path, { olderThanMs: 1e12 })).orphans, 3);
+  assert.equal((await pruneDirectory(path, { dryRun: true })).orphans, 3);
+  assert.equal((await pruneDirectory(path, { olderThanMs: 1e12 })).orphans, 3);
   assert.deepEqual(Array.from(Deno.readDirSync(`${path}/tmp`), ({ name }) => name).sort(), [
     "ahead",
     "directory",
@@ -108,13 +112,13 @@ Deno.test("prune removes the record of an event's buses, also if the event was r
   for (let i = 0; i < 4; i++) ids.push((await bus.publish("n", `${i}`, { via: ["0".repeat(32)] })).id);
   const ways = () => Array.from(Deno.readDirSync(`${path}/via`), ({ name }) => name).sort();
   assert.deepEqual(ways(), ids);
-  await prune(path, { keep: 3, dryRun: true });
+  await pruneDirectory(path, { keep: 3, dryRun: true });
   assert.deepEqual(ways(), ids);
-  await prune(path, { keep: 3 });
+  await pruneDirectory(path, { keep: 3 });
   assert.deepEqual(ways(), ids.slice(1));
   Deno.removeSync(`${path}/events/${ids[1]}`);
   using _ = shiftArrivals(() => -61 * 60_000);
-  assert.deepEqual((await prune(path, {})).orphans, 0);
+  assert.deepEqual((await pruneDirectory(path, {})).orphans, 0);
   assert.deepEqual(ways(), ids.slice(2));
 });
 
@@ -129,7 +133,7 @@ Deno.test("prune fails without creating anything if the directory is not a bus",
     ]
   ) {
     Deno.writeTextFileSync(`${path}/file`, "");
-    await assert.rejects(prune(bus, { keep: 1 }), new BusError("failed", `cannot prune ${bus}: ${reason}`));
+    await assert.rejects(pruneDirectory(bus, { keep: 1 }), new BusError("failed", `cannot prune ${bus}: ${reason}`));
   }
   assert.deepEqual(Array.from(Deno.readDirSync(path), ({ name }) => name), ["file"]);
 });
@@ -143,7 +147,7 @@ Deno.test("if the disk lists an event twice, prune counts it once", async () => 
     Deno.readDir = async function* (path) {
       for (let time = 0; time < 2; time++) yield* readDir(path);
     };
-    assert.equal((await prune(directory.path, { keep: 10 })).events, 10);
+    assert.equal((await pruneDirectory(directory.path, { keep: 10 })).events, 10);
   } finally {
     Deno.readDir = readDir;
   }

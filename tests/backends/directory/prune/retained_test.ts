@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -20,7 +20,7 @@ Deno.test("prune keeps only the retained events, and a new index finds them", as
     for (const payload of ["old", "keep"]) await bus.publish("lamp", payload, RETAIN);
     for (const payload of ["on", ""]) await bus.publish("cleared", payload, RETAIN);
   }
-  const { events, retained } = await prune(directory.path, { keep: 0 });
+  const { events, retained } = await pruneDirectory(directory.path, { keep: 0 });
   assert.deepEqual({ events, retained }, { events: 4, retained: 1 });
   assert.deepEqual(await readPayloads(directory.path, "start"), ["keep"]);
   Deno.removeSync(`${directory.path}/index`, { recursive: true });
@@ -37,7 +37,7 @@ Deno.test("prune keeps an event that clears a topic while a work group holds the
     await second?.ack();
     await first?.release();
   }
-  await prune(directory.path, { keep: 0 });
+  await pruneDirectory(directory.path, { keep: 0 });
   assert.deepEqual(await readPayloads(directory.path, "start"), ["on", ""]);
   assert.deepEqual(await readPayloads(directory.path, "retained"), []);
 });

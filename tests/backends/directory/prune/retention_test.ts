@@ -1,17 +1,17 @@
 /** Retention: a server prunes its directory while it runs. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { startRetention } from "../../../../lib/backends/directory/prune/retention.ts";
 import { until } from "../../../support/deadline.ts";
 import { startListening } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { countListings, listNames, make, nameAt } from "../bus_files.ts";
 
-/** Records the delays of all timers, and replaces those of a second and more by 5 ms. */
+/** Records the delays of all timers but those of the scheduler, and replaces those of a second and more by 5 ms. */
 function hurry(): Disposable & { readonly waits: number[] } {
   const { setTimeout } = globalThis;
   const waits: number[] = [];
   globalThis.setTimeout = ((run: () => void, wait = 0) => {
+    if (new Error().stack?.includes("#runScheduler")) return setTimeout(run, wait);
     waits.push(wait);
     return setTimeout(run, wait >= 1000 ? 5 : wait);
   }) as typeof setTimeout;
@@ -25,7 +25,7 @@ Deno.test("retention keeps a directory within its limits until it is disposed of
   const said: string[] = [];
   await using bus = new DirectoryBus(path);
   {
-    await using _ = startRetention(path, { keep: 2, log: (message) => said.push(message) });
+    await using _ = new DirectoryBus(path, { retention: { keep: 2 }, log: (message) => said.push(message) });
     await until("a second look", () => hurried.waits.filter((wait) => wait === 1000).length >= 2);
     const ids: string[] = [];
     for (let round = 0; round < 3; round++) {
@@ -49,7 +49,7 @@ Deno.test("retention looks at an unchanged directory only as often as events bec
   Deno.utimeSync(`${path}/events`, 0, 0);
   using listings = countListings();
   using hurried = hurry();
-  await using _ = startRetention(path, { keep: 2, olderThanMs: 1e15, log: assert.fail });
+  await using _ = new DirectoryBus(path, { retention: { keep: 2, olderThanMs: 1e15 }, log: assert.fail });
   await until("many turns", () => hurried.waits.length > 20);
   const before = listings.count;
   await until("many more", () => hurried.waits.length > 40);
@@ -72,7 +72,7 @@ Deno.test("retention looks again soon after its first look was interrupted", asy
   };
   try {
     using hurried = hurry();
-    await using _ = startRetention(path, { keep: 100, log: assert.fail });
+    await using _ = new DirectoryBus(path, { retention: { keep: 100 }, log: assert.fail });
     await until("a wait", () => hurried.waits.some((wait) => wait >= 100));
     assert(Math.max(...hurried.waits) < 1000, `it waits ${Math.max(...hurried.waits)} ms`);
   } finally {
@@ -87,7 +87,7 @@ Deno.test("retention logs an error once, and continues when it can", async () =>
   make(path, [nameAt(0), nameAt(1)]);
   Deno.symlinkSync(path, `${path}/tmp`);
   const said: string[] = [];
-  await using _ = startRetention(path, { keep: 1, log: (message) => said.push(message) });
+  await using _ = new DirectoryBus(path, { retention: { keep: 1 }, log: (message) => said.push(message) });
   await until("three attempts", () => hurried.waits.filter((wait) => wait === 5000).length >= 3);
   assert.equal(said.length, 1);
   assert.match(said[0], /^cannot prune .* is a symbolic link/);

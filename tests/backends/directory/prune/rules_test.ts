@@ -1,10 +1,11 @@
 /** Rules by topic: the events that they select, and the subscribers that get a gap error. */
 import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus, type RawBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
-import { prune, type PrunePolicy, startRetention } from "../../../../lib/backends/directory/mod.ts";
 import { parseNameTime } from "../../../../lib/backends/directory/name.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
+import type { PrunePolicy } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { cursorAtStart, listNames, make, nameAt, readStored } from "../bus_files.ts";
@@ -27,8 +28,8 @@ Deno.test("prune applies the first rule that matches an event", async () => {
   for (const [policy, removed] of table) {
     using directory = temporaryDirectory();
     make(directory.path, NAMES, "0123456789");
-    assert.equal((await prune(directory.path, { ...policy, dryRun: true })).events, removed.length);
-    await prune(directory.path, policy);
+    assert.equal((await pruneDirectory(directory.path, { ...policy, dryRun: true })).events, removed.length);
+    await pruneDirectory(directory.path, policy);
     assert.deepEqual(listNames(directory.path), NAMES.filter((_, at) => !removed.includes(at)), JSON.stringify(policy));
   }
 });
@@ -38,15 +39,15 @@ Deno.test("prune finds the events of a rule when they fill several pages", async
     using directory = temporaryDirectory();
     const names = Array.from({ length: 500 }, (_, i) => nameAt(i, i % 5 === 0 ? "log" : `sensor.${i % topics}`));
     make(directory.path, names, "");
-    await prune(directory.path, SENSORS);
+    await pruneDirectory(directory.path, SENSORS);
     assert.deepEqual(listNames(directory.path), names.filter((_, i) => i % 5 === 0 || i === 499));
   }
 });
 
-Deno.test("prune and startRetention refuse a rule when earlier rules match all of its events", async () => {
+Deno.test("prune and retention refuse a rule when earlier rules match all of its events", async () => {
   for (const rules of [[{ keep: 1 }, SENSORS], [SENSORS, { filter: "sensor.a" }], [{ filter: "*" }, { keep: 1 }]]) {
-    await assert.rejects(prune("/nonexistent", { rules }), /^RangeError: cannot use the rule for/);
-    assert.throws(() => startRetention("/nonexistent", { rules }), /^RangeError: cannot use the rule for/);
+    await assert.rejects(pruneDirectory("/nonexistent", { rules }), /^RangeError: cannot use the rule for/);
+    await assert.rejects(openRawBus("/nonexistent", { retention: { rules } }), /^RangeError: cannot use the rule for/);
   }
 });
 
@@ -54,7 +55,7 @@ Deno.test("retention keeps the alerts when sensors exceed their limit again and 
   using directory = temporaryDirectory();
   const { path } = directory;
   make(path, [NAMES[0]]);
-  await using _ = startRetention(path, { rules: [SENSORS, { keep: 1e6 }], log: assert.fail });
+  await using _ = new DirectoryBus(path, { retention: { rules: [SENSORS, { keep: 1e6 }] }, log: assert.fail });
   for (const first of [10, 20]) {
     make(path, [first, first + 1].map((at) => nameAt(at, "sensor.a")));
     await until("one reading", () => listNames(path).length === 2);
@@ -67,7 +68,7 @@ Deno.test("a subscriber that resumes gets a gap error only when its topics were 
   const { path } = directory;
   make(path, NAMES);
   const cursor = await cursorAtStart(path);
-  await prune(path, SENSORS);
+  await pruneDirectory(path, SENSORS);
   const table: [RawSubscribeOptions, alerts: string[], sensors: string[]][] = [
     [{ cursor }, [NAMES[0], NAMES[4]], [`gap ${NAMES[3]}`, NAMES[5]]],
     [{ from: { after: NAMES[0] } }, [NAMES[4]], [`gap ${NAMES[3]}`, NAMES[5]]],
@@ -91,7 +92,7 @@ for (const through of ["the directory", "a hub"]) {
     const gaps: string[] = [];
     await using live = bus.subscribe("alerts.>", { onGap: () => gaps.push("live") });
     await live.ready;
-    await prune(path, SENSORS);
+    await pruneDirectory(path, SENSORS);
     const { id } = await own.publish("alerts.a", "");
     assert.equal((await take(live, 1))[0].id, id);
     for (const [filter, next] of [["alerts.>", NAMES[4]], ["sensor.>", NAMES[5]]]) {

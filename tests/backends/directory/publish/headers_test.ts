@@ -1,9 +1,9 @@
 /** Headers of events in a directory: the files in `headers/`. */
 import assert from "node:assert/strict";
 import { DirectoryBus, type RawEvent } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { generateIdentity } from "../../../../lib/core/bus/identity.ts";
 import { RefusedEventError } from "../../../../mod.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { REJECT_ON_LOSS, take } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { listNames } from "../bus_files.ts";
@@ -82,7 +82,7 @@ Deno.test("prune removes the headers of the events that it removes", async () =>
   const { path } = directory;
   await using bus = new DirectoryBus(path);
   for (const via of [undefined, [generateIdentity()], undefined]) await bus.publish("n", "1", { headers, via });
-  assert.equal((await prune(path, { keep: 1 })).events, 2);
+  assert.equal((await pruneDirectory(path, { keep: 1 })).events, 2);
   assert.deepEqual(headerFiles(path), listNames(path));
 });
 

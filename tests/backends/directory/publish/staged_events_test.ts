@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { DirectoryBus, type RawPublishOptions } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { runSql } from "../../sqlite/database.ts";
@@ -27,7 +27,7 @@ for (
     "a retry": async (bus) => assert((await bus.publish("n", "again", { key: "3" })).duplicate),
     "a tick": async (bus) => await bus.later.publishDue?.(),
     "a subscriber": async (bus) => await takeTexts(bus.subscribe("n", { from: "start" }), 4),
-    "prune": (_, path) => prune(path, {}),
+    "prune": (_, path) => pruneDirectory(path, {}),
   })
 ) {
   Deno.test(`${finisher} publishes the staged events of a killed process, also in a copy without times`, async () => {

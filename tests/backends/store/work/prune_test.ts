@@ -1,8 +1,8 @@
 /** Prune on a directory that has work groups. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { captureConsole } from "../../../support/console.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { databasePath } from "./database.ts";
 
@@ -19,13 +19,13 @@ Deno.test("prune keeps the events that a work group has not finished", async () 
       if (expected === "done") await job?.ack();
       if (expected === "dead") await job?.fail();
     }
-    const { events, unfinished } = await prune(directory.path, { keep: 0 });
+    const { events, unfinished } = await pruneDirectory(directory.path, { keep: 0 });
     assert.deepEqual([events, unfinished], [2, 3]);
   }
   // Without a worker, an event that is not a job yet stays, too.
   await bus.publish("a", "later");
-  assert.deepEqual((await prune(directory.path, { keep: 0 })).unfinished, 4);
-  assert.deepEqual((await prune(directory.path, { keep: 0, force: true })).events, 4);
+  assert.deepEqual((await pruneDirectory(directory.path, { keep: 0 })).unfinished, 4);
+  assert.deepEqual((await pruneDirectory(directory.path, { keep: 0, force: true })).events, 4);
   // The jobs of removed events are dead. A worker continues with the next one.
   using warnings = captureConsole("warn");
   await bus.publish("a", "new");
@@ -50,8 +50,8 @@ Deno.test("prune removes nothing if it cannot read which events a work group has
   const database = databasePath(path);
   Deno.renameSync(database, `${path}/moved`);
   Deno.symlinkSync(`${path}/moved`, database);
-  await assert.rejects(prune(path, { keep: 0 }), /cannot read its work groups: \S+groups\.db is a link/);
-  assert.equal((await prune(path, { keep: 0, force: true })).events, 1);
+  await assert.rejects(pruneDirectory(path, { keep: 0 }), /cannot read its work groups: \S+groups\.db is a link/);
+  assert.equal((await pruneDirectory(path, { keep: 0, force: true })).events, 1);
 });
 
 Deno.test("prune knows the finished jobs of a group without the index that the group has used", async () => {
@@ -65,7 +65,7 @@ Deno.test("prune knows the finished jobs of a group without the index that the g
     await bus.publish("a", "waiting");
   }
   Deno.removeSync(`${path}/index`, { recursive: true });
-  const { events, unfinished } = await prune(path, { keep: 0 });
+  const { events, unfinished } = await pruneDirectory(path, { keep: 0 });
   assert.deepEqual([events, unfinished], [3, 1]);
 });
 
@@ -79,7 +79,7 @@ Deno.test("a work group warns of removed events only when they match its filters
   }
   const ids: string[] = [];
   for (const topic of ["sensor.a", "alerts.a", "sensor.a"]) ids.push((await bus.publish(topic, "")).id);
-  await prune(directory.path, { filter: "sensor.>", keep: 1, force: true });
+  await pruneDirectory(directory.path, { filter: "sensor.>", keep: 1, force: true });
   using warnings = captureConsole("warn");
   for (const [group, id] of [["alerts", ids[1]], ["sensor", ids[2]]]) {
     await using jobs = bus.work(group, `${group}.>`);

@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus, HubBus, NinepBus, type RawBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../../../lib/servers/ninep/mod.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -50,7 +50,7 @@ for (const [where, open] of Object.entries(openings)) {
       const copied = nameAt(500);
       make(path, [copied, nameAt(600, "other")]);
       // This also removes events that the subscriber has handled.
-      if (isRemoved) await prune(path, { keep: 5 });
+      if (isRemoved) await pruneDirectory(path, { keep: 5 });
       await using subscription = subscribe();
       const received = (await take(subscription, isRemoved ? 2 : 3)).map(({ id }) => id);
       assert.deepEqual(received, [nameAt(8000), nameAt(9000), ...isRemoved ? [] : [copied]]);

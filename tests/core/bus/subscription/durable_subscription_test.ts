@@ -7,12 +7,12 @@ import {
   type RawSubscribeOptions,
   type RawSubscription,
 } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { DurableSubscription } from "../../../../lib/core/bus/subscription/durable.ts";
 import { PullSubscription } from "../../../../lib/core/bus/subscription/subscription.ts";
 import { BusError, type CursorStore, UnreadableEventError } from "../../../../mod.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { within } from "../../../support/deadline.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -118,7 +118,7 @@ Deno.test("a loop over events continues after a gap, which reaches a callback on
     await event.ack();
     break;
   }
-  await prune(path, { keep: 1 });
+  await pruneDirectory(path, { keep: 1 });
   const seen: string[] = [];
   for (let run = 0; run < 2; run++) {
     await using subscription = bus.subscribe("n", { cursor: file, onGap: ({ name }) => seen.push(name) });

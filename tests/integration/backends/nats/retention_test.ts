@@ -1,6 +1,7 @@
 /** `--retention` as the limits of a stream, and `ollie prune` as its purge. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
+import type { PrunePolicy } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
 import { REJECT_ON_LOSS, storedTexts, takeJob, takeTexts } from "../../../support/reading.ts";
@@ -76,16 +77,25 @@ testOnNats("the removal of a retained event does not bring back the one before i
   assert.deepEqual(await takeTexts(events, 1), ["closed"]);
 });
 
-for (const method of ["prune", "setRetention"] as const) {
-  testOnNats(`${method} limits the bytes of the headers and the retained events of a stream`, STREAM, async (bus) => {
-    const headers = { retain: "true", filler: "x".repeat(4000) };
-    for (const topic of "abcde") await bus.publish(topic, topic, { headers });
-    for (const text of "123") await bus.publish("plain", text, { headers: { ...headers, retain: "false" } });
-    await bus[method]({ maxBytes: 10_000 });
-    assert.deepEqual(await storedTexts(bus), ["2", "3"]);
-    const retained = bus.subscribe(">", { from: "retained", until: "now" });
-    assert.deepEqual((await Array.fromAsync(retained, ({ topic }) => topic)).sort(), ["d", "e"]);
-  });
+/** Opens a bus with retention, whose limits outlast it. */
+async function setRetention(address: string, retention: PrunePolicy): Promise<void> {
+  await (await NatsBus.open(address, { ...STREAM, retention })).close();
+}
+
+for (const method of ["prune", "retention"]) {
+  testOnNats(
+    `${method} limits the bytes of the headers and the retained events of a stream`,
+    STREAM,
+    async (bus, server) => {
+      const headers = { retain: "true", filler: "x".repeat(4000) };
+      for (const topic of "abcde") await bus.publish(topic, topic, { headers });
+      for (const text of "123") await bus.publish("plain", text, { headers: { ...headers, retain: "false" } });
+      await (method === "prune" ? bus.prune({ maxBytes: 10_000 }) : setRetention(server.url(), { maxBytes: 10_000 }));
+      assert.deepEqual(await storedTexts(bus), ["2", "3"]);
+      const retained = bus.subscribe(">", { from: "retained", until: "now" });
+      assert.deepEqual((await Array.fromAsync(retained, ({ topic }) => topic)).sort(), ["d", "e"]);
+    },
+  );
 }
 
 testOnNats("prune spares the unfinished jobs of a stream unless it is forced", STREAM, async (bus) => {
@@ -155,22 +165,21 @@ testOnNats("a server's retention sets the limits of a stream", STREAM, async (bu
 });
 
 testOnNats("a stream refuses by name the rules that it cannot express", STREAM, async (bus, server) => {
-  await assert.rejects(bus.setRetention({ filter: "a", keep: 1 }), /cannot express topic=/);
-  await assert.rejects(bus.setRetention({ keep: 1, keepLatest: true }), /cannot express keep-latest/);
-  await assert.rejects(bus.setRetention({ keep: 0 }), /keep=0/);
-  await assert.rejects(bus.setRetention({ keepPerTopic: 1 }), /no gaps for a limit per topic/);
+  await assert.rejects(setRetention(server.url(), { filter: "a", keep: 1 }), /cannot express topic=/);
+  await assert.rejects(setRetention(server.url(), { keep: 1, keepLatest: true }), /cannot express keep-latest/);
+  await assert.rejects(setRetention(server.url(), { keep: 0 }), /keep=0/);
+  await assert.rejects(setRetention(server.url(), { keepPerTopic: 1 }), /no gaps for a limit per topic/);
   await assert.rejects(bus.prune({ maxBytesPerTopic: 1 }), /no gaps for a limit per topic/);
   await assert.rejects(bus.prune({ keep: 1, keepLatest: true }), /cannot express keep-latest/);
   await assert.rejects(bus.prune({ filter: "a:*", keep: 1 }), /cannot express the filter "a:\*"/);
-  await using part = new NatsBus(server.url("ollie.part"), STREAM);
-  await assert.rejects(part.setRetention({ keep: 1 }), /also stores other subjects/);
+  await assert.rejects(setRetention(server.url("ollie.part"), { keep: 1 }), /also stores other subjects/);
 });
 
 if (NatsServer.hasSchedules) {
-  testOnNats("schedules take no place in a stream, and outlast its limits and purges", STREAM, async (bus) => {
+  testOnNats("schedules take no place in a stream, and outlast its limits and purges", STREAM, async (bus, server) => {
     const { id } = await bus.publish("n", "far", { due: "2999-12-24" });
     assert.match((await bus.publish("n", "first")).id, /^1-/);
-    await bus.setRetention({ keep: 1 });
+    await setRetention(server.url(), { keep: 1 });
     await publishSix(bus);
     await bus.prune({ keep: 0 });
     await bus.publish("n", "soon", { due: new Date(Date.now() + 100).toISOString() });

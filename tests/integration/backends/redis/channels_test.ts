@@ -183,6 +183,8 @@ Deno.test("channels refuse events that they cannot carry", async () => {
   await assert.rejects(bus.publish("n", "1", { headers: { a: "b" } }), RefusedEventError);
   await assert.rejects(bus.publish("n", Uint8Array.of(255)), /a channel carries no binary/);
   assert.throws(() => bus.subscribe("n", { from: "start" }), /keeps no events, since it has only channels/);
-  assert.throws(() => new RedisBus(server.url(""), { keepEvents: "1" }), BusError);
-  assert.throws(() => new RedisBus(server.url(), { keepEvents: "7" + "x" }), /such as 100000, or an age such as 7d/);
+  assert.throws(() => new RedisBus(server.url(""), { retention: { keep: 1 } }), BusError);
+  for (const limit of [{ maxBytes: 1 }, { keepPerTopic: 1 }, { keep: 0 }, { keep: 1, filter: "a" }]) {
+    assert.throws(() => new RedisBus(server.url(), { retention: limit }), { code: "unsupported" });
+  }
 });

@@ -27,7 +27,7 @@ Deno.test("a subscriber resumes without a gap exactly if it has missed nothing",
   await using bus = new RedisBus(server.url());
   const ids = await publish(bus, 5);
   // Publishing removes the first two events, and the new one is the fourth of the stream.
-  await using limited = new RedisBus(server.url(), { keepEvents: "4" });
+  await using limited = new RedisBus(server.url(), { retention: { keep: 4 } });
   await limited.publish("n", "6");
   await until("the removal", async () => await server.run("XLEN", "ollie") === "4");
   assert.deepEqual(await Promise.all(ids.slice(0, 4).map((after) => read(bus, { after }))), [
@@ -43,16 +43,25 @@ Deno.test("a subscriber resumes without a gap exactly if it has missed nothing",
 
 Deno.test("events older than an age are removed, and a subscriber that has received them gets no gap", async () => {
   await using server = await TestRedis.start();
-  await using bus = new RedisBus(server.url(), { keepEvents: "50ms" });
+  await using bus = new RedisBus(server.url());
   const ids = await publish(bus, 3);
   await new Promise((resolve) => setTimeout(resolve, 60));
-  const all = new RedisBus(server.url(), { keepEvents: "50ms" });
+  const all = new RedisBus(server.url(), { retention: { olderThanMs: 50 } });
   const { id } = await all.publish("m", "x");
   await all.close();
   await until("the removal", async () => await server.run("XLEN", "ollie") === "1");
   assert.equal(await read(bus, { after: ids[2] }), "x");
   assert.equal(await read(bus, { after: ids[1] }), "GAP x");
   assert.equal(await read(bus, { after: id }), "");
+});
+
+Deno.test("retention removes old events also while its bus publishes none", async () => {
+  await using server = await TestRedis.start();
+  await using limited = new RedisBus(server.url(), { retention: { keep: 2, olderThanMs: 3_600_000 } });
+  await limited.ping();
+  await using bus = new RedisBus(server.url());
+  await publish(bus, 5);
+  await until("the removal", async () => await read(bus, "start") === "4 5");
 });
 
 Deno.test("only a subscriber that was away gets a gap when the stream was deleted and created again", async () => {
@@ -78,7 +87,7 @@ Deno.test("a slow subscriber gets a gap for the events that were removed before 
   await slow.ready;
   const payload = "x".repeat(100_000);
   for (let number = 0; number < 60; number++) await bus.publish("n", `${number} ${payload}`);
-  await using limited = new RedisBus(server.url(), { keepEvents: "10" });
+  await using limited = new RedisBus(server.url(), { retention: { keep: 10 } });
   await limited.publish("n", "60");
   await until("the removal", async () => await server.run("XLEN", "ollie") === "10");
   const numbers: number[] = [];
@@ -130,7 +139,7 @@ Deno.test("a subscriber catches up, with one gap at most, when another program h
 
 Deno.test("a slow subscriber gets a gap exactly for the events that it misses", async () => {
   await using server = await TestRedis.start();
-  await using writer = new RedisBus(server.url(), { keepEvents: "500" });
+  await using writer = new RedisBus(server.url(), { retention: { keep: 500 } });
   await using reader = new RedisBus(server.url());
   const received = new Set<string>();
   const gaps: GapError[] = [];
@@ -234,7 +243,7 @@ Deno.test("a subscriber that resumes gets no gap for removed events of other top
 
 /** Publishes an event, and removes all others. */
 async function trim(server: TestRedis): Promise<void> {
-  await using limited = new RedisBus(server.url(), { keepEvents: "1" });
+  await using limited = new RedisBus(server.url(), { retention: { keep: 1 } });
   await limited.publish("n", "last");
   await until("the removal", async () => await server.run("XLEN", "ollie") === "1");
 }

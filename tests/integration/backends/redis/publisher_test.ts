@@ -143,7 +143,7 @@ async function listReceipts(redis: TestRedis): Promise<string[]> {
 
 Deno.test("a long idempotency key or producer takes less than 100 bytes, and is recognized", async () => {
   await using redis = await TestRedis.start();
-  await using bus = new RedisBus(redis.url("a"), { keepEvents: "1" });
+  await using bus = new RedisBus(redis.url("a"), { retention: { keep: 1 } });
   const ids = Array.from({ length: 1000 }, (_, at) => `${at}`.padStart(1000, "0"));
   const options = ids.flatMap((id) => [{ key: id }, { producer: { id, sequence: 0, oldest: 0 } }]);
   const publishAll = () => Promise.all(options.map(async (options) => (await bus.publish("n", "", options)).id));

@@ -83,7 +83,7 @@ Deno.test("if entries have long fields, the bus reads fewer of them at a time", 
 
 Deno.test("topics whose events were removed take no memory at the server", async () => {
   await using server = await TestRedis.start();
-  await using bus = new RedisBus(server.url(), { keepEvents: "10" });
+  await using bus = new RedisBus(server.url(), { retention: { keep: 10 } });
   for (let round = 0; round < 30; round++) {
     await Promise.all(Array.from({ length: 100 }, (_, at) => bus.publish(`session.${round}-${at}`, "x")));
   }

@@ -11,7 +11,7 @@ Deno.test("a user with the documented rights can use one bus, and no other", asy
   await using server = await TestRedis.start();
   assert.equal(await server.run(...RIGHTS.replaceAll("'", "").split(" ")), "OK");
   const login = "ollie:secret@";
-  await using bus = new RedisBus(server.url("app", login), { keepEvents: "2", channels: true });
+  await using bus = new RedisBus(server.url("app", login), { retention: { keep: 2 }, channels: true });
   await bus.identity();
   for (const payload of ["1", "2", "3"]) await bus.publish("n", payload, { key: payload });
   for (const from of ["latest", { last: 1 }] as const) {

@@ -1,5 +1,5 @@
 // A program that publishes each chunk of its input to a database, and exits without closing the bus.
-import { SqliteBus } from "@ollie/ollie/sqlite";
+import { SqliteBus } from "@ollie/ollie/unstable/backend";
 
 const bus = new SqliteBus(Deno.args[0] ?? "");
 await bus.publish("color", "red");

@@ -1,13 +1,11 @@
 // A program in Deno that does what `ollie hub`, `ollie serve9p`, `ollie link` and `ollie prune` do.
 import { type Bus, link, openBus } from "@ollie/ollie";
-import { prune, startRetention } from "@ollie/ollie/directory";
 import { compileFilter } from "@ollie/ollie/unstable/backend";
 import { serveHub, Tokens } from "@ollie/ollie/hub";
 import { serveNinep } from "@ollie/ollie/ninep";
 
 const [path = ""] = Deno.args;
-await using bus: Bus = await openBus(path);
-await using _retention = startRetention(path, { keep: 100_000, log: console.error });
+await using bus: Bus = await openBus(path, { retention: { keep: 100_000 }, log: console.error });
 await using files = await serveNinep(bus, { listen: "tcp:0" });
 await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("s3cret alice") });
 
@@ -27,6 +25,6 @@ const { value: event } = await copied.next();
 console.log(event?.topic, event?.json(), compileFilter("session.*.state")(event?.topic ?? ""));
 await running.close();
 
-const { events, bytes } = await prune(path, { keep: 1 });
+const { events, bytes } = await bus.prune({ keep: 1 });
 console.log({ events, bytes });
 console.log((await fetch(hub.url)).headers.get("content-type"), (await fetch(`${hub.url}/metrics`)).status);

@@ -9,7 +9,6 @@ import {
   type RawSubscribeOptions,
   type RawSubscription,
 } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import {
   PullSubscription,
   type ReaderOptions,
@@ -21,6 +20,7 @@ import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { GapError, UnreadableEventError } from "../../../../mod.ts";
 import { make, nameAt, toEventKey } from "../../../backends/directory/bus_files.ts";
 import { until, within } from "../../../support/deadline.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { event } from "../../ninep/scripted.ts";
@@ -35,7 +35,7 @@ const last = toEventKey(names[3]);
 /** Creates a directory whose first four events have been removed. */
 async function pruned(path: string): Promise<void> {
   make(path, names, "x");
-  await prune(path, { keep: 2 });
+  await pruneDirectory(path, { keep: 2 });
 }
 
 Deno.test("a client that resumes before removed events gets a gap before the next event", async () => {
@@ -224,7 +224,7 @@ Deno.test("a hub that was behind reports a gap only to the clients that would ha
 
   const release = await bus.hold();
   for (const topic of ["a", "direct:bob", "b"]) await bus.publish(topic, topic);
-  await prune(directory.path, { keep: 1 });
+  await pruneDirectory(directory.path, { keep: 1 });
   await bus.publish("end", "end");
   release();
   for (const [index, items] of [...told.values()].entries()) {
@@ -309,7 +309,7 @@ Deno.test("a cursor whose first run found no event gets no gap for events that h
     };
     // The events of this topic have all been removed.
     make(path, [nameAt(0, name)]);
-    await prune(path, { keep: 1 });
+    await pruneDirectory(path, { keep: 1 });
     await (await run()).return();
     await bus.publish(name, "first");
     const second = await run();
@@ -319,7 +319,7 @@ Deno.test("a cursor whose first run found no event gets no gap for events that h
     // Events that are removed between two runs are a gap.
     const { id } = await bus.publish(name, "second");
     await bus.publish(name, "third");
-    await prune(path, { keep: 1 });
+    await pruneDirectory(path, { keep: 1 });
     await using third = await run();
     assert.deepEqual(await takeTexts(third, 1), ["third"]);
     assert.deepEqual(gaps, [id]);

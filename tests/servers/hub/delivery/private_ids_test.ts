@@ -1,8 +1,8 @@
 /** A client that may not read every event learns nothing about the others. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { type ServeHubOptions, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { EventStream } from "../event_stream.ts";
 import { LocalHub } from "../local_hub.ts";
@@ -66,7 +66,7 @@ Deno.test("a client gets no gap for removed events that it may not receive", asy
   const after = await firstId(hub, "reads-all", "%3E");
   await bus.publish("direct:bob", "secret");
   const { id } = await bus.publish("x", "1");
-  await prune(path, { keep: 1 });
+  await pruneDirectory(path, { keep: 1 });
   using client = await subscribed(hub, "reads-all", { after }, ">");
   assert.equal(client.said.at, id);
   await using stream = await EventStream.open(`${hub.url}/sub/%3E`, { ...bearer("reads-all"), "Last-Event-ID": after });
@@ -81,7 +81,7 @@ Deno.test("a client with restricted rights gets a gap without ids, and no error 
   await bus.publish("x", "2");
   const { time } = await bus.publish("direct:bob", "secret");
   const last = await bus.publish("x", "3");
-  await prune(path, { keep: 1 });
+  await pruneDirectory(path, { keep: 1 });
   const loops = ["direct:bob", "x"].map((topic) => `2999-05-08T12:34:56,123456789+00:00_${topic}`);
   for (const id of loops) Deno.symlinkSync(`${path}/events/${id}`, `${path}/events/${id}`);
   await using hub = await serveWithTokens(directory.path);

@@ -1,13 +1,13 @@
 /** `GET /sub/FILTER` with JSON lines, and the parameters that select the start and the end of a stream. */
 import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus, systemClock } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { isTimeSliceOver } from "../../../../lib/platform/async/event_loop.ts";
 import { createIncreasingClock } from "../../../../lib/platform/time/clock.ts";
 import { ALL_PERMISSIONS } from "../../../../lib/servers/auth/access.ts";
 import { Access, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { until, within } from "../../../support/deadline.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { BytesReader, writeAll } from "../bytes_reader.ts";
 import { EventStream } from "../event_stream.ts";
 import { RawWebSocket } from "../raw_websocket.ts";
@@ -248,7 +248,7 @@ Deno.test("a gap is a line without a payload, after which a client resumes", asy
   await using served = await ServedDirectory.start();
   const names = Array.from({ length: 6 }, (_, i) => nameAt(i));
   make(served.path, names, "x");
-  await prune(served.path, { keep: 2 });
+  await pruneDirectory(served.path, { keep: 2 });
   const url = `${served.url}/sub/n?until=now&after=`;
   const collectIds = (lines: readonly Line[]) => lines.map(({ id }) => id);
   const [gap, ...events] = await readLines(url + encodeURIComponent(names[1]));
@@ -262,7 +262,7 @@ Deno.test("a client that polls gets a gap once, and waits for an event after it"
   await using served = await ServedDirectory.start();
   const names = Array.from({ length: 3 }, (_, i) => nameAt(i));
   make(served.path, names, "x");
-  await prune(served.path, { keep: 0 });
+  await pruneDirectory(served.path, { keep: 0 });
   const lines = readLines(`${served.url}/sub/n?wait=300&after=${encodeURIComponent(names[0])}`);
   await until("the client waits", async () => await served.streams() === 1);
   await served.bus.publish("n", "1");
@@ -284,7 +284,7 @@ Deno.test("an event that cannot be read is a line with the error", async () => {
 Deno.test("a client with a token gets a gap without ids, and needs a permission for each filter", async () => {
   await using served = await ServedDirectory.start({ tokens: await Tokens.parse("t alice sub=n sub=m\n") });
   make(served.path, [nameAt(0), nameAt(1), nameAt(2)], "x");
-  await prune(served.path, { keep: 1 });
+  await pruneDirectory(served.path, { keep: 1 });
   const headers = { authorization: "Bearer t" };
   const [gap] = await readLines(
     `${served.url}/sub/n?topic=m&until=now&after=${encodeURIComponent(nameAt(0))}`,

@@ -8,7 +8,6 @@ import {
   type RawSubscribeOptions,
   type RawSubscription,
 } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import type { LogQuery } from "../../../../lib/core/bus/subscription/log.ts";
 import { LogSubscriptions } from "../../../../lib/core/bus/subscription/log_subscription.ts";
 import { type TailListener, Tails } from "../../../../lib/core/bus/subscription/tail.ts";
@@ -16,6 +15,7 @@ import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { RecentEvents } from "../../../../lib/servers/hub/delivery/fan_out.ts";
 import { Hub, serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { until } from "../../../support/deadline.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { ManualSocket } from "../manual_socket.ts";
 import { RawWebSocket } from "../raw_websocket.ts";
@@ -220,7 +220,7 @@ Deno.test("a replay does not join across an event that was removed before the hu
   hub.receive(replay, '{"type":"__subscribe","payload":{"topic":">","replay":"all"},"ref":1}');
   await until("the replay", () => listTypes(replay).includes("__position"));
   for (const topic of ["removed", "kept"]) await bus.publish(topic, "");
-  await prune(path, { filter: "removed", keep: 0 });
+  await pruneDirectory(path, { filter: "removed", keep: 0 });
   // The hub passes the gap, and only then does the replay reach the hub's position before it.
   bus.held.resolve();
   await until("the event after the gap", () => listTypes(live).includes("kept"));

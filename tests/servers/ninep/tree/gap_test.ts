@@ -1,6 +1,5 @@
 /** The errors that readers of `event` get for removed events, and the gaps that a NinepBus makes of them. */
 import { DirectoryBus, NinepBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { ORDWR } from "../../../../lib/protocols/ninep/message.ts";
 import { GapError } from "../../../../mod.ts";
 import { make, nameAt, toEventKey } from "../../../backends/directory/bus_files.ts";
@@ -9,6 +8,7 @@ import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { Conversation, parseMessage, serve } from "../transcript.ts";
 import assert from "node:assert/strict";
+import { pruneDirectory } from "../../../support/prune.ts";
 
 const names = Array.from({ length: 6 }, (_, i) => nameAt(i));
 const encoder = new TextEncoder();
@@ -16,7 +16,7 @@ const encoder = new TextEncoder();
 /** Creates a bus in a directory whose first four events have been removed. */
 async function pruned(path: string): Promise<DirectoryBus> {
   make(path, names, "x");
-  await prune(path, { keep: 2 });
+  await pruneDirectory(path, { keep: 2 });
   return new DirectoryBus(path);
 }
 

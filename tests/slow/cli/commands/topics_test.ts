@@ -1,9 +1,9 @@
 /** `ollie topics` and `ollie stat`. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { countByReplay, EventCounts } from "../../../../lib/cli/output/event_counts.ts";
 import { ollie } from "../../../support/ollie.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { callOllie } from "../../../support/shared_process.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -64,7 +64,7 @@ Deno.test("stat describes a directory and does not change it", async () => {
   assert(!exists(`${directory.path}/id`));
   await using bus = new DirectoryBus(directory.path);
   const identity = await bus.identity();
-  await prune(directory.path, { keep: 1 });
+  await pruneDirectory(directory.path, { keep: 1 });
   assert.equal((await describe()).identity, identity);
   assert.match((await describe()).pruned, /^2026-/);
 });

@@ -98,7 +98,7 @@ Deno.test("ollie pub keeps the path of a relative BUS when the working directory
 
 Deno.test("a bus with a relative path reports that the working directory was removed before it opened", async () => {
   using directory = temporaryDirectory();
-  const program = `import { DirectoryBus } from "${import.meta.resolve("../../../../lib/backends/directory/mod.ts")}";
+  const program = `import { DirectoryBus } from "${import.meta.resolve("../../../../lib/backends/mod.ts")}";
     Deno.chdir("${directory.path}"); Deno.mkdirSync("gone"); Deno.chdir("gone"); Deno.removeSync("${directory.path}/gone");
     await new DirectoryBus("./bus").publish("n", "").catch((error) => console.log(error.message));`;
   const { stdout } = await new Deno.Command(Deno.execPath(), { args: ["eval", program] }).output();

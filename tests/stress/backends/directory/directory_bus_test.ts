@@ -9,7 +9,7 @@ import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 Deno.test("two processes whose clocks return the same nanosecond lose nothing", async () => {
   using directory = temporaryDirectory();
   const program = `
-    import { DirectoryBus } from "${import.meta.resolve("../../../../lib/backends/directory/mod.ts")}";
+    import { DirectoryBus } from "${import.meta.resolve("../../../../lib/backends/mod.ts")}";
     const [path, name] = Deno.args;
     const bus = new DirectoryBus(path, { clock: () => 1_777_777_777_123_456_789n });
     for (let i = 0; i < 1000; i++) await bus.publish("n", name + i);`;

@@ -1,11 +1,11 @@
 /** Gaps of thousands of events. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { listNames, make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { gap, resumeAt, told } from "../../../backends/directory/reported_gaps.ts";
 import { replace } from "../../../backends/directory/scripted_watch.ts";
 import { within } from "../../../support/deadline.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { REJECT_ON_LOSS } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -17,7 +17,7 @@ Deno.test("a client that is far behind gets one gap for 2000 removed events, wit
   await within(standing.next(), "the first event");
   const from = resumeAt(standing);
   for (let i = 0; i < 2000; i++) await bus.publish("n", "");
-  await prune(directory.path, { keep: 2 });
+  await pruneDirectory(directory.path, { keep: 2 });
   const left = listNames(directory.path);
   // Its watch may still be reporting the removed files, and those looks must not count.
   await bus.close();
@@ -43,7 +43,7 @@ Deno.test("a subscriber that prune overtakes gets one gap, and looks for at most
   await using bus = new DirectoryBus(directory.path);
   await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   assert.deepEqual(await told(events, 1), [names[0]]);
-  await prune(directory.path, { keep: 1 });
+  await pruneDirectory(directory.path, { keep: 1 });
   const looked = new Set<string | URL>();
   const { lstatSync } = Deno;
   // Count no listing or watch event.

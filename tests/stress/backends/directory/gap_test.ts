@@ -1,6 +1,6 @@
 /** The gaps that a killed prune leaves. */
 import assert from "node:assert/strict";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { cursorAtStart, make, nameAt, readStored } from "../../../backends/directory/bus_files.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -9,14 +9,14 @@ const names = Array.from({ length: 10 }, (_, i) => nameAt(i));
 Deno.test("a prune that is killed at any moment leaves exactly the right gaps", async () => {
   using directory = temporaryDirectory();
   const program = `
-    import { prune } from ${JSON.stringify(new URL("../../../../lib/backends/directory/mod.ts", import.meta.url).href)};
+    import { pruneDirectory } from ${JSON.stringify(new URL("../../../support/prune.ts", import.meta.url).href)};
     const removeSync = Deno.removeSync;
     let left = Number(Deno.args[1]);
     Deno.removeSync = (path) => {
       if (path.includes("/events/") && left-- === 0) Deno.kill(Deno.pid, "SIGKILL");
       removeSync(path);
     };
-    await prune(Deno.args[0], { keep: 2 });`;
+    await pruneDirectory(Deno.args[0], { keep: 2 });`;
   const file = `${directory.path}/program.ts`;
   Deno.writeTextFileSync(file, program);
   for (const [removed, expected] of [[0, []], [1, [`gap ${names[0]}`]], [5, [`gap ${names[4]}`]]] as const) {
@@ -30,7 +30,7 @@ Deno.test("a prune that is killed at any moment leaves exactly the right gaps", 
     assert.equal(signal, "SIGKILL");
     assert.deepEqual(await readStored(path, { cursor }), [...expected, ...names.slice(removed)]);
     // The next prune finishes the work of the killed one.
-    await prune(path, { keep: 4 });
+    await pruneDirectory(path, { keep: 4 });
     assert.deepEqual(await readStored(path, { cursor }), [`gap ${names[5]}`, ...names.slice(6)]);
   }
 });

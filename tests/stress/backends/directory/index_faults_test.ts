@@ -2,11 +2,11 @@
 import { DatabaseSync } from "node:sqlite";
 import { repairIndex } from "../../../../lib/backends/directory/index/repair.ts";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { INDEX, listNames, make, nameAt, readStored, toEventKey } from "../../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import assert from "node:assert/strict";
+import { pruneDirectory } from "../../../support/prune.ts";
 
 const UNKNOWN_POSITION = /its index does not know the subscriber's position.*all stored events follow/;
 
@@ -175,7 +175,7 @@ Deno.test("a row whose name leads out of the bus is neither read nor removed", a
     UPDATE log SET key = '2020/../../../${nameAt(0)}' WHERE seq = 2`);
   index.close();
   assert.equal((await ollie(["events", bus])).stdout, "1\n2\n3\n");
-  await prune(bus, { keep: 0 });
+  await pruneDirectory(bus, { keep: 0 });
   assert(exists(`${directory.path}/secret`) && exists(`${directory.path}/${nameAt(0)}`));
 });
 

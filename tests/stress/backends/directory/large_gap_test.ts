@@ -1,12 +1,12 @@
 /** Gaps among tens of thousands of events. */
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import type { GapError } from "../../../../mod.ts";
 import { make, readStored } from "../../../backends/directory/bus_files.ts";
 import { until } from "../../../support/deadline.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import assert from "node:assert/strict";
+import { pruneDirectory } from "../../../support/prune.ts";
 
 Deno.test("a cursor that has received all removed events gets no gap error, however fast they came", async () => {
   using directory = temporaryDirectory();
@@ -18,7 +18,7 @@ Deno.test("a cursor that has received all removed events gets no gap error, howe
   make(path, all, "");
   const read = (filter: string) => readStored(path, { cursor: `${directory.path}/${filter}` }, filter);
   assert.deepEqual([await read("n"), await read("rare"), await read(">")], [all.slice(1), [all[0]], all]);
-  await prune(path, { keep: 1 });
+  await pruneDirectory(path, { keep: 1 });
   assert.deepEqual([await read("n"), await read("rare"), await read(">")], [[], [], []]);
 });
 
@@ -31,7 +31,7 @@ Deno.test("a live subscription reports events that were pruned before it found t
   assert.deepEqual(await takeTexts(events, 1), ["first"]);
   // More events than the kernel's watch queue holds come and go while this process does nothing else.
   const program = `
-    import { prune } from ${JSON.stringify(new URL("../../../../lib/backends/directory/mod.ts", import.meta.url).href)};
+    import { pruneDirectory } from ${JSON.stringify(new URL("../../../support/prune.ts", import.meta.url).href)};
     const [bus] = Deno.args;
     const second = Math.ceil(Date.now() / 1000) * 1000;
     const date = new Date(second).toISOString().slice(0, 19);
@@ -43,7 +43,7 @@ Deno.test("a live subscription reports events that were pruned before it found t
     }
     // Events that are dated in the future count separately.
     while (Date.now() <= second + 1);
-    await prune(bus, { keep: 1 });
+    await pruneDirectory(bus, { keep: 1 });
   `;
   const { success, stdout } = new Deno.Command(Deno.execPath(), {
     args: ["eval", "--quiet", "--no-check", program, directory.path],

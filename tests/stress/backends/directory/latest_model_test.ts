@@ -5,12 +5,12 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { parseNameTime, parseNameTopic } from "../../../../lib/backends/directory/name.ts";
 import type { RawSubscribeOptions } from "../../../../lib/core/bus/bus.ts";
 import { listNames } from "../../../backends/directory/bus_files.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 type Step =
@@ -155,7 +155,7 @@ Deno.test("subscriptions that begin with the last events or at a time neither mi
           await there.finish(100 - step.killAfter);
           await there.kill();
         } else if ("keep" in step) {
-          await prune(path, step);
+          await pruneDirectory(path, step);
         } else if ("follow" in step) {
           const from = step.follow === "latest" ? "latest" : since();
           readers.push(await Reader.begin(busFor(step.isNew), { path, from, published }));

@@ -1,7 +1,7 @@
 /** Events that depend on the ledger of a directory, whose process is interrupted at each step. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { listNames, readPayloads } from "../../../backends/directory/bus_files.ts";
 import { add, listFiles, tick } from "../../../backends/directory/recurring_events.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -72,10 +72,10 @@ for (
         await publish({ key: "earlier" }, "0");
         if (!await killAt(step, () => publish(options))) break;
         await afterHours(async () => {
-          if (isPruned) await prune(path, {});
+          if (isPruned) await pruneDirectory(path, {});
           await publish(options);
           assert.deepEqual(readPayloads(path).sort(), ["0", "1"], `step ${step}`);
-          await prune(path, {});
+          await pruneDirectory(path, {});
         });
         assert.deepEqual([listFiles(`${path}/tmp`), listFiles(`${path}/headers`).length], [[], 1], `step ${step}`);
       }

@@ -8,7 +8,6 @@ import {
   type RawBus,
   type RawSubscribeOptions,
 } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { REJECT_ON_LOSS } from "../../../../lib/core/bus/subscription/subscription.ts";
 import { type ServedNinep, serveNinep } from "../../../../lib/servers/ninep/mod.ts";
 import { listenAt } from "../../../../lib/servers/ninep/server/listen.ts";
@@ -19,6 +18,7 @@ import { until, within } from "../../../support/deadline.ts";
 import { decodePayloads, take, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import assert from "node:assert/strict";
+import { pruneDirectory } from "../../../support/prune.ts";
 
 /** A directory, and a socket at which the test serves it or not. */
 class Place implements AsyncDisposable {
@@ -182,7 +182,7 @@ Deno.test("a subscription to a 9P server reports a gap when events were removed 
   await place.stop();
   const ids = [];
   for (const payload of ["0", "1", "2"]) ids.push((await place.bus.publish("n", payload)).id);
-  await prune(place.directory, { keep: 1 });
+  await pruneDirectory(place.directory, { keep: 1 });
   await place.start();
   const gap = await within(events.next(), "the gap").catch((error) => error);
   assert(gap instanceof GapError, String(gap));

@@ -1,9 +1,9 @@
 /** The size of a database and its log under many large events. */
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/sqlite/mod.ts";
 import { publishMany, readTexts, runSql, testOnDatabase as test } from "../../../backends/sqlite/database.ts";
 import { until } from "../../../support/deadline.ts";
+import { pruneDatabase } from "../../../support/prune.ts";
 import { take } from "../../../support/reading.ts";
 
 const MIB = 1024 * 1024;
@@ -27,7 +27,7 @@ test("the log shrinks again once another program has ended its transaction", asy
 
 test("retention shrinks the files", async (bus, path) => {
   await publishMany(bus, 2000, 10_000);
-  await using _ = bus.startRetention({ keep: 10 });
+  await using _ = new SqliteBus(path, { retention: { keep: 10 } });
   const files = ["", "-wal", "-run/reserve"];
   await until("small files", () => files.reduce((sum, ending) => sum + Deno.statSync(path + ending).size, 0) < 2 * MIB);
   assert.equal((await readTexts(bus)).length, 10);
@@ -73,7 +73,7 @@ test(
         ),
       );
     const first = [...await publish(bus, "pq"), ...await publish(other, "r")];
-    const steps = [() => {}, () => publishMany(other, 5000, 1), () => prune(path, { keep: 0 })];
+    const steps = [() => {}, () => publishMany(other, 5000, 1), () => pruneDatabase(path, { keep: 0 })];
     for (const [at, step] of steps.entries()) {
       first.push(...await publish(bus, `${at}`));
       await step();
@@ -89,7 +89,7 @@ test("the topics of removed events leave the database, and their gaps stay", asy
   const { id } = await bus.publish("first", "");
   await Promise.all(Array.from({ length: 101_000 }, (_, n) => bus.publish(`t.${n}`, "")));
   await Promise.all(Array.from({ length: 500 }, (_, n) => bus.publish(`reply.${n}`, "", { ttlMs: 0 })));
-  await prune(path, { keep: 0 });
+  await pruneDatabase(path, { keep: 0 });
   using other = runSql(path, "");
   assert.equal(other.prepare("SELECT count(*) AS count FROM topics").get()?.count, 100_000);
   await bus.publish("t.0", "again");

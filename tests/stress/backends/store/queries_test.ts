@@ -1,10 +1,9 @@
 /** Queries by topic among more events than the model of a bus publishes, with late copies and removals between them. */
 import assert from "node:assert/strict";
-import { prune as pruneDirectory } from "../../../../lib/backends/directory/mod.ts";
-import { prune as pruneDatabase } from "../../../../lib/backends/sqlite/mod.ts";
 import { compileFilters } from "../../../../lib/core/filter/filter.ts";
 import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
 import type { Published } from "../../../../mod.ts";
+import { pruneDatabase, pruneDirectory } from "../../../support/prune.ts";
 import { Random } from "../../../../tools/bench/soak/random.ts";
 import { temporaryDatabase } from "../../../backends/sqlite/database.ts";
 

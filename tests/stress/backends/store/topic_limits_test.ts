@@ -1,11 +1,11 @@
 /** Limits that apply to each topic by itself, on a directory and a database. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { prune as pruneDirectory, type PrunePolicy } from "../../../../lib/backends/directory/mod.ts";
-import { prune as pruneDatabase } from "../../../../lib/backends/sqlite/mod.ts";
 import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
+import type { PrunePolicy } from "../../../../mod.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { until } from "../../../support/deadline.ts";
+import { pruneDatabase, pruneDirectory } from "../../../support/prune.ts";
 import { callOllie } from "../../../support/shared_process.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 

@@ -1,6 +1,5 @@
 /** The events that clients of a hub receive when events have old names, connections are lost, and the hub is killed. */
 import assert from "node:assert/strict";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { systemClock } from "../../../../lib/platform/time/clock.ts";
 import { HubBus } from "../../../../lib/backends/mod.ts";
@@ -8,6 +7,7 @@ import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { EventStream } from "../../../servers/hub/event_stream.ts";
 import { RestartedHub } from "../../../servers/hub/running_hub.ts";
 import { within } from "../../../support/deadline.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Three publishers that write into one directory. The payload of each event is its number. */
@@ -168,12 +168,12 @@ Deno.test("an event stream that resumes at a restarted hub has each event once, 
   await hub.kill();
   publishers.publishNow(2);
   // Only events that the client has received are removed.
-  await prune(directory.path, { keep: 2 });
+  await pruneDirectory(directory.path, { keep: 2 });
   await hub.restart();
   assert.deepEqual(await read(2), [5, 6]);
   await hub.kill();
   publishers.publishNow(3);
-  await prune(directory.path, { keep: 1 });
+  await pruneDirectory(directory.path, { keep: 1 });
   await hub.restart();
   assert.deepEqual(await read(2), ["__gap", 9]);
 });

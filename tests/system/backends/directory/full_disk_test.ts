@@ -1,10 +1,10 @@
 /** On a full disk, events can be removed, and the gaps are exact, also after a kill. */
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { listNames, nameAt, readStored } from "../../../backends/directory/bus_files.ts";
 import { fillRest, isFull, smallDisk } from "../../../support/small_disk.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import assert from "node:assert/strict";
+import { pruneDirectory } from "../../../support/prune.ts";
 
 /** Creates old events until the disk is full. */
 function fill(bus: string, payload: string): string[] {
@@ -63,7 +63,7 @@ for (const [what, options, payload] of DISKS) {
       assert.throws(() => Deno.writeTextFileSync(`${path}/tmp/x`, "x"), isFull);
       assert.deepEqual(await readStored(path, { from: "start" }), names);
       fillRest(disk.path);
-      const { events, bytes } = await prune(path, { keep: 10 });
+      const { events, bytes } = await pruneDirectory(path, { keep: 10 });
       assert.deepEqual([events, bytes], [names.length - 10, (payload.length + 257) * (names.length - 10)]);
       assert.deepEqual(listNames(path), names.slice(-10));
       await using bus = new DirectoryBus(path);
@@ -74,7 +74,7 @@ for (const [what, options, payload] of DISKS) {
 
   Deno.test(`a prune that is killed on a disk that ${what} leaves exactly the right gaps`, async () => {
     const program = `
-        import { prune } from "${import.meta.resolve("../../../../lib/backends/directory/mod.ts")}";
+        import { pruneDirectory } from "${import.meta.resolve("../../../support/prune.ts")}";
         let left = Number(Deno.args[1]);
         for (const name of ["linkSync", "renameSync", "removeSync", "openSync"]) {
           const does = Deno[name];
@@ -83,7 +83,7 @@ for (const [what, options, payload] of DISKS) {
             return does(...args);
           };
         }
-        await prune(Deno.args[0], { keep: 10 });`;
+        await pruneDirectory(Deno.args[0], { keep: 10 });`;
     using directory = temporaryDirectory();
     Deno.writeTextFileSync(`${directory.path}/program.ts`, program);
     for (const moment of [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 15, 20, 31, 60, 71]) {
@@ -99,7 +99,7 @@ for (const [what, options, payload] of DISKS) {
       assert.equal(signal, "SIGKILL", new TextDecoder().decode(stderr));
       if (moment % 2 === 0) {
         // The next prune finishes the work.
-        await prune(path, { keep: 5 });
+        await pruneDirectory(path, { keep: 5 });
         assert.deepEqual(listNames(path), names.slice(-5));
       }
       await assertExact(path, names, position);
@@ -114,7 +114,7 @@ Deno.test("if two processes prune a full disk, the gaps stay exact", async () =>
   const position = await readPosition(path);
   const names = fill(path, "x");
   fillRest(disk.path);
-  const results = await Promise.all([prune(path, { keep: 100 }), prune(path, { keep: 10 })]);
+  const results = await Promise.all([pruneDirectory(path, { keep: 100 }), pruneDirectory(path, { keep: 10 })]);
   assert.equal(results[0].events + results[1].events, names.length - 10);
   assert.deepEqual(listNames(path), names.slice(-10));
   await assertExact(path, names, position);

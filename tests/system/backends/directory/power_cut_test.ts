@@ -1,11 +1,11 @@
 /** What Ollie has acknowledged or delivered survives a power cut. */
 import assert from "node:assert/strict";
 import { DirectoryBus, type RawEvent } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/directory/mod.ts";
 import { listNames, make, nameAt, readPayloads, readStored } from "../../../backends/directory/bus_files.ts";
 import { until } from "../../../support/deadline.ts";
 import { type Lines, OLLIE, ollie, OLLIE_IN_SHELL, Running, startListening, succeed } from "../../../support/ollie.ts";
 import { CuttableDisk } from "../../../support/power_cut.ts";
+import { pruneDirectory } from "../../../support/prune.ts";
 import { REJECT_ON_LOSS } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -183,7 +183,7 @@ async function checkEvents(path: string, { acknowledged, received, ran }: Ledger
   // A copy of the bus finishes the staged events, and shows the schedules.
   using copy = temporaryDirectory();
   assert(new Deno.Command("cp", { args: ["-a", `${path}/.`, copy.path] }).outputSync().success);
-  await prune(copy.path, {});
+  await pruneDirectory(copy.path, {});
   const payloads = readPayloads(copy.path);
   for (const [at, name] of listNames(copy.path).entries()) {
     count(payloads[at], name.slice(name.indexOf("_") + 1), () => Deno.readTextFileSync(`${copy.path}/headers/${name}`));
@@ -270,7 +270,7 @@ Deno.test("an idempotency key counts after a power cut, also when its event is p
   await succeed("pub", "--key", "key", "-d", "once", path);
   await disk.cut();
   await disk.restart();
-  await prune(path, { keep: 0 });
+  await pruneDirectory(path, { keep: 0 });
   assert.match((await ollie(["pub", "--key", "key", "-d", "again", path])).stderr, /not published again/);
   assert.deepEqual(readPayloads(path), []);
 });

@@ -121,7 +121,7 @@ Deno.test("the catalog returns no event by its name that it cannot sync", async 
   const id = (await succeed("pub", "-v", "-d", "second", bus.path)).trim();
   bus.gate.fail();
   const script = `
-    import { DirectoryBus } from "${import.meta.resolve("../../../../lib/backends/directory/mod.ts")}";
+    import { DirectoryBus } from "${import.meta.resolve("../../../../lib/backends/mod.ts")}";
     const { catalog } = new DirectoryBus("${bus.path}");
     const results = await Promise.allSettled([catalog.find("${id}"), catalog.read({ id: "${id}" })]);
     for (const { reason } of results) console.log(reason?.message);`;

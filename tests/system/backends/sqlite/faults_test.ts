@@ -1,12 +1,12 @@
 /** A database under power cuts and kills, on a full disk, on a network file system, and among several users. */
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../../lib/backends/mod.ts";
-import { prune } from "../../../../lib/backends/sqlite/mod.ts";
 import { publishMany, readTexts, temporaryDatabase } from "../../../backends/sqlite/database.ts";
 import { until } from "../../../support/deadline.ts";
 import { Machine } from "../../../support/machine.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startListening, succeed } from "../../../support/ollie.ts";
 import { CuttableDisk } from "../../../support/power_cut.ts";
+import { pruneDatabase } from "../../../support/prune.ts";
 import { REJECT_ON_LOSS, take, takeJob } from "../../../support/reading.ts";
 import { fillRest, smallDisk } from "../../../support/small_disk.ts";
 
@@ -138,7 +138,7 @@ for (const bytes of [100, 100_000]) {
 
     assert.equal((await readTexts(bus)).length, stored);
     await (await takeJob(bus.work("g"))).ack();
-    assert.equal((await prune(path, { keep: 1 })).events, stored - 1);
+    assert.equal((await pruneDatabase(path, { keep: 1 })).events, stored - 1);
     await publish(0);
     assert(Deno.statSync(path).size < 1e6);
   });
@@ -225,6 +225,9 @@ Deno.test("prune makes room on a full disk while a publisher retries", async () 
   const publish = async () => {
     while (isPruning) await bus.publish("a", "").catch(() => {});
   };
-  const [{ events }] = await Promise.all([prune(path, { keep: 1 }).finally(() => isPruning = false), publish()]);
+  const [{ events }] = await Promise.all([
+    pruneDatabase(path, { keep: 1 }).finally(() => isPruning = false),
+    publish(),
+  ]);
   assert.equal(events, 199);
 });

@@ -87,7 +87,7 @@ for (const [method, backUp] of Object.entries(BACKUPS)) {
 /** Publishes twice from each of some threads, which open the database at once. Returns their errors. */
 async function publishInThreads(path: string, count: number, whileOpen = async () => {}): Promise<string[]> {
   const source = `import { parentPort } from "node:worker_threads";
-    import { SqliteBus } from "${import.meta.resolve("../../../../lib/backends/sqlite/mod.ts")}";
+    import { SqliteBus } from "${import.meta.resolve("../../../../lib/backends/mod.ts")}";
     const bus = new SqliteBus("${path}");
     parentPort.on("message", async (action) => {
       const done = action === "publish" ? bus.publish("a", "") : bus.close();
@@ -168,7 +168,7 @@ testOnDatabase("a bus keeps its locks when another one is closed, or its thread 
   const other = new SqliteBus(path);
   await other.publish("a", "2");
   await other.close();
-  const source = `import { SqliteBus } from "${import.meta.resolve("../../../../lib/backends/sqlite/mod.ts")}";
+  const source = `import { SqliteBus } from "${import.meta.resolve("../../../../lib/backends/mod.ts")}";
     const bus = new SqliteBus("${path}"); await bus.identity(); await bus.close();`;
   await once(new Worker(new URL(`data:text/javascript,${encodeURIComponent(source)}`)), "exit");
   // Without those locks, sqlite3 would remove the WAL at its exit.

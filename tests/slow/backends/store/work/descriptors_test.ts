@@ -4,7 +4,7 @@ import { shell } from "../../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 
 const PROGRAM = `
-  import { DirectoryBus } from "${import.meta.resolve("../../../../../lib/backends/directory/mod.ts")}";
+  import { DirectoryBus } from "${import.meta.resolve("../../../../../lib/backends/mod.ts")}";
   // Otherwise Deno prepares for signals later, which needs descriptors.
   Deno.addSignalListener("SIGUSR2", () => {});
   const bus = new DirectoryBus("bus");

@@ -1,9 +1,9 @@
 /** Prunes of thousands of events, beside other prunes and subscribers. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
-import { prune } from "../../../../../lib/backends/directory/mod.ts";
 import { cursorAtStart, listNames, make, nameAt, readStored } from "../../../../backends/directory/bus_files.ts";
 import { within } from "../../../../support/deadline.ts";
+import { pruneDirectory } from "../../../../support/prune.ts";
 import { takeTexts } from "../../../../support/reading.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 
@@ -14,7 +14,7 @@ Deno.test("prune keeps the newest events, whether they are from one second or fr
   make(directory.path, names, "x");
   const sorted = names.toSorted();
   for (const keep of [493, 350, 349, 100, 7, 1]) {
-    await prune(directory.path, { keep });
+    await pruneDirectory(directory.path, { keep });
     assert.deepEqual(listNames(directory.path), sorted.slice(-keep));
   }
 });
@@ -28,7 +28,7 @@ Deno.test("a cancelled prune has recorded the events that it has removed", async
   const onProgress = ({ phase, done }: { phase: string; done: number }) => {
     if (phase === "removing" && done === 300) stop.abort();
   };
-  const { events } = await prune(directory.path, { keep: 1, signal: stop.signal, onProgress });
+  const { events } = await pruneDirectory(directory.path, { keep: 1, signal: stop.signal, onProgress });
   assert.equal(events, 301);
   assert.deepEqual(listNames(directory.path), names.slice(events));
   assert.deepEqual(await readStored(directory.path, { cursor }), [`gap ${names[events - 1]}`, ...names.slice(events)]);
@@ -39,7 +39,7 @@ Deno.test("several prunes at the same time remove each event once", async () => 
   const names = Array.from({ length: 2000 }, (_, i) => nameAt(i));
   make(directory.path, names);
   const cursor = await cursorAtStart(directory.path);
-  const runs = await Promise.all(Array.from({ length: 4 }, () => prune(directory.path, { keep: 10 })));
+  const runs = await Promise.all(Array.from({ length: 4 }, () => pruneDirectory(directory.path, { keep: 10 })));
   assert.equal(runs.reduce((sum, { events }) => sum + events, 0), 1990);
   assert.deepEqual(await readStored(directory.path, { cursor }), [`gap ${names[1989]}`, ...names.slice(-10)]);
 });
@@ -52,7 +52,7 @@ Deno.test("a subscriber that keeps up receives every event during a prune, and n
   await using live = reader.subscribe("live");
   await live.ready;
   let isOver = false;
-  const pruning = prune(directory.path, { keep: 50 }).finally(() => isOver = true);
+  const pruning = pruneDirectory(directory.path, { keep: 50 }).finally(() => isOver = true);
   let sent = 0;
   while (!isOver) {
     await writer.publish("live", `${sent++}`);

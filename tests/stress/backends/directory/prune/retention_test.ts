@@ -1,7 +1,6 @@
 /** Retention under a flood of events. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
-import { startRetention } from "../../../../../lib/backends/directory/prune/retention.ts";
 import { GapError } from "../../../../../mod.ts";
 import { listNames, toEventKey } from "../../../../backends/directory/bus_files.ts";
 import { until } from "../../../../support/deadline.ts";
@@ -13,7 +12,7 @@ Deno.test("retention removes events as fast as they come, and records them", asy
   const { path } = directory;
   await using bus = new DirectoryBus(path);
   await bus.publish("n", "first");
-  await using _ = startRetention(path, { keep: 100, log: assert.fail });
+  await using _ = new DirectoryBus(path, { retention: { keep: 100 }, log: assert.fail });
   const ids: string[] = [];
   // Publish more events as soon as those over the limit are gone.
   for (let round = 0; round < 20; round++) {

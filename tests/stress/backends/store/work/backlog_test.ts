@@ -1,10 +1,9 @@
 /** Long backlogs and long histories: the order of their jobs, and the rows that they take. */
 import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus, type RawBus, SqliteBus } from "../../../../../lib/backends/mod.ts";
-import { prune as pruneDirectory, startRetention } from "../../../../../lib/backends/directory/mod.ts";
-import { prune as pruneDatabase } from "../../../../../lib/backends/sqlite/mod.ts";
 import { Sqlite } from "../../../../../lib/platform/sqlite/sqlite.ts";
 import { until } from "../../../../support/deadline.ts";
+import { pruneDatabase, pruneDirectory } from "../../../../support/prune.ts";
 import { takeJob } from "../../../../support/reading.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 import { temporaryDatabase, testOnDatabase } from "../../../../backends/sqlite/database.ts";
@@ -89,7 +88,7 @@ Deno.test("a directory remembers a forgotten job for as long as its event is sto
   Deno.removeSync(`${path}/events/${events[0].id}`);
   await pruneDirectory(path, { keep: 10 });
   assert.equal(countForgotten(), 10);
-  await using _retention = startRetention(path, { keep: 5 });
+  await using _retention = new DirectoryBus(path, { retention: { keep: 5 } });
   await until("the first run", () => countForgotten() === 5);
   await bus.publish("a", "");
   await until("a later run", () => countForgotten() === 4);

@@ -1,7 +1,7 @@
 /** Work groups in a directory, with thousands of jobs and workers that are killed. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
-import { prune } from "../../../../../lib/backends/directory/mod.ts";
+import { pruneDirectory } from "../../../../support/prune.ts";
 import { databasePath } from "../../../../backends/store/work/database.ts";
 import { killWorkers } from "../../../../backends/store/work/killed_workers.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
@@ -52,7 +52,7 @@ Deno.test("the database of a bus that is pruned stops growing", async () => {
   for (let round = 0; round < 12; round++) {
     for (let i = 0; i < 500; i++) await bus.publish("a", "");
     await Promise.all(Array.from({ length: 500 }, async () => await (await jobs.next()).value?.ack()));
-    await prune(directory.path, { keep: 0 });
+    await pruneDirectory(directory.path, { keep: 0 });
   }
   // The names of all events alone have this size.
   assert(Deno.statSync(databasePath(directory.path)).size < 12 * 500 * 50);

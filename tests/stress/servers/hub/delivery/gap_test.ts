@@ -1,10 +1,10 @@
 /** A gap that arises while the hub is down after a kill. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
-import { prune } from "../../../../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../../../../lib/spoke/mod.ts";
 import { RestartedHub } from "../../../../servers/hub/running_hub.ts";
 import { within } from "../../../../support/deadline.ts";
+import { pruneDirectory } from "../../../../support/prune.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 
 Deno.test("a Spoke that was away while events were removed reports a gap once", async () => {
@@ -29,7 +29,7 @@ Deno.test("a Spoke that was away while events were removed reports a gap once", 
   await hub.kill();
   const ids: string[] = [];
   for (const payload of ["2", "3", "4"]) ids.push((await bus.publish("n", payload)).id);
-  await prune(path, { keep: 1 });
+  await pruneDirectory(path, { keep: 1 });
   await hub.restart();
   await came(3);
   assert.deepEqual([told[0], told[2]], [1, 4]);
@@ -37,7 +37,7 @@ Deno.test("a Spoke that was away while events were removed reports a gap once", 
   // This time, the client has received the event that is removed, so it gets no gap.
   await hub.kill();
   await bus.publish("n", "5");
-  await prune(path, { keep: 1 });
+  await pruneDirectory(path, { keep: 1 });
   await hub.restart();
   await came(4);
   assert.deepEqual(told.slice(3), [5]);

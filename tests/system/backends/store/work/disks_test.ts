@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import fs from "node:fs";
 import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
-import { prune } from "../../../../../lib/backends/directory/mod.ts";
 import { within } from "../../../../support/deadline.ts";
+import { pruneDirectory } from "../../../../support/prune.ts";
 import { takeJob } from "../../../../support/reading.ts";
 import { fillRest, smallDisk } from "../../../../support/small_disk.ts";
 
@@ -35,7 +35,7 @@ for (const when of ["before", "after"]) {
     await Promise.all([bus.close(), other.close()]);
     fillRest(disk.path);
     // The event of the dead job stays, and with it the latest of its topic.
-    assert.equal((await prune(disk.path, { keep: 0 })).events, count - 2);
+    assert.equal((await pruneDirectory(disk.path, { keep: 0 })).events, count - 2);
   });
 }
 
@@ -100,7 +100,7 @@ Deno.test("workers, operators and prune refuse the groups of a network file syst
     await using remote = new DirectoryBus(disk.path);
     await assert.rejects(async () => await remote.work("g").next(), refusal);
     await assert.rejects(remote.groups.list(), refusal);
-    await assert.rejects(prune(disk.path, { keep: 0 }), refusal);
+    await assert.rejects(pruneDirectory(disk.path, { keep: 0 }), refusal);
   } finally {
     Object.assign(fs, { statfsSync });
   }

@@ -1,0 +1,164 @@
+/**
+ * The upkeep of a directory or a database. While the bus has a subscriber, a server or retention, it publishes the
+ * events that are due and removes the expired ones. A worker counts through its subscription.
+ *
+ * Its timers do not keep the process alive, and it loads the code that removes events only when it needs that.
+ *
+ * @module
+ */
+import type { Position } from "../../core/bus/position/position.ts";
+import type { PrunePolicy, Upkeep, UpkeepOptions } from "../../core/bus/upkeep.ts";
+import { sleep } from "../../platform/async/timers.ts";
+import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
+import { errorMessage, isWriteRefused } from "../../platform/runtime/errors.ts";
+import type { RetentionLoop, RetentionTarget } from "./retention/retention.ts";
+import type { Schedules } from "./schedules.ts";
+
+/** Minimum time between two checks for expired events, and between two removals of them, in milliseconds. */
+const EXPIRY_INTERVAL_MS = { check: 10_000, removal: 60_000 } as const;
+
+/** Time between two checks for expired events, as a multiple of the time of one. A check may list a directory. */
+const EXPIRY_CHECK_FACTOR = 200;
+
+/** A store that needs upkeep. */
+export interface UpkeepHost extends Pick<Upkeep, "openStore"> {
+  readonly schedules: Schedules;
+  /** Whether the store has an expired event. It may return `false` if this process could not remove that. */
+  hasExpiredEvents(): Promise<boolean>;
+  /** Loads the code that removes events. The caller closes the result. */
+  loadTarget(): Promise<RetentionTarget>;
+}
+
+/** The upkeep of one bus. */
+export class StoreUpkeep implements Upkeep {
+  readonly openStore: Upkeep["openStore"];
+  readonly #host: UpkeepHost;
+  readonly #log: Log;
+  readonly #servers = new Set<{ readonly getPosition?: () => Position | undefined }>();
+  readonly #subscribers = new Set<{ readonly isLive: boolean }>();
+  /** The limits; `undefined` without retention, and once the bus is closed. */
+  #policy: PrunePolicy | undefined;
+  #retention: RetentionLoop | undefined;
+  #serving: AbortController | undefined;
+  #sweeping: AbortController | undefined;
+  /** When to check for expired events next, on the clock of `performance.now()`. It outlasts short subscriptions. */
+  #nextCheckAt = performance.now() + EXPIRY_INTERVAL_MS.check;
+  /** Resolves when retention has started, and all sweeps so far have ended. It does not reject. */
+  #tasks: Promise<unknown> | undefined;
+
+  /** Starts retention at once, if the options have it. */
+  constructor(host: UpkeepHost, { retention, log }: UpkeepOptions) {
+    this.openStore = host.openStore;
+    this.#host = host;
+    this.#log = guardCallbacks({ log }).log;
+    this.#policy = retention;
+    if (retention === undefined) return;
+    this.#tasks = this.#startRetention().catch((error) => this.#log(errorMessage(error)));
+  }
+
+  get hasRetention(): boolean {
+    return this.#policy !== undefined;
+  }
+
+  get isBehind(): boolean {
+    return this.#retention?.isBehind ?? false;
+  }
+
+  /** A signal that aborts when the last server leaves; `undefined` while the bus has none. */
+  get serving(): AbortSignal | undefined {
+    return this.#serving?.signal;
+  }
+
+  findFullRule(topic: string): string | undefined {
+    return this.#retention?.findFullRule(topic);
+  }
+
+  addServer(getPosition?: () => Position | undefined): Disposable {
+    this.#serving ??= new AbortController();
+    return this.#add(this.#servers, { getPosition });
+  }
+
+  /** @param isLive whether the subscriber waits for new events. A read of stored events removes none */
+  addSubscriber(isLive: boolean): Disposable {
+    return this.#add(this.#subscribers, { isLive });
+  }
+
+  /** Stops, and resolves after the last removal. */
+  async close(): Promise<void> {
+    this.#policy = undefined;
+    this.#servers.clear();
+    this.#subscribers.clear();
+    this.#update();
+    await Promise.all([this.#tasks, this.#retention?.close()]);
+    this.#retention = undefined;
+  }
+
+  #add<User>(users: Set<User>, user: User): Disposable {
+    users.add(user);
+    this.#update();
+    return { [Symbol.dispose]: () => void (users.delete(user) && this.#update()) };
+  }
+
+  /** Runs the tasks that the bus needs now, and stops the others. */
+  #update(): void {
+    const isServed = this.#servers.size > 0;
+    if (!isServed) {
+      this.#serving?.abort();
+      this.#serving = undefined;
+    }
+
+    if (isServed || this.hasRetention || this.#subscribers.size > 0) this.#host.schedules.start();
+    else this.#host.schedules.stop();
+
+    // Retention removes the expired events itself.
+    if (this.hasRetention || !(isServed || this.#subscribers.values().some(({ isLive }) => isLive))) {
+      this.#sweeping?.abort();
+      this.#sweeping = undefined;
+    } else if (this.#sweeping === undefined) {
+      this.#sweeping = new AbortController();
+      this.#tasks = Promise.all([this.#tasks, this.#sweepExpired(this.#sweeping.signal)]).then(() => {});
+    }
+  }
+
+  async #startRetention(): Promise<void> {
+    const { RetentionLoop } = await import("./retention/retention.ts");
+    const target = await this.#host.loadTarget();
+    if (this.#policy === undefined) return await target.close();
+    this.#retention = new RetentionLoop(target, {
+      policy: this.#policy,
+      log: this.#log,
+      listReaders: () => [...this.#servers].flatMap(({ getPosition }) => getPosition?.() ?? []),
+    });
+    this.#update();
+  }
+
+  /** Removes the expired events now and then. Until there is one, it opens nothing for that. */
+  async #sweepExpired(signal: AbortSignal): Promise<void> {
+    let target: RetentionTarget | undefined;
+    let lastWarning: string | undefined;
+    for (;;) {
+      await sleep(Math.max(0, this.#nextCheckAt - performance.now()), signal, { ref: false });
+      if (signal.aborted) return await target?.close();
+      const startedAt = performance.now();
+      // The subscriber or the server reports a bus that cannot be read.
+      const hasExpired = await this.#host.hasExpiredEvents().catch(() => false);
+      const checkMs = performance.now() - startedAt;
+      try {
+        if (hasExpired && !signal.aborted) {
+          target ??= await this.#host.loadTarget();
+          await target.prune([], { isQuick: true, signal });
+        }
+        lastWarning = undefined;
+      } catch (error) {
+        // Only an operator can act on a failure, and a process that may only read leaves the events to another one.
+        const message = errorMessage(error);
+        if (this.#servers.size > 0 && !isWriteRefused(error) && message !== lastWarning) this.#log(message);
+        lastWarning = message;
+      }
+      // The next subscriber or server makes up for an interrupted sweep.
+      if (signal.aborted) continue;
+      const minPauseMs = EXPIRY_INTERVAL_MS[hasExpired ? "removal" : "check"];
+      this.#nextCheckAt = startedAt + Math.max(minPauseMs, checkMs * EXPIRY_CHECK_FACTOR);
+    }
+  }
+}

@@ -1,0 +1,97 @@
+/** A bus publishes its due events and removes its expired ones while it has a subscriber, a server or retention. */
+import assert from "node:assert/strict";
+import { mock } from "node:test";
+import { openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { Hub, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
+import type { RawBusOptions } from "../../../mod.ts";
+import { until } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+/** The reasons for upkeep, apart from retention. */
+const USERS: Record<string, (bus: RawBus) => AsyncDisposable | Promise<AsyncDisposable>> = {
+  "a subscriber": (bus) => bus.subscribe("other"),
+  "a worker": (bus) => bus.work("group", "other"),
+  "a hub": (bus) => {
+    const hub = new Hub(bus);
+    return { [Symbol.asyncDispose]: () => hub.close() };
+  },
+  "a 9P server": (bus) => serveNinep(bus, { listen: "tcp:127.0.0.1:0" }),
+  "an MQTT server": (bus) => serveMqtt(bus, { port: 0 }),
+  "an ntfy server": (bus) => serveNtfy(bus, { port: 0 }),
+};
+
+/** Opens a bus whose first check for expired events is due already. */
+async function openOverdue(address: string, options?: RawBusOptions): Promise<RawBus> {
+  const now = mock.method(performance, "now", () => -60_000);
+  return await openRawBus(address, options).finally(() => now.mock.restore());
+}
+
+/** Leaves an event that has expired, and one that is due. */
+async function neglect(address: string): Promise<void> {
+  await using bus = await openRawBus(address);
+  await bus.publish("expired", "", { ttlMs: 1 });
+  const due = Date.now() + 20;
+  await bus.publish("due", "", { due: new Date(due).toISOString() });
+  await until("the due time", () => Date.now() > due);
+}
+
+async function awaitUpkeep(bus: RawBus): Promise<void> {
+  await until("no expired event", async () => (await bus.prune({ dryRun: true })).events === 0);
+  await until("no delayed event", async () => (await bus.later?.list())?.length === 0);
+}
+
+for (const scheme of ["dir", "sqlite"]) {
+  const test = (name: string, run: (address: string) => Promise<void>) =>
+    Deno.test(`${scheme}: ${name}`, async () => {
+      using directory = temporaryDirectory();
+      await run(`${scheme}:${directory.path}/bus`);
+    });
+
+  for (const [user, start] of Object.entries(USERS)) {
+    test(`a bus does its upkeep while it has ${user}`, async (address) => {
+      await neglect(address);
+      await using bus = await openOverdue(address, { log: assert.fail });
+      await using _ = await start(bus);
+      await awaitUpkeep(bus);
+    });
+  }
+
+  test("a bus does its upkeep while it has retention", async (address) => {
+    await neglect(address);
+    await using bus = await openRawBus(address, { retention: { keep: 10 } });
+    await awaitUpkeep(bus);
+  });
+}
+
+Deno.test("a wrong member of retention or of the options of prune throws, and names the right one", async () => {
+  using directory = temporaryDirectory();
+  const mistakes: [options: object, message: RegExp][] = [
+    [{ keeep: 5 }, /the option keeep is unknown; did you mean keep\?/],
+    [{ keep: "5" }, /the option keep takes a whole number from 0, not "5"/],
+    [{ rules: [{ keep: 1, filter: "a" }, { olderThan: 5 }] }, /rules\[1\]: .* did you mean olderThanMs\?/],
+    [{ rules: [{ rules: [] }] }, /rules\[0\]: the option rules is unknown/],
+  ];
+  for (const address of [directory.path, `sqlite:${directory.path}/bus.db`, "mem:"]) {
+    await using bus = await openRawBus(address);
+    for (const [options, message] of mistakes) {
+      await assert.rejects(openRawBus(address, { retention: options }), { code: "invalid", message });
+      await assert.rejects(bus.prune(options), { code: "invalid", message });
+    }
+  }
+});
+
+Deno.test("the client of a server ignores retention with a warning, and refuses to prune", async () => {
+  await using served = await openRawBus("mem:", { retention: { keep: 1 }, log: assert.fail });
+  assert.equal((await served.prune({ keep: 1 })).events, 0);
+  await using hub = await serveHub(served, { port: 0 });
+  await using files = await serveNinep(served, { listen: "tcp:127.0.0.1:0" });
+  for (const address of [hub.url.replace("http", "ws"), files.addresses[0]]) {
+    const log: string[] = [];
+    await using bus = await openRawBus(address, { retention: { keep: 1 }, log: (line) => log.push(line) });
+    assert.match(log.join(), /ignores the option retention: its server owns the events/);
+    await assert.rejects(bus.prune({ keep: 1 }), { code: "unsupported" });
+  }
+});

@@ -1,0 +1,15 @@
+/** Prunes a store through a bus of its own, as another program does. */
+import { DirectoryBus, SqliteBus } from "../../lib/backends/mod.ts";
+import type { Pruned, PruneOptions } from "../../mod.ts";
+
+/** Prunes a directory once. */
+export async function pruneDirectory(path: string, options: PruneOptions): Promise<Pruned> {
+  await using bus = new DirectoryBus(path);
+  return await bus.prune(options);
+}
+
+/** Prunes a database once. */
+export async function pruneDatabase(path: string, options: PruneOptions): Promise<Pruned> {
+  await using bus = new SqliteBus(path);
+  return await bus.prune(options);
+}
