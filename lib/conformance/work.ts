@@ -77,6 +77,20 @@ export function testWork(backend: Backend): void {
     },
   );
 
+  test(backend, "jobs that fail together are due at different times, unless they name a delay", async (bus) => {
+    await using jobs = await awaitReady(bus.work("g", "n", { backoffMs: [HOUR_MS, HOUR_MS] }));
+    const ids = await Promise.all(Array.from({ length: 16 }, async () => (await bus.publish("n", "")).id));
+    const taken = await Promise.all(ids.map(() => takeJob(jobs)));
+    const before = Date.now();
+    await Promise.all(taken.map((job) => job.retry(job.id === ids[0] ? { delayMs: HOUR_MS } : {})));
+    const tookMs = Date.now() - before;
+    const delays = new Map((await bus.groups.jobs("g")).map(({ id, due = "" }) => [id, Date.parse(due) - before]));
+    const [exact, ...random] = ids.map((id) => delays.get(id) ?? NaN);
+    assert(exact >= HOUR_MS && exact <= HOUR_MS + tookMs);
+    const [shortest, longest] = [Math.min(...random), Math.max(...random)];
+    assert(shortest >= HOUR_MS / 2 && longest <= HOUR_MS + tookMs && longest - shortest > HOUR_MS / 20);
+  });
+
   test(backend, "a handler's result answers a request, and its error does once the job is dead", async (bus) => {
     await using worker = wrapBus(bus).work("g", "n", (job) => {
       if (job.text() === "bad" || job.attempt === 1) throw new Error(`no disk in attempt ${job.attempt}`);

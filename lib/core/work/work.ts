@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { computeBackoffMs } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { EventHeaders } from "../event/event.ts";
 import type { JobLease, LeaseAction, RawJob, SettleResult } from "./job.ts";
@@ -64,7 +65,7 @@ export interface WorkerSettings extends GroupSettings {
   readonly retries?: number;
   /**
    * Exponential backoff between attempts, in milliseconds: the first delay and the longest. The delay doubles with each
-   * failure.
+   * failure. For jitter, each job waits for a random time between half of its delay and all of it.
    *
    * @default {[1000, 300_000]}
    */
@@ -419,12 +420,13 @@ const MAX_DOUBLINGS = 50;
  * Decides what follows a failed attempt.
  *
  * @param failures number of failed attempts, with this one
- * @returns time until the next attempt in milliseconds; `undefined` if the job is dead
+ * @returns time until the next attempt in milliseconds, with jitter; `undefined` if the job is dead
  */
 export function computeJobBackoffMs(
   failures: number,
   { retries = DEFAULT_RETRIES, backoffMs: [first, longest] = DEFAULT_BACKOFF_MS }: WorkerSettings,
 ): number | undefined {
+  if (failures > retries) return undefined;
   // After a thousand failures, the power would be infinite, and its product with 0 not a number.
-  return failures > retries ? undefined : Math.min(longest, first * 2 ** Math.min(failures - 1, MAX_DOUBLINGS));
+  return Math.ceil(computeBackoffMs(Math.min(failures - 1, MAX_DOUBLINGS), first, longest));
 }

@@ -129,7 +129,7 @@ export class NatsGroups implements RawWorkGroups {
       // Of several acknowledgements, only the one that removes the record counts.
       if (!await records.remove(name, sequence)) return "lost";
       await records.addUnhandledDeliveries(name, -1);
-    } else if (after.lease === undefined || after.due < before.due) {
+    } else if (after.lease === undefined || after.lease.expires < (before.lease?.expires ?? 0)) {
       // For a longer lease, a worker delays the job again. A message from here could overtake the holder's answer.
       await sendAck(group, sequence, formatNak(after.due - Date.now()));
     }

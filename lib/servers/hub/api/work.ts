@@ -157,7 +157,8 @@ const TAKE_QUERY = v.strictObject({
   retries: describeOptional(WHOLE_NUMBER, "Number of attempts after the first, until the job is dead. By default 5."),
   backoff: describeWorkOption(
     "backoffMs",
-    "The first and the longest duration between attempts. It doubles with each failure. By default `1s..5m`.",
+    "The first and the longest duration between attempts. It doubles with each failure, and jitter takes off up " +
+      "to half. By default `1s..5m`.",
     "1s..5m",
   ),
   order: v.optional(ORDER),
