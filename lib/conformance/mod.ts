@@ -11,7 +11,7 @@ import { testGaps } from "./gaps.ts";
 import { testModel } from "./model/property.ts";
 import { testPeriods } from "./periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "./retained.ts";
-import { testOrderedWork, testWork } from "./work.ts";
+import { testGroupFilters, testOrderedWork, testWork } from "./work.ts";
 
 export type { Backend, Store, StoringBackend } from "./backend.ts";
 
@@ -59,5 +59,6 @@ function testLiveFeatures(backend: Backend, { skip = [] }: ConformanceOptions): 
   if (!skip.includes("delayed")) testDelayedEvents(backend);
   if (skip.includes("work")) return;
   testWork(backend);
+  testGroupFilters(backend);
   if (!skip.includes("ordered-work")) testOrderedWork(backend);
 }

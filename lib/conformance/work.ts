@@ -3,13 +3,15 @@ import assert from "node:assert/strict";
 import type { RawBus } from "../core/bus/bus.ts";
 import { wrapBus } from "../core/typed/wrap.ts";
 import type { JobLease } from "../core/work/job.ts";
-import type { RawWorkGroups, RawWorkOptions } from "../core/work/work.ts";
+import type { Jobs, RawWorkGroups, RawWorkOptions } from "../core/work/work.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { until, within } from "./support/deadline.ts";
 import { awaitReady, takeJob } from "./support/reading.ts";
 
 const HOUR_MS = 3_600_000;
+
+const NO_JOBS = { waiting: 0, running: 0, retrying: 0, dead: 0 };
 
 type WorkBus = RawBus & { readonly groups: RawWorkGroups };
 
@@ -30,6 +32,17 @@ async function leaseJob(bus: RawBus, leaseMs: number, options: RawWorkOptions = 
   const { id } = await bus.publish("n", "x");
   await (await takeJob(jobs)).perform({ type: "lease", secret: "s3cret", leaseMs });
   return { id, topic: "n", secret: "s3cret" };
+}
+
+/** Acknowledges the next jobs one at a time, and returns the topic and the text of each. */
+async function acknowledgeJobs(jobs: Jobs, count: number): Promise<string[]> {
+  const lines: string[] = [];
+  while (lines.length < count) {
+    const job = await takeJob(jobs);
+    lines.push(`${job.topic} ${job.text()}`);
+    await job.ack();
+  }
+  return lines;
 }
 
 /** Tests the work groups of a backend. */
@@ -136,10 +149,9 @@ export function testWork(backend: Backend): void {
     assert.equal((await takeJob(second)).text(), "x");
   });
 
-  test(backend, "a worker with another filter than its group is refused", async (bus) => {
-    await using _jobs = await awaitReady(bus.work("g", "a.*"));
-    await assert.rejects(bus.work("g", "b.*").ready, /the group has a\.\*/);
+  test(backend, "a worker is refused if the name of its group is invalid", (bus) => {
     assert.throws(() => bus.work("no name"), /is not the name of a work group/);
+    return Promise.resolve();
   });
 
   test(backend, "a worker that joins while the last one leaves receives the next events", async (bus) => {
@@ -309,6 +321,103 @@ export function testWork(backend: Backend): void {
   );
 }
 
+/** Tests groups whose workers have different filters. */
+export function testGroupFilters(backend: Backend): void {
+  test(backend, "a new filter widens a group from its position on", async (bus) => {
+    const old = await awaitReady(bus.work("g", "a"));
+    for (const topic of ["b", "a"]) await bus.publish(topic, "before");
+    await (await takeJob(old)).ack();
+    await old.return();
+    await using jobs = await awaitReady(bus.work("g", ["a", "b"]));
+    for (const topic of ["b", "a"]) await bus.publish(topic, "after");
+    assert.deepEqual(await acknowledgeJobs(jobs, 2), ["b after", "a after"]);
+    const [{ filters, jobs: counts, done }] = await bus.groups.list();
+    assert.deepEqual([filters, counts, done], [["a", "b"], NO_JOBS, 3]);
+  });
+
+  for (const [a, b] of [["a", "b"], ["order.placed:*", "order.shipped:*"]]) {
+    test(backend, `a job of ${b} waits for a worker that has this filter, and uses no attempt`, async (bus) => {
+      const [topicA, topicB] = [a, b].map((filter) => filter.replace("*", "7"));
+      await using old = await awaitReady(bus.work("g", a, { retries: 0 }));
+      await (await awaitReady(bus.work("g", [a, b]))).return();
+      await using restarted = await awaitReady(bus.work("g", a, { retries: 0 }));
+      for (const jobs of [old, restarted]) {
+        for (const topic of [topicB, topicA]) await bus.publish(topic, "x");
+        assert.deepEqual(await acknowledgeJobs(jobs, 1), [`${topicA} x`]);
+      }
+      const [{ filters, unserved, jobs: counts, done }] = await bus.groups.list();
+      assert.deepEqual([filters, unserved, counts, done], [[a, b], [b], { ...NO_JOBS, waiting: 2 }, 2]);
+      const idle = old.next();
+      await using wide = bus.work("g", [a, b]);
+      for (const job of [await takeJob(wide), await takeJob(wide)]) {
+        assert.deepEqual([job.topic, job.attempt], [topicB, 1]);
+      }
+      await old.return();
+      assert((await idle).done);
+    });
+  }
+
+  test(backend, "a retry waits for a worker that has its filter", async (bus) => {
+    const wide = await awaitReady(bus.work("g", ["a", "b"]));
+    for (const topic of ["b", "a"]) await bus.publish(topic, "x");
+    for (const job of [await takeJob(wide), await takeJob(wide)]) await job.retry({ delayMs: 0 });
+    await wide.return();
+    for (const topic of ["a", "b"]) {
+      await using jobs = bus.work("g", topic);
+      const job = await takeJob(jobs);
+      assert.deepEqual([job.topic, job.attempt], [topic, 2]);
+      await job.ack();
+    }
+  });
+
+  test(backend, "a worker without filters receives the jobs of a later filter", async (bus) => {
+    await (await awaitReady(bus.work("g", "a"))).return();
+    await using jobs = await awaitReady(bus.work("g"));
+    const next = takeJob(jobs);
+    await (await awaitReady(bus.work("g", "b"))).return();
+    await bus.publish("b", "x");
+    assert.equal((await next).topic, "b");
+  });
+
+  test(backend, "a filter that the group covers adds nothing, and limits its worker", async (bus) => {
+    await (await awaitReady(bus.work("g", "a.*"))).return();
+    await using jobs = await awaitReady(bus.work("g", "a.2"));
+    for (const topic of ["a.1", "a.2"]) await bus.publish(topic, "x");
+    assert.equal((await takeJob(jobs)).topic, "a.2");
+    assert.deepEqual((await bus.groups.list())[0].filters, ["a.*"]);
+    assert.deepEqual((await bus.groups.workers("g")).map(({ filters }) => filters), [["a.2"]]);
+  });
+
+  test(backend, "workers that widen a group at the same time each add their filter", async (bus) => {
+    await using stack = new AsyncDisposableStack();
+    await stack.use(bus.work("g", "a")).ready;
+    await Promise.all(["b", "c", "d"].map((filter) => stack.use(bus.work("g", filter)).ready));
+    assert.deepEqual((await bus.groups.list())[0].filters.toSorted(), ["a", "b", "c", "d"]);
+  });
+
+  test(backend, "a worker is refused if its group would have more than 100 filters", async (bus) => {
+    await using _jobs = await awaitReady(bus.work("g", Array.from({ length: 100 }, (_, number) => `a.${number}`)));
+    await assert.rejects(bus.work("g", "b").ready, /cannot add 1 to the 100 filters of the group g/);
+  });
+
+  test(backend, "an operator removes a filter with its unfinished jobs, once no worker has it", async (bus) => {
+    const wide = await awaitReady(bus.work("g", ["a", "b"], { worker: "w" }));
+    for (const topic of ["b", "b", "b", "a"]) await bus.publish(topic, "before");
+    await (await takeJob(wide)).fail("odd");
+    await (await takeJob(wide)).retry({ delayMs: HOUR_MS });
+    await using jobs = await awaitReady(bus.work("g", "a"));
+    await assert.rejects(bus.groups.removeFilter("g", "b"), /the worker "w" takes its jobs/);
+    await wide.return();
+    await bus.groups.removeFilter("g", "b");
+    await assert.rejects(bus.groups.removeFilter("g", "b"), /the group has a;/);
+    await assert.rejects(bus.groups.removeFilter("g", "a"), /it is the only one/);
+    for (const topic of ["b", "a"]) await bus.publish(topic, "after");
+    assert.deepEqual(await acknowledgeJobs(jobs, 2), ["a before", "a after"]);
+    const [{ filters, jobs: counts }] = await bus.groups.list();
+    assert.deepEqual([filters, counts], [["a"], NO_JOBS]);
+  });
+}
+
 /** Tests a backend that keeps the order of jobs. */
 export function testOrderedWork(backend: Backend): void {
   test(backend, "a group in order handles the events of a topic one at a time", async (bus) => {
@@ -332,6 +441,26 @@ export function testOrderedWork(backend: Backend): void {
     assert.equal((await takeJob(jobs)).topic, "inv.paid:ann");
     await bus.groups.cancel("g", [id]);
     assert.equal((await takeJob(jobs)).topic, "inv.paid:ann.lee");
+  });
+
+  test(backend, "a job waits for an earlier one of its id that has another worker's filter", async (bus) => {
+    await using paid = await awaitReady(bus.work("g", "paid:*", { order: "id" }));
+    await using created = await awaitReady(bus.work("g", "created:*"));
+    for (const topic of ["created:ann", "paid:ann", "created:eve", "paid:bob"]) await bus.publish(topic, "x");
+    assert.deepEqual(await acknowledgeJobs(paid, 1), ["paid:bob x"]);
+    assert.deepEqual(await acknowledgeJobs(created, 1), ["created:ann x"]);
+    assert.deepEqual(await acknowledgeJobs(paid, 1), ["paid:ann x"]);
+  });
+
+  test(backend, "workers with different filters take turns under a limit", async (bus) => {
+    await using a = await awaitReady(bus.work("g", "a", { limit: 1 }));
+    await using b = await awaitReady(bus.work("g", "b"));
+    for (const topic of "aaab") await bus.publish(topic, "");
+    const first = await takeJob(a);
+    const next = Promise.race([a.next(), b.next()]);
+    await bus.groups.list();
+    await first.ack();
+    assert.equal((await within(next, "a job")).value?.topic, "b");
   });
 
   test(backend, "a group lists and announces a job whose event has expired", async (bus) => {

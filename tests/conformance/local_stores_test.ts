@@ -3,7 +3,7 @@ import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testPeriods } from "../../lib/conformance/periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "../../lib/conformance/retained.ts";
-import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
+import { testGroupFilters, testOrderedWork, testWork } from "../../lib/conformance/work.ts";
 import { defineLocalStores } from "./local_stores.ts";
 
 // Syncs cost much processor time. The tests in tests/slow and tests/stress run the suite with them.
@@ -12,6 +12,7 @@ for (const store of defineLocalStores({ sync: false })) {
   testPeriods(store);
   testRetained(store);
   testWork(store);
+  testGroupFilters(store);
   testOrderedWork(store);
   testRetainedAfterRemoval(store);
   testDelayedEvents(store);

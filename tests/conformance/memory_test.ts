@@ -2,7 +2,7 @@
 import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testRetained } from "../../lib/conformance/retained.ts";
-import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
+import { testGroupFilters, testOrderedWork, testWork } from "../../lib/conformance/work.ts";
 import { iroh, memory } from "./memory_backends.ts";
 import { wrapInHub, wrapInNinep } from "../support/served_backends.ts";
 
@@ -12,6 +12,7 @@ for (const backend of [memory, wrapInHub(memory), wrapInNinep(memory), iroh]) {
 }
 for (const backend of [memory, wrapInHub(memory)]) {
   testWork(backend);
+  testGroupFilters(backend);
   testOrderedWork(backend);
 }
 testDelayedEvents(memory);

@@ -2,7 +2,7 @@
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testPeriods } from "../../lib/conformance/periods.ts";
 import { testRetained } from "../../lib/conformance/retained.ts";
-import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
+import { testGroupFilters, testOrderedWork, testWork } from "../../lib/conformance/work.ts";
 import { defineLocalStores } from "../conformance/local_stores.ts";
 import { wrapInHub, wrapInNinep } from "../support/served_backends.ts";
 
@@ -13,6 +13,7 @@ for (const store of defineLocalStores()) {
     testRetained(backend);
   }
   testWork(wrapInHub(store));
+  testGroupFilters(wrapInHub(store));
   testOrderedWork(wrapInHub(store));
   testPeriods(wrapInHub(wrapInNinep(store)));
 }

@@ -156,6 +156,10 @@ export class HubGroups implements RawWorkGroups {
     return this.#changeJobs(`${formatGroupPath(group)}/drop`, ids);
   }
 
+  async removeFilter(group: string, filter: string): Promise<void> {
+    await this.#api.requestJson("POST", `${formatGroupPath(group)}/remove-filter?${new URLSearchParams({ filter })}`);
+  }
+
   async delete(group: string): Promise<void> {
     await this.#api.requestJson("DELETE", formatGroupPath(group));
   }

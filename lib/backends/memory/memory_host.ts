@@ -114,8 +114,17 @@ export class MemoryHost implements GroupHost {
     for (const filter of filters) this.#groupsByFilter.add(filter, events);
   }
 
-  readNextPage({ name, position }: GroupCursor, search?: Search): EventPage | undefined {
-    return this.#groups.get(name)?.readAfter(Math.max(Number(position), Number(search?.after ?? 0)), search);
+  onFiltersChanged(group: GroupCursor): void {
+    const events = this.#groups.get(group.name);
+    if (events === undefined) return;
+    for (const filter of events.filters) this.#groupsByFilter.delete(filter, events);
+    events.setFilters(group);
+    for (const filter of events.filters) this.#groupsByFilter.add(filter, events);
+  }
+
+  readNextPage(group: GroupCursor, search?: Search): EventPage | undefined {
+    const position = Math.max(Number(group.position), Number(search?.after ?? 0));
+    return this.#groups.get(group.name)?.readAfter(position, group, search);
   }
 
   /** Returns the events that may come again: none, since a group drops an event together with its job. */
@@ -158,10 +167,10 @@ export class MemoryHost implements GroupHost {
 
 /** The events of one group. A position is a sequence number in order of arrival. */
 class GroupEvents implements BudgetedQueue {
-  readonly filters: readonly string[];
+  filters: readonly string[];
   bufferedBytes = 0;
   readonly #backlog: Backlog;
-  readonly #isSelected: (topic: string) => boolean;
+  #isSelected: (topic: string) => boolean;
   readonly #deleteJobs: () => void;
   readonly #byId = new Map<string, { readonly sequence: number; readonly queued: QueuedEvent<RawEvent> }>();
   readonly #bySequence = new Map<number, RawEvent>();
@@ -180,6 +189,13 @@ class GroupEvents implements BudgetedQueue {
     backlog.join(this);
   }
 
+  /** Replaces the filters, and drops the events that they do not select. */
+  setFilters(group: GroupCursor): void {
+    this.filters = group.filters;
+    this.#isSelected = compileSelector(group);
+    for (const { id, topic } of this.#bySequence.values()) if (!this.#isSelected(topic)) this.delete(id);
+  }
+
   add(queued: QueuedEvent<RawEvent>): void {
     const event = queued.content;
     if (!this.#isSelected(event.topic)) return;
@@ -193,13 +209,16 @@ class GroupEvents implements BudgetedQueue {
 
   readAfter(
     position: number,
+    group: GroupCursor,
     { floor = -Infinity, topic, suffix = topic }: Partial<Search> = {},
   ): EventPage | undefined {
     if (position >= (floor >= 0 ? this.#lastUrgentSequence : this.#lastSequence)) return undefined;
     const events: BacklogEvent[] = [];
+    // A search for a subset has fewer filters than the group.
+    const isSelected = compileSelector(group);
     while (position < this.#lastSequence && events.length < PAGE_SIZE) {
       const event = this.#bySequence.get(++position);
-      if (event?.topic.endsWith(suffix ?? "") && readPriority(event.headers) > floor) {
+      if (event?.topic.endsWith(suffix ?? "") && readPriority(event.headers) > floor && isSelected(event.topic)) {
         events.push(toBacklogEvent(event));
       }
     }

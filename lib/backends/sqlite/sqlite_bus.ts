@@ -325,9 +325,9 @@ class DatabaseHost extends TableHost implements GroupHost {
     return Promise.resolve();
   }
 
-  selectRepeatable({ position }: GroupCursor, ids: readonly string[]): string[] {
+  selectRepeatable(group: GroupCursor, ids: readonly string[]): string[] {
     return this.queryTable((table) => {
-      const located = this.locate(table, position);
+      const located = this.locate(table, group);
       return ids.filter((id) => !located.hasPassed(id) && table.has(id));
     }) ?? [];
   }

@@ -7,6 +7,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import type { RawEvent } from "../event/event.ts";
 import { toFilterList } from "../filter/filter.ts";
 import { NO_WORK_GROUPS } from "../work/rules.ts";
+import { MAX_GROUP_FILTERS } from "../work/group_filters.ts";
 import { checkGroupSettings, type GroupFilter, type Jobs, type RawWorkOptions } from "../work/work.ts";
 import type {
   Published,
@@ -23,12 +24,6 @@ import { request } from "./request.ts";
 import { DurableSubscription } from "./subscription/durable.ts";
 import { normalizePeriod } from "./subscription/period.ts";
 import type { Pruned, PruneOptions } from "./upkeep.ts";
-
-/**
- * Maximum number of filters of a work group. A group can outlive its workers, and each of its filters takes about a
- * kilobyte. Clients of a server can create a thousand groups.
- */
-const MAX_GROUP_FILTERS = 100;
 
 /**
  * Base class of a bus. A subclass implements `publish`, `subscribeTo`, `identity` and `closeBackend`.

@@ -116,7 +116,7 @@ export interface RawBus extends Publisher {
    * group. A job that fails, or whose worker vanishes, is tried again.
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
-   * @param filter the events of the group, 100 filters at most, the same for all its workers `@default the group's
+   * @param filter the events of the worker, 100 filters at most; a new one widens the group `@default the group's
    *   existing filters, or ">" for a new group`
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name is not one of a group, there are too many filters, or the bus has no work groups.

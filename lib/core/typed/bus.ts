@@ -291,10 +291,10 @@ export interface Worker extends AsyncDisposable {
    */
   close(): Promise<void>;
   /**
-   * Waits until no job of the group is waiting, running or retrying, as a test or a script needs it. It does not wait
+   * Waits until no job that the worker's filters select is waiting, running or retrying. It does not wait
    * for events that are not due yet. The worker stays open.
    *
-   * @returns the number of the group's dead jobs
+   * @returns the number of those jobs that are dead
    * @throws {BusError} If the worker closes before, or the bus cannot list its groups.
    */
   drain(): Promise<{ readonly dead: number }>;

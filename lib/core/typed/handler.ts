@@ -13,8 +13,8 @@ import type { JobResult } from "../work/job_worker.ts";
 import type { WorkOptions } from "./bus.ts";
 import { type Job, TypedJob } from "./event.ts";
 
-/** Time that a handler gets to end once its worker has aborted it, in milliseconds. */
-const STOP_TIMEOUT_MS = 1000;
+/** Time that a handler gets to end once its signal is aborted, in milliseconds. Then another attempt may begin. */
+export const STOP_TIMEOUT_MS = 1000;
 
 /** How a handler has ended. */
 type Outcome = { readonly value: unknown } | { readonly error: unknown };

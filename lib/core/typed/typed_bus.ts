@@ -10,13 +10,14 @@ import type { Published, RawBus, RawPublishOptions, RawSubscribeOptions, Request
 import type { DelayedEvents } from "../bus/delayed.ts";
 import { reply, request } from "../bus/request.ts";
 import { normalizeHeaders } from "../event/headers.ts";
+import { isDrained, listMatchingJobs } from "../work/group_filters.ts";
 import type { RawJob } from "../work/job.ts";
 import { JobWorker } from "../work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../work/rules.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions, WorkGroups } from "../work/work.ts";
 import type { Bus, Later, PublishOptions, SubscribeOptions, Subscription, Worker, WorkOptions } from "./bus.ts";
 import { type BusEvent, type Job, type SourceEvent, TypedEvent, TypedJob } from "./event.ts";
-import { reportError, runHandler } from "./handler.ts";
+import { reportError, runHandler, STOP_TIMEOUT_MS } from "./handler.ts";
 import { type AnyName, type EventMap, namesToFilters, nameToFilter, nameToTopic } from "./names.ts";
 import { ID_HINT, KEY_RULE, REQUEST_RULES, SUBSCRIBE_RULES, toRawPublishOptions, WORK_RULES } from "./options.ts";
 import { type FollowLatest, type State, TopicState } from "./state.ts";
@@ -82,7 +83,8 @@ export class TypedBus implements Record<keyof Bus, unknown> {
         if (reason === undefined) reportError(error, new TypedJob(job), options);
         throw error;
       });
-    const worker = new JobWorker(this.#source.work(group, namesToFilters(names), settings), {
+    const filters = namesToFilters(names);
+    const worker = new JobWorker(this.#source.work(group, filters, { ...settings, graceMs: STOP_TIMEOUT_MS }), {
       retries: settings.retries,
       concurrency,
       signal,
@@ -98,11 +100,8 @@ export class TypedBus implements Record<keyof Bus, unknown> {
       closed: worker.closed,
       close: () => worker.close(),
       drain: async () => {
-        const counts = await worker.drain(async () => {
-          const { jobs } = (await this.jobs.list()).find(({ name }) => name === group) ?? {};
-          return jobs && jobs.waiting + jobs.running + jobs.retrying === 0 ? { dead: jobs.dead } : undefined;
-        });
-        if (counts !== undefined) return counts;
+        const dead = await worker.drain(() => countDeadIfDrained(this.jobs, group, filters));
+        if (dead !== undefined) return { dead };
         throw new BusError("closed", `cannot drain the group ${group}: its worker has closed; drain before closing`);
       },
       [Symbol.asyncDispose]: () => worker.close(),
@@ -120,6 +119,13 @@ export class TypedBus implements Record<keyof Bus, unknown> {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
+}
+
+/** Counts the dead jobs that a worker's filters select. Returns `undefined` while one of its jobs has not ended. */
+async function countDeadIfDrained(groups: WorkGroups, group: string, filters: readonly string[]) {
+  const status = (await groups.list()).find(({ name }) => name === group);
+  if (status === undefined || !await isDrained(groups, status, filters)) return undefined;
+  return status.jobs.dead && (await listMatchingJobs(groups, group, filters, ["dead"])).length;
 }
 
 /** Creates a bus with the types of an application's events. */
@@ -200,6 +206,7 @@ function createWorkGroups(getGroups: () => RawWorkGroups): WorkGroups {
     drop: async (group, ids) => await getGroups().drop(group, checkList("ids", ids)),
     pause: async (group) => await getGroups().pause(group),
     resume: async (group) => await getGroups().resume(group),
+    removeFilter: async (group, filter) => await getGroups().removeFilter(group, nameToFilter(filter)),
     delete: async (group) => await getGroups().delete(group),
   };
 }

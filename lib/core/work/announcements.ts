@@ -29,6 +29,11 @@ export function findAnnouncedTopic(payload: Uint8Array): string | undefined {
   return /,"topic":"((?:[^"\\]|\\["\\])*)"/.exec(head)?.[1].replace(/\\(.)/g, "$1");
 }
 
+/** Whether a filter of a group or a worker selects the announcements that it matches. */
+export function asksForAnnouncements(filter: string): boolean {
+  return filter.startsWith("ollie.");
+}
+
 /**
  * Returns whether a group handles a topic. A group for all events would not expect the ends of other groups' jobs, so
  * its filter must ask for them.
@@ -38,7 +43,7 @@ export function compileSelector({ name, filters }: Pick<GroupStatus, "name" | "f
   return (topic) => {
     if (!isAnnouncement(topic)) return matches(topic);
     if (topic.startsWith(`${ANNOUNCEMENT_PREFIX}${name}.`)) return false;
-    return filters.some((filter) => filter.startsWith("ollie.") && compileFilters([filter])(topic));
+    return filters.some((filter) => asksForAnnouncements(filter) && compileFilters([filter])(topic));
   };
 }
 

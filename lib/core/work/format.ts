@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { toSingleLine } from "../../platform/encoding/printable.ts";
 import { type Attempt, type GroupStatus, JOB_STATES, type JobDetails, type JobState, type Rate } from "./work.ts";
 
 /** The states in which an operator looks for the latest jobs. A backlog of waiting ones would hide these. */
@@ -21,9 +22,11 @@ export function lacksAttempts({ attempts, failures, state }: JobDetails): boolea
   return attempts.length === 0 && (failures > 0 || state === "running");
 }
 
-/** Names the pause and the limits of a group, such as `paused, 10/m, 4 at once`. The text is empty without any. */
-export function formatGroupLimits({ paused, rate, limit }: GroupStatus): string {
-  return [paused && "paused", rate && formatRate(rate), limit && `${limit} at once`].filter(Boolean).join(", ");
+/** Names the limits of a group, such as `paused, 10/m, 4 at once, no worker for "b"`. The text is empty without any. */
+export function formatGroupLimits({ paused, rate, limit, unserved }: GroupStatus): string {
+  // A client can choose a filter, and must not add columns or lines.
+  const lack = unserved && `no worker for ${unserved.map((filter) => toSingleLine(JSON.stringify(filter))).join(" ")}`;
+  return [paused && "paused", rate && formatRate(rate), limit && `${limit} at once`, lack].filter(Boolean).join(", ");
 }
 
 function formatRate({ jobs, periodMs }: Rate): string {

@@ -45,25 +45,6 @@ export function toLeaseStatus(since: number, expires: number, leaseMs: number): 
 
 // Refusals.
 
-/**
- * Checks that a worker names the same filters as its group.
- *
- * @param requested filters that the worker names; `undefined` stands for those of the group
- * @throws {BusError} If the filters differ. The order does not matter.
- */
-export function checkGroupFilters(
-  group: string,
-  requested: readonly string[] | undefined,
-  existing: readonly string[],
-): void {
-  if (requested === undefined || requested.toSorted().join(" ") === existing.toSorted().join(" ")) return;
-  throw new BusError(
-    "conflict",
-    `cannot work on the group ${group} with the filter ${requested.join(" ")}: the group has ${existing.join(" ")}; ` +
-      "leave the filter out, or use another group",
-  );
-}
-
 /** @throws {BusError} If a worker names another order than its group has. */
 export function checkGroupOrder(group: string, requested: string | undefined, existing: string): void {
   if (requested === undefined || requested === existing) return;

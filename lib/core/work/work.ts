@@ -110,14 +110,17 @@ export interface RawWorkOptions extends WorkerSettings {
   readonly signal?: AbortSignal;
 }
 
-/** The events of a group: one filter or several. `undefined` keeps the group's existing filters. */
+/**
+ * The events of a worker: one filter or several. Those that its group lacks widen the group, from its position on. The
+ * worker receives only the jobs that its own filters match. With `undefined`, it receives all jobs of the group.
+ */
 export type GroupFilter = string | readonly string[] | undefined;
 
 /** A request to join a group. */
 export interface WorkRequest {
   /** Name of the group. */
   readonly group: string;
-  /** The events of the group; `undefined` keeps its existing filters. */
+  /** The events of the worker: see {@linkcode GroupFilter}. */
   readonly filters: readonly string[] | undefined;
   /** Options of the worker. */
   readonly options: RawWorkOptions;
@@ -171,6 +174,8 @@ export interface GroupStatus extends GroupSettings {
   readonly name: string;
   /** Filters of the events that the group handles. */
   readonly filters: readonly string[];
+  /** The filters that no worker covers, so that their jobs may wait. Absent if there are none, or no workers. */
+  readonly unserved?: readonly string[];
   /** Whether the group keeps the events of one topic, or of one id, in order. */
   readonly order: WorkOrder;
   /** Whether an operator has paused the group. */
@@ -191,6 +196,8 @@ export interface GroupStatus extends GroupSettings {
 export interface WorkerStatus {
   /** Name of the worker, which need not be unique. */
   readonly name: string;
+  /** Filters of the worker; absent if it takes all jobs of the group. */
+  readonly filters?: readonly string[];
   /** IP address of the worker, if a hub or NATS knows it. A hub shows it only to a token that may do everything. */
   readonly address?: string;
   /** When the worker joined the group, or took its lease: ISO 8601, UTC. */
@@ -334,6 +341,14 @@ export interface WorkGroups {
    * @throws {BusError} If there is no such group.
    */
   drop(group: string, ids?: readonly string[]): Promise<number>;
+  /**
+   * Removes a filter from a group, and drops the unfinished jobs that no other filter matches, also the dead ones. The
+   * events stay on the bus. A worker that joins with the filter adds it again.
+   *
+   * @param filter one of {@linkcode GroupStatus.filters}
+   * @throws {BusError} If there is no such group or filter, it is the only filter, or a worker still takes its jobs.
+   */
+  removeFilter(group: string, filter: string): Promise<void>;
   /**
    * Deletes a group with all its jobs. The events stay on the bus.
    *

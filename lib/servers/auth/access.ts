@@ -51,7 +51,7 @@ export interface AccessOptions {
   readonly subscribe?: readonly string[];
   /**
    * Names of the work groups that the client may work in, list and change. `"*"` stands for every group. The client
-   * also needs the permission to subscribe to the filters of the group.
+   * also needs the permission to subscribe to its filters.
    *
    * @default {[]}
    */

@@ -418,8 +418,8 @@ export class Visitor {
   }
 
   /**
-   * Finds out why the client may not join a group. Its filters show which events the jobs have, since a group accepts
-   * only a worker that names the group's own filters.
+   * Finds out why the client may not join a group. Its filters show which events the jobs have, since a worker
+   * receives no others, however wide its group becomes.
    *
    * @returns the reason, in words that can follow the client's name; `undefined` if the client may join
    */

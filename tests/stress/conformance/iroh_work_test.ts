@@ -1,6 +1,7 @@
 /** The work groups of the conformance suite over Iroh. */
-import { testOrderedWork, testWork } from "../../../lib/conformance/work.ts";
+import { testGroupFilters, testOrderedWork, testWork } from "../../../lib/conformance/work.ts";
 import { iroh } from "../../conformance/memory_backends.ts";
 
 testWork(iroh);
+testGroupFilters(iroh);
 testOrderedWork(iroh);

@@ -122,6 +122,17 @@ export class DirectoryHost extends TableHost implements GroupHost {
     signal.addEventListener("abort", () => clearInterval(timer));
   }
 
+  findLastPassedKey(group: GroupCursor): string | undefined {
+    // A new index may not have reached the position yet. The group's last job shows how far it had come.
+    const sql = `SELECT max(id) FROM jobs WHERE name = ?1 UNION ALL SELECT max(id) FROM forgotten WHERE name = ?1`;
+    const ids = this.database?.sql.allArrays<[string | null]>(sql, group.name).flatMap(([id]) => id ?? []) ?? [];
+    const atPosition = this.queryTable((index) => {
+      const { seq } = this.locate(index, group).offset;
+      return index.readPage("beforeSeq", seq + 1, { filters: [">"], upTo: seq, removedAfter: 0, limit: 1 });
+    }) ?? [];
+    return [...ids.map(FILE_NAME_ID_FORMAT.toKey), ...atPosition.map(({ key }) => key)].sort().at(-1);
+  }
+
   /** Returns the events that may come again, which is any stored event, since the index may be replaced. */
   selectRepeatable(_group: GroupCursor, ids: readonly string[]): string[] {
     return ids.filter((id) => isEventName(id) && statEvent(this.#path, id) !== undefined);

@@ -5,14 +5,17 @@
  * @module
  */
 import { compileFilters } from "../../../core/filter/filter.ts";
-import { checkGroupFilters } from "../../../core/work/rules.ts";
+import { selectUncovered, widenFilters } from "../../../core/work/group_filters.ts";
+import { createMissingGroupError } from "../../../core/work/rules.ts";
 import type { RawWorkOptions } from "../../../core/work/work.ts";
+import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import { AckPolicy, type ApiError, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } from "../stream/stream.ts";
+import type { JobRecords } from "./job_records.ts";
 
 /**
  * Prefix of the names of consumers that are work groups. Other consumers of the stream may belong to other programs.
@@ -42,6 +45,9 @@ const DESCRIPTION_PATTERN = /^Ollie's work group on (\S+) for (\[.*\])$/;
 /** The longest time until another attempt, in milliseconds. A hundred years fit in JetStream's nanoseconds. */
 export const MAX_DELAY_MS = 100 * 365 * 86_400_000;
 
+/** Runs a change of a group's consumer while no other process does. JetStream would let the last update win. */
+type ConsumerLock = Pick<JobRecords, "withLock">;
+
 /** The consumer of one work group. */
 export class GroupConsumer {
   /** The stream. */
@@ -50,7 +56,7 @@ export class GroupConsumer {
   readonly group: string;
   /** Name of the consumer. */
   readonly name: string;
-  /** The events of the group. */
+  /** The events of the group, when this object was made. */
   readonly filters: readonly string[];
   /** Whether a topic matches one of the filters. */
   readonly matches: (topic: string) => boolean;
@@ -61,6 +67,7 @@ export class GroupConsumer {
   readonly ackWaitMs: number;
   /** The id that the stream had when this object was made. */
   readonly #streamId: string;
+  readonly #reloads = new SingleFlight();
 
   private constructor(stream: Stream, group: string, filters: readonly string[], info: ConsumerInfo) {
     this.stream = stream;
@@ -93,15 +100,16 @@ export class GroupConsumer {
   }
 
   /**
-   * Finds a group, or creates it.
+   * Finds a group and widens it, or creates it.
    *
-   * @param filters the group's events; `undefined` keeps the filters of an existing group, and selects all events for a
+   * @param filters the worker's events; `undefined` stands for the filters of an existing group, and for all events in a
    *   new one
    * @param options the events that a new group begins with, and the worker's time to stop
-   * @throws {BusError} If the group has other filters, or JetStream refuses it.
+   * @throws {BusError} If the group would have too many filters, or JetStream refuses it.
    */
   static async join(
     stream: Stream,
+    lock: ConsumerLock,
     group: string,
     filters: readonly string[] | undefined,
     { from = "start", graceMs = 0 }: Pick<RawWorkOptions, "from" | "graceMs">,
@@ -115,12 +123,61 @@ export class GroupConsumer {
           `${info.name} for another program or another prefix; use another name`,
       );
     }
-    checkGroupFilters(group, filters, consumer.filters);
     // The ack-wait must cover the grace period and an equal renewal window, which is capped at the default ack-wait.
     const minAckWaitMs = Math.ceil(graceMs + Math.min(graceMs, ACK_WAIT_MS));
-    if (consumer.ackWaitMs >= minAckWaitMs) return consumer;
-    const updated = await stream.manager.consumers.update(stream.name, info.name, { ack_wait: minAckWaitMs * 1e6 });
-    return new GroupConsumer(stream, group, consumer.filters, updated);
+    const isCovered = selectUncovered(filters ?? [], consumer.filters).length === 0;
+    if (isCovered && consumer.ackWaitMs >= minAckWaitMs) return consumer;
+    return await consumer.update(lock, (current) => ({
+      filters: widenFilters({ name: group, filters: current.filters }, filters),
+      ackWaitMs: Math.max(current.ackWaitMs, minAckWaitMs),
+    }));
+  }
+
+  /**
+   * Returns the consumer as it is now. Another process may have changed its filters.
+   *
+   * @throws {BusError} If the group was deleted.
+   */
+  reload(): Promise<GroupConsumer> {
+    return this.#reloads.runShared("", async () => {
+      const info = await this.fetchInfo();
+      const current = info && GroupConsumer.from(this.stream, info);
+      if (current === undefined) throw createMissingGroupError(this.group);
+      return current;
+    });
+  }
+
+  /** Changes the consumer, which keeps its position. `change` receives the consumer as it is now. */
+  update(
+    lock: ConsumerLock,
+    change: (current: GroupConsumer) => Pick<GroupConsumer, "filters" | "ackWaitMs">,
+  ): Promise<GroupConsumer> {
+    const { stream, group, name } = this;
+    return lock.withLock(group, async () => {
+      const current = await this.reload();
+      const { filters, ackWaitMs } = change(current);
+      // NATS 2.9 accepts another subject, but then wakes no worker for the events that it adds.
+      if (filters.length !== current.filters.length && !stream.hasMinorVersion(10)) {
+        throw new BusError(
+          "unsupported",
+          `cannot change the filters of the group ${group}, which has ${current.filters.join(" ")}: ` +
+            "this server of NATS cannot change the subjects of a consumer; use NATS 2.10 or later",
+        );
+      }
+      const config = { ...toFilterConfig(stream, filters), ack_wait: Math.round(ackWaitMs * 1e6) };
+      return new GroupConsumer(
+        stream,
+        group,
+        filters,
+        await stream.manager.consumers.update(stream.name, name, config),
+      );
+    });
+  }
+
+  /** Answers the last delivery of a job in place of the worker that has requeued it. */
+  async sendAckBySequence({ delivered }: ConsumerInfo, sequence: number, text: string): Promise<void> {
+    // JetStream accepts the number of any later delivery.
+    await this.sendAck(`$JS.ACK.${this.stream.name}.${this.name}.1.${sequence}.${delivered.consumer_seq}.0.0`, text);
   }
 
   /** Returns the current state of the consumer; `undefined` if it was deleted. */
@@ -253,17 +310,25 @@ export async function fetchConsumerInfo({ manager, name }: Stream, group: string
   }
 }
 
+/** Returns the options of a consumer that its filters decide. An update must clear the form of subjects that it had. */
+function toFilterConfig(stream: Stream, filters: readonly string[]) {
+  const subjects = stream.toFilterSubjects(filters);
+  return {
+    description: `Ollie's work group on ${stream.prefix} for ${JSON.stringify(filters)}`,
+    filter_subject: subjects.length > 1 ? undefined : subjects[0],
+    filter_subjects: subjects.length > 1 ? subjects : undefined,
+  };
+}
+
 async function createConsumer(
   stream: Stream,
   group: string,
   filters: readonly string[],
   from: "start" | "now",
 ): Promise<ConsumerInfo> {
-  const subjects = stream.toFilterSubjects(filters);
   try {
     return await stream.manager.consumers.add(stream.name, {
       durable_name: CONSUMER_PREFIX + group,
-      description: `Ollie's work group on ${stream.prefix} for ${JSON.stringify(filters)}`,
       ack_policy: AckPolicy.Explicit,
       ack_wait: ACK_WAIT_MS * 1e6,
       deliver_policy: from === "now" ? DeliverPolicy.New : DeliverPolicy.All,
@@ -272,7 +337,7 @@ async function createConsumer(
       // JetStream would silently drop a job after its last attempt.
       max_deliver: -1,
       max_waiting: MAX_WAITING_PULLS,
-      ...subjects.length > 1 ? { filter_subjects: subjects } : { filter_subject: subjects[0] },
+      ...toFilterConfig(stream, filters),
     });
   } catch (error) {
     // Another worker may have created the group at the same moment.

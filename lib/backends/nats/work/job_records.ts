@@ -14,6 +14,7 @@ import type { JobAnswer } from "../../../core/work/job.ts";
 import { computeNextAttemptDelay, formatFiniteJson, toExpiredLeaseOutcome } from "../../../core/work/rules.ts";
 import type { OpenJobState, RawWorkOptions } from "../../../core/work/work.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
+import { sleep } from "../../../platform/async/timers.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { parseEventId } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
@@ -25,7 +26,14 @@ import { MAX_DELAY_MS } from "./group_consumer.ts";
 /** The end of the subject of a group's count. It has two parts, so a search for the records does not find it. */
 const COUNT_SUBJECT_SUFFIX = "count.unhandled";
 
-/** A job that workers have tried. */
+/** The end of the subject of a group's lock. Its message is the time at which the lock expires, or 0. */
+const LOCK_SUBJECT_SUFFIX = "lock.consumer";
+
+/** Time after which a lock expires, and between two attempts to take it, in milliseconds. */
+const LOCK_TIMEOUT_MS = 20_000;
+const LOCK_RETRY_DELAY_MS = 20;
+
+/** A job that workers have tried, or passed on. */
 export interface JobRecord {
   /** Id of the job's event. */
   readonly id: string;
@@ -47,6 +55,8 @@ export interface JobRecord {
   readonly due: number;
   /** The lease of the job. It may have expired. */
   readonly lease?: RecordedLease;
+  /** How workers without the job's filter have passed it on since its last attempt: see `passed_jobs.ts`. */
+  readonly passes?: { readonly rounds: number; readonly workers: readonly string[] };
 }
 
 /** The lease in a record. Times are in milliseconds. */
@@ -206,12 +216,33 @@ export class JobRecords {
     }).catch(() => {});
   }
 
+  /** Runs a task while no other process runs one for the same group. The lock of a process that dies expires. */
+  async withLock<Result>(group: string, task: () => Promise<Result>): Promise<Result> {
+    const records = await this.#sideStream.open(true);
+    if (records === undefined) return await task();
+    const subject = this.#formatSubject(group, LOCK_SUBJECT_SUFFIX);
+    for (;; await sleep(LOCK_RETRY_DELAY_MS)) {
+      const lock = await readCount(records.stream, subject);
+      if (lock.count > Date.now()) continue;
+      const revision = await compareAndSwapMessage(records.stream, lock, `${Date.now() + LOCK_TIMEOUT_MS}`);
+      if (revision === undefined) continue;
+      try {
+        return await task();
+      } finally {
+        await compareAndSwapMessage(records.stream, { subject, revision }, "0").catch(() => {});
+      }
+    }
+  }
+
   /** Closes the publisher of the records. */
   close(): void {
     this.#sideStream.close();
   }
 
-  #formatSubject(group: string, job: number | "*" | ">" | typeof COUNT_SUBJECT_SUFFIX): string {
+  #formatSubject(
+    group: string,
+    job: number | "*" | ">" | typeof COUNT_SUBJECT_SUFFIX | typeof LOCK_SUBJECT_SUFFIX,
+  ): string {
     return `${this.#sideStream.prefix}.${group}.${job}`;
   }
 

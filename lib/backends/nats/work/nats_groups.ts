@@ -6,6 +6,7 @@
  */
 import { compareByTime, type RawEvent } from "../../../core/event/event.ts";
 import { RECENT_STATES } from "../../../core/work/format.ts";
+import { findUnserved, narrowFilters } from "../../../core/work/group_filters.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../../core/work/job.ts";
 import { createGroupInUseError, createMissingGroupError, toLeaseStatus } from "../../../core/work/rules.ts";
 import {
@@ -125,13 +126,13 @@ export class NatsGroups implements RawWorkGroups {
     if (!holdsLease || before === undefined || after === undefined) return "lost";
     if (action.type === "done") {
       // The record goes last, so that the holder can repeat an acknowledgement that has failed.
-      await sendAck(group, sequence, "+ACK");
+      await group.consumer.sendAckBySequence(group.info, sequence, "+ACK");
       // Of several acknowledgements, only the one that removes the record counts.
       if (!await records.remove(name, sequence)) return "lost";
       await records.addUnhandledDeliveries(name, -1);
     } else if (after.lease === undefined || after.lease.expires < (before.lease?.expires ?? 0)) {
       // For a longer lease, a worker delays the job again. A message from here could overtake the holder's answer.
-      await sendAck(group, sequence, formatNak(after.due - Date.now()));
+      await group.consumer.sendAckBySequence(group.info, sequence, formatNak(after.due - Date.now()));
     }
     return "ok";
   }
@@ -165,7 +166,7 @@ export class NatsGroups implements RawWorkGroups {
     const selected = selectRecords((await readDeliveredJobs(group)).idle, ids);
     for (const record of selected) {
       await group.records.write(name, toRecord({ ...record, failures: 0, reason: undefined }, 0));
-      await sendAck(group, parseEventId(record.id).sequence, formatNak(0));
+      await group.consumer.sendAckBySequence(group.info, parseEventId(record.id).sequence, formatNak(0));
     }
     return selected.length;
   }
@@ -173,6 +174,21 @@ export class NatsGroups implements RawWorkGroups {
   async drop(name: string, ids?: readonly string[]): Promise<number> {
     const group = await this.#findGroup(name);
     return await terminateJobs(group, selectRecords((await readDeliveredJobs(group)).idle, ids));
+  }
+
+  async removeFilter(name: string, filter: string): Promise<void> {
+    const group = await this.#findGroup(name);
+    const { workers } = await readDeliveredJobs(group);
+    // A lease has no filters, but only one job.
+    const takers = workers.map((worker) =>
+      worker.lease ? { ...worker, filters: worker.jobs.map(({ topic }) => topic) } : worker
+    );
+    const { matches } = await group.consumer.update(group.records, ({ filters, ackWaitMs }) => ({
+      filters: narrowFilters({ name, filters }, filter, takers),
+      ackWaitMs,
+    }));
+    const updated = await this.#findGroup(name);
+    await terminateJobs(updated, (await readDeliveredJobs(updated)).idle.filter(({ topic }) => !matches(topic)));
   }
 
   async delete(name: string): Promise<void> {
@@ -259,7 +275,7 @@ function toLeaseHolder({ options, since, expires, leaseMs }: RecordedLease, job:
 }
 
 function toJobStatus(record: JobRecord): JobStatus {
-  const { deliveries: _, lease: _lease, since, due, reason, ...job } = record;
+  const { deliveries: _, lease: _lease, passes: _passes, since, due, reason, ...job } = record;
   const lease = findLease(record);
   const reportedReason = lease === undefined ? reason : lease.lastReason;
   const status = reportedReason === undefined ? job : { ...job, reason: reportedReason };
@@ -277,17 +293,10 @@ function selectRecords(records: readonly JobRecord[], ids: readonly string[] | u
   return records.filter(({ id, state }) => ids === undefined ? state === "dead" : idSet.has(id));
 }
 
-/** Answers the last delivery of a job in place of the worker that has requeued it. */
-async function sendAck({ consumer, info }: Group, sequence: number, text: string): Promise<void> {
-  // JetStream accepts the number of any later delivery.
-  const subject = `$JS.ACK.${consumer.stream.name}.${consumer.name}.1.${sequence}.${info.delivered.consumer_seq}.0.0`;
-  await consumer.sendAck(subject, text);
-}
-
 /** Ends jobs that no worker has, and returns their number. */
 async function terminateJobs(group: Group, jobs: readonly JobRecord[]): Promise<number> {
   for (const { sequence } of jobs.map(({ id }) => parseEventId(id))) {
-    await sendAck(group, sequence, "+TERM");
+    await group.consumer.sendAckBySequence(group.info, sequence, "+TERM");
     await group.records.remove(group.consumer.group, sequence);
   }
   return jobs.length;
@@ -383,6 +392,17 @@ async function readStatus(group: Group): Promise<GroupStatus> {
   const [oldest] = [...liveJobs, backlog].flatMap(({ time }) => time ?? []).sort();
   const paused = info.paused ?? false;
   // NATS refuses a time to live. It skips an expired request, and counts that as done.
-  const status: GroupStatus = { name, filters, order: "none", paused, workers: workers.length, jobs, done, expired: 0 };
+  const unserved = findUnserved(filters, workers);
+  const status: GroupStatus = {
+    name,
+    filters,
+    ...unserved,
+    order: "none",
+    paused,
+    workers: workers.length,
+    jobs,
+    done,
+    expired: 0,
+  };
   return oldest === undefined ? status : { ...status, oldest };
 }

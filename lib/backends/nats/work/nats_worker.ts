@@ -6,6 +6,7 @@
  */
 import { isExpired } from "../../../core/event/headers.ts";
 import { enforcePayloadLimit } from "../../../core/event/payload.ts";
+import { compileFilters } from "../../../core/filter/filter.ts";
 import { type JobAnswer, RawJob } from "../../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../../core/work/rules.ts";
 import { computeJobBackoffMs, type Jobs, type RawWorkOptions, type WorkRequest } from "../../../core/work/work.ts";
@@ -21,6 +22,7 @@ import { DeliveredJob, type Delivery, formatNak, type GroupContext, type WorkerS
 import { GroupConsumer } from "./group_consumer.ts";
 import { findLease, type JobRecord, toRecord } from "./job_records.ts";
 import type { GroupSource } from "./nats_groups.ts";
+import { recallPassedJobs, toPassedRecord } from "./passed_jobs.ts";
 import { serveWorkerStatus } from "./worker_reports.ts";
 
 /** Number of times that a worker renews its jobs within the group's ack-wait, less its grace period. */
@@ -47,11 +49,11 @@ export function startNatsWorker(connect: () => Promise<GroupSource>, request: Wo
       if (jobs.signal.aborted) return;
       const { stream, records } = await connect();
       const joinGroup = async () => {
-        const consumer = await GroupConsumer.join(stream, group, filters, options);
+        const consumer = await GroupConsumer.join(stream, records, group, filters, options);
         if (jobs.signal.aborted) return;
         if (stream.isReplicated) await records.create();
         const recordedSequences = await records.listSequences(group);
-        if (!jobs.signal.aborted) worker = new NatsWorker(jobs, { consumer, records }, recordedSequences, options);
+        if (!jobs.signal.aborted) worker = new NatsWorker(jobs, { consumer, records }, recordedSequences, request);
       };
       // The workers of a hub join again just after a fault, when a cluster may still elect its leaders.
       await (stream.isReplicated ? stream.requestWithRetry(joinGroup, () => !jobs.signal.aborted) : joinGroup());
@@ -117,6 +119,10 @@ class NatsWorker implements ConnectionListener, WorkerState {
   /** Notified when the worker may need another request. */
   readonly wakeup = new Wakeup();
   readonly #jobs: WorkerJobs;
+  /** Whether the worker's own filters match a topic; `undefined` if it takes all jobs of its group. */
+  readonly #matchesFilters: ((topic: string) => boolean) | undefined;
+  /** Identifies the worker in the records of the jobs that it passes on. */
+  readonly #key = crypto.randomUUID().slice(0, 8);
   readonly #statusSubscription: Subscription;
   readonly #requests = new Set<PullRequest>();
   /** Jobs whose records are being read. */
@@ -132,18 +138,27 @@ class NatsWorker implements ConnectionListener, WorkerState {
     jobs: WorkerJobs,
     context: GroupContext,
     recordedSequences: ReadonlySet<number>,
-    options: RawWorkOptions,
+    { filters, options }: WorkRequest,
   ) {
     const { connection } = context.consumer.stream;
     this.options = { worker: `process ${Deno.pid}`, ...options };
     this.#jobs = jobs;
+    this.#matchesFilters = filters && compileFilters(filters);
     this.#context = context;
     this.#recordedSequences = recordedSequences;
     this.#isInterrupted = !connection.isConnected;
-    this.#statusSubscription = serveWorkerStatus(context.consumer, this.activeJobs, this.options);
+    this.#statusSubscription = serveWorkerStatus(context.consumer, this.activeJobs, filters, this.options);
     this.#renewalTimer = this.#startRenewals();
     connection.addListener(this);
     this.#run().catch((error) => jobs.fail(error));
+    // After a failure, the jobs come back when they are due.
+    if (recordedSequences.size > 0) {
+      recallPassedJobs(context, (topic) => this.#mayTake(topic), jobs.signal).catch(() => {});
+    }
+  }
+
+  #mayTake(topic: string): boolean {
+    return (this.#matchesFilters ?? this.#context.consumer.matches)(topic);
   }
 
   onDisconnect(): void {
@@ -234,7 +249,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     if (!shouldRetry()) return;
     const options = { ...this.options, from: "start" } as const;
     const consumer = await stream.requestWithRetry(
-      () => GroupConsumer.join(stream, group, filters, options),
+      () => GroupConsumer.join(stream, records, group, filters, options),
       shouldRetry,
     );
     if (!shouldRetry()) return;
@@ -311,7 +326,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
 
   #receive(message: Msg): void {
     const context = this.#context;
-    const { consumer, records } = context;
+    const { consumer } = context;
     const parsed = readMessage(consumer.stream, message);
     if (parsed === undefined || message.reply === undefined) return;
     const delivery = {
@@ -320,22 +335,31 @@ class NatsWorker implements ConnectionListener, WorkerState {
       ackDeadline: this.#lastRenewalAt + consumer.ackWaitMs,
       record: undefined,
     };
-    if (!consumer.matches(parsed.event.topic)) {
-      // A subject cannot express each filter.
-      message.respond("+ACK");
-      records.addUnhandledDeliveries(consumer.group, 1);
-      this.wakeup.notify();
-    } else if (parsed.deliveries === 1 && !this.#recordedSequences.has(parsed.sequence)) {
-      this.#deliver(context, delivery);
-    } else {
-      const redelivery = this.#redeliver(context, delivery).catch((error) => this.#fail(delivery, error)).finally(
-        () => {
-          this.#pendingRedeliveries.delete(redelivery);
-          this.wakeup.notify();
-        },
-      );
-      this.#pendingRedeliveries.add(redelivery);
+    const mayTake = this.#mayTake(parsed.event.topic);
+    if (mayTake && parsed.deliveries === 1 && !this.#recordedSequences.has(parsed.sequence)) {
+      return this.#deliver(context, delivery);
     }
+    const handling = mayTake ? this.#redeliver(context, delivery) : this.#handleUnmatched(context, delivery);
+    const redelivery = handling.catch((error) => this.#fail(delivery, error)).finally(() => {
+      this.#pendingRedeliveries.delete(redelivery);
+      this.wakeup.notify();
+    });
+    this.#pendingRedeliveries.add(redelivery);
+  }
+
+  /** Handles an event outside the worker's filters. It is a job if the group has a filter for it, perhaps a new one. */
+  async #handleUnmatched(context: GroupContext, delivery: Delivery): Promise<void> {
+    const { consumer: { stream, group }, records } = context;
+    const shouldRetry = () => !this.#jobs.signal.aborted && Date.now() < delivery.ackDeadline;
+    const consumer = await stream.requestWithRetry(() => context.consumer.reload(), shouldRetry);
+    if (this.#context === context && `${consumer.filters}` !== `${context.consumer.filters}`) {
+      this.#context = { consumer, records };
+    }
+    if (consumer.matches(delivery.event.topic)) return await this.#redeliver(context, delivery);
+    // A subject cannot express each filter. The job of a filter that was removed may still have a record.
+    if (delivery.deliveries > 1) await records.remove(group, delivery.sequence);
+    stream.connection.nats.publish(delivery.subject, "+ACK");
+    records.addUnhandledDeliveries(group, 1);
   }
 
   /** Ends the worker, unless an outage has outlasted the delivery. The server then sends the job again. */
@@ -343,7 +367,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     if (Date.now() < ackDeadline) this.#jobs.fail(error);
   }
 
-  /** Delivers a job that was delivered before, unless it is leased or dead. */
+  /** Delivers a job that may have a record, unless it is leased or dead, or the worker lacks its filter. */
   async #redeliver(context: GroupContext, delivery: Delivery): Promise<void> {
     const { consumer, records } = context;
     const { group, stream } = consumer;
@@ -365,6 +389,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
       new DeliveredJob(context, delivery, this).requeue(toRecord({ ...dead, deliveries }, undefined));
     // The job's last worker or the server has stopped before the job could be parked as dead.
     if (record?.state === "dead") return await markDead(record);
+    const mayTake = this.#mayTake(topic);
     const abandonedAttempts = deliveries - 1 - (record?.deliveries ?? 0);
     if (abandonedAttempts > 0) {
       // JetStream does not report which worker has vanished. A hub assumes that it was a hub, which no job can kill.
@@ -374,11 +399,12 @@ class NatsWorker implements ConnectionListener, WorkerState {
         records.write(group, record, delivery.ackDeadline),
         records.addUnhandledDeliveries(group, abandonedAttempts),
       ]);
-      if (!this.options.proxy && computeJobBackoffMs(failures, this.options) === undefined) {
+      if (mayTake && !this.options.proxy && computeJobBackoffMs(failures, this.options) === undefined) {
         return await markDead(record);
       }
     }
-    this.#deliver(context, { ...delivery, record });
+    if (mayTake) return this.#deliver(context, { ...delivery, record });
+    await new DeliveredJob(context, delivery, this).requeue(toPassedRecord({ ...delivery, record }, this.#key));
   }
 
   #deliver(context: GroupContext, delivery: Delivery): void {

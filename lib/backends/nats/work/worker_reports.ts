@@ -13,7 +13,7 @@ import type { GroupConsumer } from "./group_consumer.ts";
 /** Maximum time for the first answer, in milliseconds. Each further one must come within 300 ms of the one before. */
 const FIRST_RESPONSE_TIMEOUT_MS = 1000;
 
-type WorkerHead = Pick<WorkerStatus, "name" | "address" | "since">;
+type WorkerHead = Pick<WorkerStatus, "name" | "filters" | "address" | "since">;
 
 /** One message of a worker. The key tells apart workers with the same name. */
 type Report = { readonly key: string } & ({ readonly worker: WorkerHead } | { readonly job: JobStatus });
@@ -22,6 +22,7 @@ type Report = { readonly key: string } & ({ readonly worker: WorkerHead } | { re
 export function serveWorkerStatus(
   consumer: GroupConsumer,
   jobs: ReadonlySet<DeliveredJob>,
+  filters: readonly string[] | undefined,
   { worker: name = "", proxy, address }: RawWorkOptions,
 ): Subscription {
   const { nats } = consumer.stream.connection;
@@ -31,7 +32,7 @@ export function serveWorkerStatus(
     callback: (error, request) => {
       if (error !== null) return;
       const send = (report: Report) => request.respond(JSON.stringify(report));
-      send({ key, worker: { name, address: proxy ? address : nats.info?.client_ip, since } });
+      send({ key, worker: { name, filters, address: proxy ? address : nats.info?.client_ip, since } });
       for (const { status } of jobs) send({ key, job: status });
     },
   });

@@ -7,13 +7,18 @@
  * The events of a lane must become jobs in their order. So in a group with lanes, a search only marks the lane of such
  * an event. The lane is then read ahead, a page whenever it has no job left.
  *
+ * While jobs of other filters wait, a worker with a subset of the group searches for its own events in the same way.
+ * It cannot in the order of ids, where its jobs wait for earlier events of any filter.
+ *
  * @module
  */
+import { MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic, encodeTopic, topicToTypeAndId } from "../../../core/event/topic.ts";
 import { compileSelector } from "../../../core/work/announcements.ts";
 import type { WorkOrder } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_host.ts";
+import { type Bookmarks, IS_BOOKMARK, type Subset } from "./subsets.ts";
 
 /** The prefix of the lane of an id. No encoded topic has a slash, so an id never shares the lane of a topic. */
 const ID_LANE_PREFIX = "/";
@@ -25,8 +30,10 @@ type OrderedGroup = GroupCursor & { readonly order: WorkOrder };
 export class JobBacklog {
   readonly #sql: Sqlite;
   readonly #host: GroupHost;
+  readonly #bookmarks: Bookmarks;
 
-  constructor(sql: Sqlite, host: GroupHost) {
+  constructor(sql: Sqlite, host: GroupHost, bookmarks: Bookmarks) {
+    this.#bookmarks = bookmarks;
     this.#sql = sql;
     this.#host = host;
   }
@@ -41,21 +48,34 @@ export class JobBacklog {
     // After a search, a removed event may be that of a finished job.
     const hasSearched = this.#sql.get("SELECT 1 FROM searches WHERE name = ?", name) !== undefined;
     if (hasSearched && page.isLast) {
-      for (const table of ["searches", "lanes"]) this.#sql.run(`DELETE FROM ${table} WHERE name = ?`, name);
+      this.#sql.run("DELETE FROM searches WHERE name = ?", name);
+      this.#sql.run(`DELETE FROM lanes WHERE name = ? AND NOT ${IS_BOOKMARK}`, name);
     }
     return { ...page, removed: hasSearched ? [] : selectNewEvents(this.#sql, group, page.removed) };
   }
 
+  /** Makes jobs of the next page of a subset's events, ahead of the position. Returns whether more may follow. */
+  advanceSubset(group: OrderedGroup, subset: Subset): boolean {
+    const page = this.#readAhead(group, undefined, subset);
+    addJobs(this.#sql, { ...group, filters: subset.filters }, page?.events ?? []);
+    return page?.isLast === false;
+  }
+
+  /** Starts each search again at the group's position, since it has skipped the events of a new filter. */
+  restartSearches({ name, position }: GroupCursor): void {
+    this.#sql.run("UPDATE searches SET position = ? WHERE name = ?", position, name);
+    this.#sql.run("DELETE FROM lanes WHERE name = ?", name);
+  }
+
   /** Takes one step of the search for priorities above a floor. Returns `false` if the search was complete. */
-  search(group: OrderedGroup, floor: number): boolean {
+  search(group: OrderedGroup, floor: number, subset?: Subset): boolean {
     if (group.order !== "none" && this.#readLaneAhead(group, floor)) return true;
     const { name, order } = group;
-    const select = "SELECT position FROM searches WHERE name = ? AND floor = ?";
-    const after = this.#sql.get<{ position: string }>(select, name, floor)?.position;
-    const page = this.#host.readNextPage(group, { after, floor });
+    const page = this.#readAhead(group, floor, subset);
     if (page === undefined) return false;
-    this.#sql.run("INSERT OR REPLACE INTO searches VALUES (?, ?, ?)", name, floor, page.position);
-    const found = page.events.filter(({ priority = 0 }) => priority > floor);
+    const found = page.events.filter(({ topic, priority = 0 }) =>
+      priority > floor && (subset?.isSelected(topic) ?? true)
+    );
     if (order === "none") addJobs(this.#sql, group, found);
     else {
       const sql = `INSERT INTO lanes VALUES (?1, ?2, ?3, NULL)
@@ -65,6 +85,22 @@ export class JobBacklog {
       }
     }
     return found.length > 0 || !page.isLast;
+  }
+
+  /** Reads the next page of a search, and records how far that has come. Without a floor, it is for all priorities. */
+  #readAhead(group: GroupCursor, floor: number | undefined, subset: Subset | undefined): EventPage | undefined {
+    const { name } = group;
+    const key = floor ?? -Infinity;
+    const select = "SELECT position FROM searches WHERE name = ? AND floor = ?";
+    const after = subset === undefined
+      ? this.#sql.get<{ position: string }>(select, name, key)?.position
+      : this.#bookmarks.readLogPosition(name, subset, key);
+    const page = this.#host.readNextPage({ ...group, filters: subset?.filters ?? group.filters }, { after, floor });
+    if (page === undefined) return undefined;
+    if (subset !== undefined) this.#bookmarks.writeLogPosition(name, subset, key, page.position);
+    // For a subset, the row only shows that the group has searched. No event is above that floor.
+    this.#sql.run("INSERT OR REPLACE INTO searches VALUES (?, ?, ?)", name, subset ? MAX_PRIORITY : key, page.position);
+    return page;
   }
 
   /** Makes jobs of the next events of one marked lane that has no job. Returns whether there was such a lane. */

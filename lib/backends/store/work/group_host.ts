@@ -24,6 +24,17 @@ export interface GroupCursor {
   readonly filters: readonly string[];
   /** The position after the events that have become jobs. Only the host reads it. */
   readonly position: string;
+  /** Where each filter begins that has widened the group. Only a host that can lose a position has these. */
+  readonly starts?: readonly FilterStart[];
+}
+
+/** The point at which a filter has widened its group. */
+export interface FilterStart {
+  readonly filter: string;
+  /** The key of the last event that the group had passed. */
+  readonly key: string;
+  /** When the filter was added, in milliseconds since 1970. */
+  readonly added: number;
 }
 
 /** An event that may become a job. */
@@ -97,6 +108,10 @@ export interface GroupHost {
   readonly needsUpdate?: boolean;
   /** Returns the first position of a new group. */
   createStartPosition(group: Omit<GroupCursor, "position">, from: "start" | "now"): string;
+  /** Returns {@linkcode FilterStart.key} for a group that widens now; `undefined` if it has passed no event. */
+  findLastPassedKey?(group: GroupCursor): string | undefined;
+  /** Called when the filters of a group have changed. */
+  onFiltersChanged?(group: GroupCursor): void;
   /** Returns the next events of a group; `undefined` if there are none. */
   readNextPage(group: GroupCursor, search?: Search): EventPage | undefined;
   /** Returns the events that a later page of a group may have, among those whose jobs it forgets. */

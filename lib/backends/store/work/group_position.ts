@@ -6,15 +6,19 @@
  * remembers these for as long as they are stored. A database changes the position and the events together, so there
  * the position is always exact.
  *
+ * The group has made no jobs of the events that it passed before a filter widened it. It skips these by their dates.
+ *
  * @module
  */
 import { hasPassed } from "../../../core/event/headers.ts";
+import { compileFilter } from "../../../core/filter/filter.ts";
 import { compileSelector } from "../../../core/work/announcements.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { EventTable, Row } from "../event_table.ts";
 import { formatPosition, locatePosition, type Offset, parsePosition } from "../log.ts";
 import { addJobs } from "./backlog.ts";
+import type { GroupCursor } from "./group_host.ts";
 import { listGroups } from "./job_store.ts";
 
 /** Maximum number of indexes. While the shared one has stalled, each process has its own. */
@@ -27,6 +31,7 @@ export class GroupPosition {
   readonly #table: EventTable;
   readonly #since: string;
   readonly #otherOffsets: readonly string[];
+  readonly #group: Partial<GroupCursor>;
 
   /**
    * Returns the text of a new group's position.
@@ -35,12 +40,14 @@ export class GroupPosition {
    */
   static formatInitial(table: EventTable, since: string | undefined): string {
     const head = table.head();
-    return since === undefined || head.seq === 0 ? "-" : new GroupPosition(table, since).formatWithOffset(head);
+    return since === undefined || head.seq === 0
+      ? "-"
+      : new GroupPosition(table, { position: since }).formatWithOffset(head);
   }
 
   /** @param isExact whether the position is stored in the database of the table */
-  constructor(table: EventTable, text: string, isExact = false) {
-    const [since, ...offsets] = text.split(" ");
+  constructor(table: EventTable, group: Pick<GroupCursor, "position"> & Partial<GroupCursor>, isExact = false) {
+    const [since, ...offsets] = group.position.split(" ");
     const ownOffset = offsets.find((text) => {
       if (isExact) return true;
       const offset = parsePosition(text, table.ids);
@@ -48,6 +55,7 @@ export class GroupPosition {
       return locatePosition(table, offset) === offset;
     });
     this.#table = table;
+    this.#group = group;
     this.#since = since;
     this.#otherOffsets = offsets.filter((offset) => offset !== ownOffset);
     this.offset = ownOffset === undefined ? this.#createInitialOffset() : parsePosition(ownOffset, table.ids);
@@ -68,14 +76,27 @@ export class GroupPosition {
     return seq <= this.offset.seq || this.excludes(id, seq);
   }
 
-  /**
-   * Whether an event predates a group that began with `from: "now"`. A later copy has an old date, too.
-   */
+  /** Whether an event predates a group that began with `from: "now"`, or its filter. A later copy has an old date, too. */
   excludes(id: string, seq: number): boolean {
     const { floor, upTo = 0 } = this.offset.selection ?? {};
-    if (floor === undefined || seq > upTo || this.#table.ids.toKey(id) >= floor.time) return false;
+    if (seq > upTo) return false;
+    if (this.#otherOffsets.length > 0 && this.#predatesFilters(id)) return true;
+    if (floor === undefined || this.#table.ids.toKey(id) >= floor.time) return false;
     const { written = 0 } = this.#table.readTimes(id);
     return this.#table.ids.toKeyPrefix(formatEpochMs(written)) <= this.#since;
+  }
+
+  /** Whether the group had passed an event before it got any filter that matches the event. */
+  #predatesFilters(id: string): boolean {
+    const { filters = [], starts = [] } = this.#group;
+    const { ids } = this.#table;
+    const passed = starts.filter(({ key }) => ids.toKey(id) <= key);
+    if (passed.length === 0) return false;
+    const topic = ids.parseTopic?.(id) ?? "";
+    return filters.filter((filter) => compileFilter(filter)(topic)).every((filter) => {
+      const start = passed.find((start) => start.filter === filter);
+      return start !== undefined && (this.#table.readTimes(id).written ?? 0) <= start.added;
+    });
   }
 
   /** Returns the text of the position with another offset in this table. */
@@ -111,7 +132,7 @@ const FIND_STATE = `SELECT coalesce((SELECT state FROM jobs WHERE name = ?1 AND 
 export function compileHolds(sql: Sqlite, table: EventTable): HoldFinder {
   // Read the positions first. An event that becomes a job meanwhile is after them.
   const groups = listGroups(sql).map((group) => {
-    const position = new GroupPosition(table, group.position, sql === table.database);
+    const position = new GroupPosition(table, group, sql === table.database);
     const dead: Hold = { group: group.name, state: "dead" };
     const pending: Hold = { group: group.name, state: group.paused ? "paused" : "waiting" };
     return { name: group.name, isSelected: compileSelector(group), position, dead, pending };
@@ -134,7 +155,7 @@ export function addExpiredJobs(sql: Sqlite, table: EventTable, rows: readonly Ro
   const events = rows.filter(({ expires }) => hasPassed(expires))
     .map((row) => ({ ...row, topic: row.topic ?? "", time: table.ids.parseTime(row.id) }));
   for (const group of events.length > 0 ? listGroups(sql) : []) {
-    const position = new GroupPosition(table, group.position, sql === table.database);
+    const position = new GroupPosition(table, group, sql === table.database);
     addJobs(sql, group, events.filter(({ id }) => !position.hasPassed(id)));
   }
 }

@@ -7,6 +7,7 @@
  */
 import { compareByTime } from "../../../core/event/event.ts";
 import { hasPassed } from "../../../core/event/headers.ts";
+import { findUnserved } from "../../../core/work/group_filters.ts";
 import { isAnswer, type JobLease, type LeaseAction, NO_OUTPUT, type SettleResult } from "../../../core/work/job.ts";
 import { createMissingGroupError, toLeaseStatus } from "../../../core/work/rules.ts";
 import {
@@ -27,11 +28,11 @@ import { selectNewEvents } from "./backlog.ts";
 import { type BacklogEvent, type GroupHost, toGroupError } from "./group_host.ts";
 import { JobClient } from "./job_client.ts";
 import {
-  countWorkers,
   findGroup,
   type Group,
   type JobRow,
   listGroups,
+  listWorkerFilters,
   type OperatorAction,
   type StoredState,
   toJobStatus,
@@ -63,6 +64,7 @@ type ListedRow = JobRow & { readonly workerName: string | null };
 
 type WorkerRow =
   & { readonly number: number; readonly name: string; readonly address: string | null; readonly since: number }
+  & { readonly filters: string | null }
   & ({ readonly expires: null } | { readonly expires: number; readonly duration: number });
 
 type AttemptRow = Pick<Attempt, "number" | "worker" | "status" | "skipped"> & {
@@ -116,7 +118,18 @@ export class StoredGroups implements RawWorkGroups {
       }
     }
     const { filters, order, paused, settings } = group;
-    const status = { name, filters, order, paused, ...settings, workers, jobs, done, expired };
+    const status = {
+      name,
+      filters,
+      ...findUnserved(filters, workers),
+      order,
+      paused,
+      ...settings,
+      workers: workers.length,
+      jobs,
+      done,
+      expired,
+    };
     return oldest === undefined ? status : { ...status, oldest };
   }
 
@@ -255,6 +268,10 @@ export class StoredGroups implements RawWorkGroups {
     return this.#withGroup(name, (client) => client.change((store) => store.setPaused(name, false)));
   }
 
+  removeFilter(name: string, filter: string): Promise<void> {
+    return this.#withGroup(name, (client) => client.change((store) => store.removeFilter(name, filter)));
+  }
+
   delete(name: string): Promise<void> {
     return this.#withGroup(name, (client) => client.change((store) => store.deleteGroup(name)));
   }
@@ -289,7 +306,7 @@ function countJobs(client: JobClient, name: string) {
   return {
     group: client.getGroup(name),
     newest: sql.get<{ seq: number }>("SELECT seq FROM sqlite_sequence WHERE name = 'jobs'")?.seq ?? 0,
-    workers: countWorkers(sql, name),
+    workers: listWorkerFilters(sql, name),
     counts: sql.all<Pick<JobRow, "state" | "failures" | "at"> & { jobs: number; oldest: string }>(
       `SELECT state, failures, at, count(*) AS jobs, min(time) AS oldest FROM jobs
        WHERE name = ? GROUP BY state, failures = 0 AND at <= ?`,
@@ -309,7 +326,8 @@ function listWorkers({ sql }: JobClient, name: string): WorkerStatus[] {
   const running = sql.all<ListedRow>(`${SELECT_JOBS} WHERE name = ? AND state IN ('running', 'cancelling')`, name);
   const jobsByWorker = Map.groupBy(running, ({ worker }) => worker);
   const rows = sql.all<WorkerRow>(
-    `SELECT number, options ->> 'worker' AS name, options ->> 'address' AS address, since, duration, expires
+    `SELECT number, options ->> 'worker' AS name, options ->> 'address' AS address, since, duration, expires,
+       options ->> 'filters' AS filters
      FROM workers LEFT JOIN leases ON worker = number WHERE workers.name = ? ORDER BY number`,
     name,
   );
@@ -317,6 +335,7 @@ function listWorkers({ sql }: JobClient, name: string): WorkerStatus[] {
     const jobs = jobsByWorker.get(row.number)?.map(toListedStatus) ?? [];
     const worker = {
       name: row.name,
+      ...row.filters === null ? {} : { filters: JSON.parse(row.filters) },
       address: row.address ?? undefined,
       since: formatEpochMs(row.since),
       running: jobs.length,

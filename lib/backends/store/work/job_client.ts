@@ -77,6 +77,11 @@ export class JobClient {
     return rows.map(({ name }) => name);
   }
 
+  /** Returns the name of each group, with its filters as JSON. */
+  listFilters(): [name: string, filters: string][] {
+    return this.sql.allArrays("SELECT name, definition ->> 'filters' FROM groups");
+  }
+
   /** Returns the numbers of the running jobs that an operator has cancelled. */
   listCancellingJobs(): number[] {
     const sql = "SELECT number FROM groups CROSS JOIN jobs USING (name) WHERE state = 'cancelling'";

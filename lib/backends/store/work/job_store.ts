@@ -19,8 +19,9 @@
 import type { EventHead } from "../../../core/event/event.ts";
 import { hasPassed, MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic } from "../../../core/event/topic.ts";
-import { createAnnouncement } from "../../../core/work/announcements.ts";
+import { compileSelector, createAnnouncement } from "../../../core/work/announcements.ts";
 import { hasEnded } from "../../../core/work/format.ts";
+import { narrowFilters, selectUncovered, widenFilters } from "../../../core/work/group_filters.ts";
 import {
   isAnswer,
   type JobAnswer,
@@ -33,7 +34,6 @@ import {
   type SettleResult,
 } from "../../../core/work/job.ts";
 import {
-  checkGroupFilters,
   checkGroupOrder,
   computeNextAttemptDelay,
   createGroupInUseError,
@@ -51,6 +51,7 @@ import {
   type JobStatus,
   MAX_WORKER_NAME_LENGTH,
   type RawWorkOptions,
+  type WorkerStatus,
   type WorkOrder,
 } from "../../../core/work/work.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -58,6 +59,7 @@ import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import { addJobs, chooseQueueState, JobBacklog, toQueueRank } from "./backlog.ts";
 import type { BacklogEvent, GroupCursor, GroupDatabase, GroupHost } from "./group_host.ts";
+import { Bookmarks, type QueueState, type Subset } from "./subsets.ts";
 
 const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
 
@@ -101,7 +103,8 @@ export const JOB_SCHEMA: readonly string[] = [
   // A search has found all events up to `position` whose priority is above `floor`. `backlog.ts` explains both tables.
   `CREATE TABLE searches (${GROUP_COLUMN}, floor INTEGER, position TEXT NOT NULL, PRIMARY KEY (name, floor))
     STRICT, WITHOUT ROWID`,
-  // The events of a lane are jobs up to `position`. After it, a search has found `priority`.
+  // The events of a lane are jobs up to `position`. After it, a search has found `priority`. The table also has
+  // the bookmarks of `subsets.ts`.
   `CREATE TABLE lanes (${GROUP_COLUMN}, lane TEXT NOT NULL, priority INTEGER, position TEXT,
     UNIQUE (name, lane)) STRICT`,
   // The last attempts of a group with a rate.
@@ -117,6 +120,7 @@ const SELECT_JSON = `SELECT json_object(${JOB_MEMBERS.map((name) => `'${name}', 
 const LIST_FIRST_JOBS = `${SELECT_JSON} WHERE name = ? AND state = ? || '' ORDER BY at, number LIMIT ? + 0`;
 const RETRIES = "INDEXED BY retries WHERE name = ? AND state = 'retrying'";
 const LIST_DUE_RETRIES = `${SELECT_JSON} ${RETRIES} AND priority = ? AND at <= ? ORDER BY at, number LIMIT ? + 0`;
+const LIST_NUMBERED_JOBS = `${SELECT_JSON} WHERE number IN (SELECT value FROM json_each(?)) ORDER BY at, number`;
 const FIND_RETRY_PRIORITY = `SELECT max(priority) AS number FROM jobs ${RETRIES} AND priority < ?`;
 
 /** Number of attempts that a job remembers. */
@@ -157,10 +161,9 @@ type GroupRow = Pick<Group, "name" | "position" | "done" | "expired" | "clock"> 
 };
 
 /** The options of a worker that are stored, since they still apply after its process has died. */
-export type StoredWorkerOptions = Pick<
-  RawWorkOptions,
-  "retries" | "backoffMs" | "graceMs" | "worker" | "sync" | "proxy" | "address"
->;
+export type StoredWorkerOptions =
+  & Pick<RawWorkOptions, "retries" | "backoffMs" | "graceMs" | "worker" | "sync" | "proxy" | "address">
+  & Pick<WorkerStatus, "filters">;
 
 /** A worker of a group. */
 export interface GroupMember {
@@ -195,13 +198,17 @@ export interface JobRow extends EventHead {
   readonly finisher?: string | null;
 }
 
-/** The state of one claim. Each list of jobs is in order, and is read when it is needed. */
+/** The state of a claim for workers with the same jobs. Each list of jobs is in order, and is read when it is needed. */
 interface ClaimState {
+  /** The jobs that the workers may take; `undefined` if they may take all. */
+  readonly subset: Subset | undefined;
   readonly pageSize: number;
   waiting?: JobRow[];
   dueRetries?: JobRow[];
   /** Whether the claim has read a page of the backlog, and if so, whether that was the last. */
   page?: "more" | "last";
+  /** The same for the events of the subset alone. */
+  subsetPage?: "more" | "last";
   /** The lowest floor for which the claim has completed a search. */
   searchedFloor: number;
   searchSteps: number;
@@ -211,7 +218,7 @@ interface ClaimState {
 
 /** A worker's request to join a group. */
 export interface JoinRequest {
-  /** The group's filters; `undefined` keeps those of an existing group, and selects all events for a new one. */
+  /** The worker's filters; `undefined` stands for those of an existing group, and for all events in a new one. */
   readonly filters: readonly string[] | undefined;
   readonly order: WorkOrder | undefined;
   /** The position of the group, if it is new. */
@@ -226,6 +233,8 @@ export interface JoinRequest {
 /** The jobs that a worker wants. */
 export interface Demand {
   readonly worker: number;
+  /** The worker's filters; `undefined` stands for those of the group. */
+  readonly filters: readonly string[] | undefined;
   readonly jobs: number;
   /** Number of further jobs that the worker takes while their payloads are small. */
   readonly prefetch: number;
@@ -256,6 +265,7 @@ export class JobStore {
   readonly #database: GroupDatabase;
   readonly #sql: Sqlite;
   readonly #backlog: JobBacklog;
+  readonly #bookmarks: Bookmarks;
   /** The number of the current transaction. */
   #transaction = 0;
   /** The groups as the current transaction has read them. */
@@ -271,7 +281,8 @@ export class JobStore {
     this.#host = host;
     this.#database = database;
     this.#sql = database.sql;
-    this.#backlog = new JobBacklog(database.sql, host);
+    this.#bookmarks = new Bookmarks(database.sql);
+    this.#backlog = new JobBacklog(database.sql, host, this.#bookmarks);
   }
 
   /** Applies a change in the transaction that the caller has begun. */
@@ -314,6 +325,7 @@ export class JobStore {
       const workers = "SELECT number FROM workers WHERE name = ?";
       this.#sql.run(`UPDATE leases SET expires = expires - ? WHERE worker IN (${workers})`, rollbackMs, name);
       this.#sql.run("UPDATE starts SET at = at - ? WHERE name = ?", rollbackMs, name);
+      this.#bookmarks.clear(name);
     }
     if (Math.abs(rollbackMs) > MAX_SKEW_MS) this.#sql.run("UPDATE groups SET clock = ? WHERE name = ?", now, name);
   }
@@ -323,6 +335,41 @@ export class JobStore {
     this.#groupCache.delete(name);
   }
 
+  #writeDefinition({ name, filters, starts, order, settings }: Group): void {
+    this.#setGroupColumn(name, "definition", formatFiniteJson({ filters, starts, order, settings }));
+  }
+
+  /** Gives a group other filters. The new ones apply from its position on. */
+  #setFilters(group: Group, filters: readonly string[]): void {
+    const key = this.#host.findLastPassedKey?.(group);
+    const starts = filters.flatMap((filter) => {
+      if (group.filters.includes(filter)) return group.starts?.find((start) => start.filter === filter) ?? [];
+      return key === undefined ? [] : { filter, key, added: this.#now };
+    });
+    this.#writeDefinition({ ...group, filters, starts });
+    this.#backlog.restartSearches(group);
+    this.#host.onFiltersChanged?.(this.getGroup(group.name));
+  }
+
+  /**
+   * Removes a filter from a group, and drops the unfinished jobs that no other filter selects.
+   *
+   * @throws {BusError} If the group must keep the filter. Then nothing has changed.
+   */
+  removeFilter(name: string, filter: string): void {
+    const group = this.getGroup(name);
+    const filters = narrowFilters(group, filter, listWorkerFilters(this.#sql, name));
+    this.#setFilters(group, filters);
+    const isSelected = compileSelector({ name, filters });
+    const sql = "SELECT number, topic FROM jobs WHERE name = ? AND state = ? || ''";
+    // Blocked jobs come first, since the end of another job would change their state.
+    for (const state of ["blocked", "waiting", "retrying", "dead"]) {
+      for (const [number, topic] of this.#sql.allArrays<[number, string]>(sql, name, state)) {
+        if (!isSelected(decodeTopic(topic))) this.#drop(this.#listJobs(LIST_NUMBERED_JOBS, `[${number}]`)[0]);
+      }
+    }
+  }
+
   /** Pauses or resumes a group. */
   setPaused(name: string, paused: boolean): void {
     this.#setGroupColumn(this.getGroup(name).name, "paused", Number(paused));
@@ -330,7 +377,7 @@ export class JobStore {
 
   /** Deletes a group with its jobs, unless it has workers. */
   deleteGroup(name: string): void {
-    const workers = countWorkers(this.#sql, this.getGroup(name).name);
+    const workers = listWorkerFilters(this.#sql, this.getGroup(name).name).length;
     if (workers > 0) throw createGroupInUseError(name, workers);
     this.#sql.run("DELETE FROM groups WHERE name = ?", name);
     for (const cache of [this.#groupCache, this.#groupsPreferringRetry, this.#endedSinceTrim]) cache.delete(name);
@@ -340,24 +387,21 @@ export class JobStore {
   // Workers.
 
   /**
-   * Adds a worker to a group, which is created if it is missing.
+   * Adds a worker to a group, which is created if it is missing, and widened if it lacks a filter.
    *
-   * @throws {BusError} If the group has other filters or another order. Then nothing has changed.
+   * @throws {BusError} If the group has another order, or would have too many filters. Then nothing has changed.
    */
   join(name: string, request: JoinRequest): GroupMember {
     const { filters, order, position, options, process } = request;
     const group = this.#findGroup(name) ?? this.#createGroup(name, filters ?? [">"], order ?? "none", position);
-    checkGroupFilters(name, filters, group.filters);
     checkGroupOrder(name, order, group.order);
+    const widened = widenFilters(group, filters);
+    if (widened.length > group.filters.length) this.#setFilters(group, widened);
     const overrides = Object.entries(request.settings).filter(([, value]) => value !== undefined);
     const settings = { ...group.settings, ...Object.fromEntries(overrides) };
-    this.#setGroupColumn(
-      name,
-      "definition",
-      formatFiniteJson({ filters: group.filters, order: group.order, settings }),
-    );
+    this.#writeDefinition({ ...this.getGroup(name), settings });
     const worker = replaceNuls(options.worker?.slice(0, MAX_WORKER_NAME_LENGTH) ?? "");
-    return this.#addWorker(name, process, { ...options, worker });
+    return this.#addWorker(name, process, { ...options, worker, filters });
   }
 
   #addWorker(name: string, process: string | null, options: StoredWorkerOptions): GroupMember {
@@ -441,11 +485,30 @@ export class JobStore {
 
   // Attempts.
 
-  /** Begins attempts of the next jobs of a group. Workers prefetch in turn, once all other demand is met. */
+  /** Begins attempts of the next jobs of a group. */
   claim(name: string, demands: readonly Demand[]): Claim {
     if (this.expireJobs(name) === EXPIRY_BATCH_SIZE) return { jobs: [], until: this.#now };
+    const group = this.getGroup(name);
+    const formatSubsetKey = ({ filters = group.filters }: Demand) =>
+      selectUncovered(group.filters, filters).length === 0 ? "" : JSON.stringify(filters);
+    const claims = Array.from(Map.groupBy(demands, formatSubsetKey), ([key, demands]) => {
+      const { filters = [] } = demands[0];
+      const subset = key === "" ? undefined : { filters, isSelected: compileSelector({ name, filters }) };
+      return this.#claimSubset(name, subset, demands);
+    });
+    const untils = claims.flatMap(({ until }) => until ?? []);
+    return {
+      jobs: claims.flatMap(({ jobs }) => jobs),
+      until: untils.length === 0 ? undefined : Math.min(...untils),
+      page: claims.findLast(({ page }) => page)?.page,
+      missedId: claims.findLast(({ missedId }) => missedId)?.missedId,
+    };
+  }
+
+  /** Claims jobs for workers that may take the same ones. They prefetch in turn, once all other demand is met. */
+  #claimSubset(name: string, subset: Subset | undefined, demands: readonly Demand[]): Claim {
     const pageSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
-    const state: ClaimState = { pageSize, searchedFloor: Infinity, searchSteps: 0 };
+    const state: ClaimState = { subset, pageSize, searchedFloor: Infinity, searchSteps: 0 };
     const jobs: JobRow[] = [];
     const turns = demands.map((demand) => ({ ...demand, bytes: 0 }));
     for (const turn of turns) {
@@ -494,32 +557,42 @@ export class JobStore {
   }
 
   /** Chooses the next job. Within a priority, new jobs and retries alternate, so that neither starves the others. */
-  #chooseNextJob({ name }: Group, state: ClaimState): JobRow | number | undefined {
+  #chooseNextJob({ name, order }: Group, state: ClaimState): JobRow | number | undefined {
     const prefersRetry = this.#groupsPreferringRetry.delete(name);
     if (!prefersRetry) this.#groupsPreferringRetry.add(name);
     const { isLowOnSpace } = this.#database;
-    const [retry] = state.dueRetries ??= this.#listDueRetries(name, state.pageSize);
+    const searchedSubset = order === "id" ? undefined : state.subset;
+    state.dueRetries ??= this.#listDueJobs(name, "retrying", state);
+    if (state.dueRetries === undefined) return this.#now;
+    const [retry] = state.dueRetries;
     for (;;) {
-      const [waiting] = state.waiting ??= this.#listJobs(LIST_FIRST_JOBS, name, "waiting", state.pageSize);
+      state.waiting ??= this.#listDueJobs(name, "waiting", state);
+      if (state.waiting === undefined) return this.#now;
+      const [waiting] = state.waiting;
       const [preferred, other] = prefersRetry ? [retry, waiting] : [waiting, retry];
       const job = other !== undefined && other.priority > (preferred?.priority ?? -Infinity) ? other : preferred;
       // In the turn of new jobs, an event with the priority of a retry comes first. The next page may not have it.
       const yields = job?.state === "retrying" && !prefersRetry && (job.priority > 0 || waiting !== undefined);
       const floor = (job?.priority ?? 0) - Number(yields);
       // On a full disk, more jobs that cannot begin would take the space that the others need.
-      const mayAdvance = !waiting && !(isLowOnSpace && this.#listJobs(LIST_FIRST_JOBS, name, "blocked", 1).length > 0);
-      if (mayAdvance && state.page === undefined) {
+      const mayAdvance = !waiting && !(isLowOnSpace && this.#hasJobs(name, "blocked"));
+      // The position stays while jobs of other filters wait, since any number of their events may follow.
+      if (mayAdvance && state.page === undefined && !(searchedSubset && this.#hasJobs(name, "waiting"))) {
         const page = this.#backlog.advance(this.getGroup(name));
         state.page = page === undefined || page.isLast ? "last" : "more";
         state.missedId = page?.removed.at(-1)?.id;
         if (page === undefined) continue;
         this.#groupCache.set(name, { ...this.getGroup(name), position: page.position });
-      } else if (isLowOnSpace || state.page === "last" || floor >= state.searchedFloor) {
-        if (job !== undefined || state.page === "more") return job ?? this.#now;
-        return this.#listJobs(LIST_FIRST_JOBS, name, "retrying", 1).at(0)?.at ?? (mayAdvance ? undefined : Infinity);
+      } else if (mayAdvance && searchedSubset && state.page !== "last" && state.subsetPage === undefined) {
+        state.subsetPage = this.#backlog.advanceSubset(this.getGroup(name), searchedSubset) ? "more" : "last";
+      } else if (isLowOnSpace || state.page === "last" || state.subsetPage === "last" || floor >= state.searchedFloor) {
+        if (job !== undefined || state.page === "more" || state.subsetPage === "more") return job ?? this.#now;
+        // A retry that is due now has another worker's filters.
+        const sql = "SELECT min(at) AS number FROM jobs WHERE name = ? AND state = 'retrying' AND at > ?";
+        return this.#sql.getNumber(sql, name, this.#now) ?? (mayAdvance ? undefined : Infinity);
       } else if (state.searchSteps++ >= MAX_SEARCH_STEPS) {
         return this.#now;
-      } else if (!this.#backlog.search(this.getGroup(name), floor)) {
+      } else if (!this.#backlog.search(this.getGroup(name), floor, searchedSubset)) {
         state.searchedFloor = floor;
         continue;
       }
@@ -527,6 +600,20 @@ export class JobStore {
       if (this.expireJobs(name) === EXPIRY_BATCH_SIZE) return this.#now;
       state.waiting = undefined;
     }
+  }
+
+  #hasJobs(name: string, state: StoredState): boolean {
+    return this.#sql.get("SELECT 1 FROM jobs WHERE name = ? AND state = ? || ''", name, state) !== undefined;
+  }
+
+  /** Lists the next jobs that a claim may take. Returns `undefined` if it has yet to pass more jobs of other filters. */
+  #listDueJobs(name: string, state: QueueState, { subset, pageSize }: ClaimState): JobRow[] | undefined {
+    if (subset !== undefined) {
+      const numbers = this.#bookmarks.scanQueues(name, subset, state, this.#now, pageSize);
+      return numbers && this.#listJobs(LIST_NUMBERED_JOBS, JSON.stringify(numbers));
+    }
+    if (state === "retrying") return this.#listDueRetries(name, pageSize);
+    return this.#listJobs(LIST_FIRST_JOBS, name, state, pageSize);
   }
 
   /**
@@ -615,7 +702,13 @@ export class JobStore {
     this.#sql.run(sql, job.number, job.attempts, worker, job.at, this.#now, status, line);
   }
 
-  #updateJob({ number, state, lane, at, failures, reason, started = null, finisher = null }: JobRow): void {
+  #updateJob(job: JobRow): void {
+    // Behind a bookmark, a subset would miss the job. As a retry that is due, it counts as waiting, too.
+    if (job.state === "waiting" && this.#bookmarks.hasPassedWaiting(job)) {
+      return this.#updateJob({ ...job, state: "retrying", at: this.#now });
+    }
+    if (job.state === "retrying") this.#bookmarks.rewindToRetry(job);
+    const { number, state, lane, at, failures, reason, started = null, finisher = null } = job;
     const sql = `UPDATE jobs SET state = ?, lane = ?, at = ?, worker = NULL, failures = ?, reason = ?, started = ?,
       finisher = ? WHERE number = ?`;
     this.#sql.run(sql, state, lane, at, failures, reason, started, finisher, number);
@@ -678,10 +771,11 @@ export class JobStore {
     }).length;
   }
 
-  /** Lets workers try a job again at once, unless its event has expired. */
+  /** Lets workers try a job again at once, unless its event has expired or the group has lost its filter. */
   #retry(job: JobRow): boolean {
     const isEnded = job.state === "dead" || job.state === "cancelled";
     if (!(isEnded || job.state === "retrying") || hasPassed(job.expires)) return false;
+    if (job.state === "cancelled" && !compileSelector(this.getGroup(job.name))(decodeTopic(job.topic))) return false;
     const queueState = isEnded
       ? chooseQueueState(this.#sql, this.getGroup(job.name), decodeTopic(job.topic))
       : { state: "waiting" as const };
@@ -764,9 +858,10 @@ export function findGroup(sql: Sqlite, name: string): Group | undefined {
   return row && toGroup(row);
 }
 
-/** Counts the workers of a group, in all processes. */
-export function countWorkers(sql: Sqlite, name: string): number {
-  return sql.getNumber("SELECT count(*) AS number FROM workers WHERE name = ?", name) ?? 0;
+/** Lists the workers of a group with their filters, in all processes. */
+export function listWorkerFilters(sql: Sqlite, name: string): Pick<WorkerStatus, "name" | "filters">[] {
+  return sql.all<WorkerRow>("SELECT * FROM workers WHERE name = ?", name).map(toMember)
+    .map(({ options: { worker = "", filters } }) => ({ name: worker, filters }));
 }
 
 /** Deletes the groups' records of removed events. Call it in a transaction of their database. */
@@ -780,8 +875,8 @@ function toMember({ number, options }: WorkerRow): GroupMember {
 }
 
 function toGroup({ definition, paused, ...columns }: GroupRow): Group {
-  const { filters, order, settings } = JSON.parse(definition);
-  return { ...columns, filters, order, settings, paused: paused > 0 };
+  const { filters, starts, order, settings } = JSON.parse(definition);
+  return { ...columns, filters, starts, order, settings, paused: paused > 0 };
 }
 
 /** Returns the state that an operator sees. */

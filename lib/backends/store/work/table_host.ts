@@ -52,8 +52,8 @@ export abstract class TableHost {
     return this.queryTable((table) => GroupPosition.formatInitial(table, since)) ?? since ?? "-";
   }
 
-  protected locate(table: EventTable, position: string): GroupPosition {
-    return new GroupPosition(table, position, table.database === this.database?.sql);
+  protected locate(table: EventTable, group: GroupCursor): GroupPosition {
+    return new GroupPosition(table, group, table.database === this.database?.sql);
   }
 
   readNextPage(group: GroupCursor, search?: Search): EventPage | undefined {
@@ -62,8 +62,8 @@ export abstract class TableHost {
       // Most searches end with this one query.
       const lastWanted = floor !== undefined && floor >= 0 ? table.findLastUrgentSeq([">"]) : Infinity;
       if (lastWanted === undefined) return undefined;
-      const position = this.locate(table, group.position);
-      const cursor = search === undefined ? position : this.locate(table, search.after ?? "-");
+      const position = this.locate(table, group);
+      const cursor = search === undefined ? position : this.locate(table, { ...group, position: search.after ?? "-" });
       const { selection } = position.offset;
       let seq = Math.max(position.offset.seq, cursor.offset.seq);
       const head = table.head();
@@ -95,10 +95,10 @@ export abstract class TableHost {
     });
   }
 
-  findBacklogEvent({ position }: GroupCursor, id: string): BacklogEvent | undefined {
+  findBacklogEvent(group: GroupCursor, id: string): BacklogEvent | undefined {
     return this.queryTable((table) => {
       const row = this.#ids.isId(id) ? table.find(id) : undefined;
-      return row && !this.locate(table, position).hasPassed(id) ? this.#toBacklogEvent(row) : undefined;
+      return row && !this.locate(table, group).hasPassed(id) ? this.#toBacklogEvent(row) : undefined;
     });
   }
 

@@ -5,6 +5,7 @@
  */
 import type { RawEvent } from "../../../core/event/event.ts";
 import { hasPassed, isExpired } from "../../../core/event/headers.ts";
+import { selectUncovered } from "../../../core/work/group_filters.ts";
 import { type JobAnswer, JobCancelledError, RawJob } from "../../../core/work/job.ts";
 import type { Jobs, RawWorkOptions } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
@@ -37,6 +38,8 @@ interface LocalGroup {
   mayHaveEvents?: boolean;
   /** Whether the group had a rate at its last claim, or a worker has joined since. */
   mayHaveRate?: boolean;
+  /** The filters whose events the process follows, as JSON, and the end of that subscription. */
+  following?: { readonly filters: string; readonly replaced: AbortController };
   /** The loop that claims jobs for the workers. The first worker that has joined starts it. */
   dispatching?: Promise<void>;
 }
@@ -88,7 +91,7 @@ export class Workers {
   /**
    * Adds a worker to a group, which is created if it is missing.
    *
-   * @param filters the group's events; `undefined` keeps the filters of an existing group, and selects all events for a
+   * @param filters the worker's events; `undefined` stands for the filters of an existing group, and for all events in a
    *   new one
    */
   work(name: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
@@ -115,14 +118,19 @@ export class Workers {
     const { group } = worker;
     try {
       const { client, lock } = await (this.#resources ??= this.#acquireResources());
-      if (findGroup(client.sql, group.name) === undefined) await this.#host.update(group.ended.signal);
+      // A new group and a new filter begin at a position in the host's events.
+      const existing = findGroup(client.sql, group.name)?.filters;
+      if (!existing || selectUncovered(filters ?? [], existing).length > 0) await this.#host.update(group.ended.signal);
       const position = this.#host.createStartPosition(
         { name: group.name, filters: filters ?? [">"] },
         options.from ?? "start",
       );
       const request = { filters, position, process: lock.key, ...splitOptions(options) };
       worker.member = await client.change((store) => store.join(group.name, request), worker.syncs);
-      if (!group.ended.signal.aborted) group.dispatching ??= runForAll(() => this.#followGroup(group, client));
+      if (!group.ended.signal.aborted) {
+        runForAll(() => this.#followGroup(group, client));
+        group.dispatching ??= runForAll(() => this.#dispatchJobs(group, client));
+      }
       await this.#host.update(group.ended.signal);
       worker.isReady = group.mayHaveEvents = group.mayHaveRate = true;
       group.wakeup.notify();
@@ -141,15 +149,20 @@ export class Workers {
     return { client, lock, released };
   }
 
-  /** Follows the events of a group, and dispatches its jobs. */
-  #followGroup(group: LocalGroup, client: JobClient): Promise<void> {
+  /** Follows the events of a group's current filters, unless the process does so already. */
+  #followGroup(group: LocalGroup, client: JobClient): void {
+    const stored = client.getGroup(group.name);
+    const filters = JSON.stringify(stored.filters);
+    if (group.following?.filters === filters) return;
+    group.following?.replaced.abort();
+    const replaced = new AbortController();
     const onEvents = () => {
       group.mayHaveEvents = true;
       group.wakeup.notify();
     };
     const onError = (error: unknown) => this.#fail(group.workers, error);
-    this.#host.follow(client.getGroup(group.name), { onEvents, onError }, group.ended.signal);
-    return this.#dispatchJobs(group, client);
+    this.#host.follow(stored, { onEvents, onError }, replaced.signal);
+    group.following = { filters, replaced };
   }
 
   async #leave(worker: Worker): Promise<void> {
@@ -158,6 +171,7 @@ export class Workers {
     if (group.workers.size === 0) {
       this.#groups.delete(group.name);
       group.ended.abort();
+      group.following?.replaced.abort();
       group.wakeup.notify();
     }
     for (const [number, running] of this.#runningJobs) {
@@ -224,7 +238,7 @@ export class Workers {
     }
   }
 
-  /** Aborts the jobs that an operator has cancelled, and wakes the groups whose jobs are due. */
+  /** Aborts the jobs that an operator has cancelled, follows new filters, and wakes the groups whose jobs are due. */
   #pollChanges(client: JobClient, lock: ProcessLock): void {
     if (!lock.renew()) {
       throw new BusError("not-found", `cannot use the work groups of ${this.#host.name}: they were removed`);
@@ -232,6 +246,10 @@ export class Workers {
     for (const number of this.#runningJobs.size === 0 ? [] : client.listCancellingJobs()) {
       const running = this.#runningJobs.get(number);
       running?.stop.abort(new JobCancelledError(running.id));
+    }
+    for (const [name, filters] of client.listFilters()) {
+      const group = this.#groups.get(name);
+      if (group?.following && group.following.filters !== filters) runForAll(() => this.#followGroup(group, client));
     }
     for (const name of client.listReadyGroups()) this.#groups.get(name)?.wakeup.notify();
   }
@@ -288,12 +306,21 @@ export class Workers {
         const { member, jobs, isReady } = worker;
         if (isReady && member !== undefined && jobs.demand > 0) takers.push({ worker, member });
       }
-      const demands = takers.map(({ worker: { jobs }, member }) => (
-        { worker: member.number, jobs: jobs.demand, prefetch: Math.max(0, jobs.countSpareCapacity?.() ?? 0) }
-      ));
+      const demands = takers.map(({ worker: { jobs }, member }) => ({
+        worker: member.number,
+        filters: member.options.filters,
+        jobs: jobs.demand,
+        prefetch: Math.max(0, jobs.countSpareCapacity?.() ?? 0),
+      }));
       const claim = store.claim(name, demands);
       if (claim.page === "last") group.mayHaveEvents = false;
-      group.mayHaveRate = Boolean(store.getGroup(name).settings.rate);
+      const { rate, limit } = store.getGroup(name).settings;
+      group.mayHaveRate = Boolean(rate);
+      // The workers take turns, so that the jobs of one filter cannot use up the whole limit.
+      const served = rate || limit
+        ? takers.find(({ member }) => member.number === claim.jobs.at(0)?.worker)
+        : undefined;
+      if (served && workers.delete(served.worker)) workers.add(served.worker);
       return claim;
     }, sync);
     if (missedId !== undefined) {

@@ -33,6 +33,7 @@ const ACTIONS = {
   drop: "discard a job, but keep its event (default: all dead jobs)",
   pause: "stop starting jobs of the group, and let running ones finish",
   resume: "start jobs again after a pause",
+  "remove-filter": "remove the filter of -e from the group, and discard its unfinished jobs",
   delete: "delete the group, but keep its events",
 } as const;
 type Action = keyof typeof ACTIONS;
@@ -61,6 +62,7 @@ const FORMAT_OPTIONS = createFormatOptions("an object for each group or job, on 
 
 const options = {
   group: { short: "g", value: "GROUP", help: "select the work group (default: the only one)" },
+  event: { short: "e", value: "FILTER", help: "with remove-filter, remove FILTER" },
   state: {
     short: "s",
     value: "STATE",
@@ -99,6 +101,7 @@ of an attempt's output. NATS keeps no attempts and no output.`,
     ["ollie jobs show --state dead -g resize /tmp/a", "print each dead job with its payload and attempts"],
     ["ollie jobs retry -g resize /tmp/a", "try all dead jobs again"],
     ["ollie jobs cancel --state waiting -g resize /tmp/a", "cancel all jobs that wait for a worker"],
+    ["ollie jobs remove-filter -g resize -e 'video.*' /tmp/a", "make no more jobs of these events"],
   ],
 };
 
@@ -130,6 +133,7 @@ export async function run(args: readonly string[]): Promise<number> {
     const listedStates = states.length > 0 ? states : action === "list" ? JOB_STATES : undefined;
     return await printRows(() => groups.jobs(name, listedStates), formatJobTable, values);
   }
+  if (action === "remove-filter") return await removeFilter(groups, name, values.event ?? "");
   if (isGroupAction(action)) return await changeGroup(groups, action, name);
   const selectedIds = states.length > 0
     ? await group.listJobIds(states)
@@ -141,8 +145,8 @@ export async function run(args: readonly string[]): Promise<number> {
   return await changeJobs(group, action, selectedIds);
 }
 
-function isGroupAction(action: Action | undefined): action is "pause" | "resume" | "delete" {
-  return action === "pause" || action === "resume" || action === "delete";
+function isGroupAction(action: Action | undefined): action is "pause" | "resume" | "remove-filter" | "delete" {
+  return action === "pause" || action === "resume" || action === "remove-filter" || action === "delete";
 }
 
 /**
@@ -167,6 +171,7 @@ function checkIds({ state }: Values, action: Action | undefined, address: string
     throw new UsageError(`${unexpected}: write an action, such as ${suggestedAction}, before the bus`);
   }
   if (action === "list") throw new UsageError(`${unexpected}: list takes no ID; use show for a job`);
+  if (action === "remove-filter") throw new UsageError(`${unexpected}: name the filter with -e`);
   if (isGroupAction(action)) {
     const jobAction = { pause: "cancel", resume: "retry", delete: "drop" }[action];
     throw new UsageError(`${unexpected}: ${action} is for a whole group, which -g names; use ${jobAction} for a job`);
@@ -174,9 +179,13 @@ function checkIds({ state }: Values, action: Action | undefined, address: string
   if (state.length > 0) throw new UsageError(`${unexpected}: name the jobs by either --state or their ids`);
 }
 
-function checkOptions({ group, state, follow, watch, json }: Values, action: Action | undefined): void {
+function checkOptions({ group, event, state, follow, watch, json }: Values, action: Action | undefined): void {
   const isList = action === undefined || action === "list";
   if (action === "delete" && group === undefined) throw new UsageError("name the work group: delete -g GROUP");
+  if (action === "remove-filter" && event === undefined) {
+    throw new UsageError("name the filter: remove-filter -e FILTER");
+  }
+  if (action !== "remove-filter" && event !== undefined) throw new UsageError("--event goes with remove-filter");
   if (state.length > 0 && isGroupAction(action)) throw new UsageError(`${action} is for a whole group: omit --state`);
   if (follow && action !== "logs") throw new UsageError("--follow goes with logs; a table follows with --watch");
   if (json && !isList && action !== "show") {
@@ -222,6 +231,12 @@ async function changeGroup(
 ): Promise<number> {
   await groups[action](name);
   await printResult(`${action}d the group ${name}\n`);
+  return 0;
+}
+
+async function removeFilter(groups: RawWorkGroups, name: string, filter: string): Promise<number> {
+  await groups.removeFilter(name, filter);
+  await printResult(`removed the filter ${filter} from the group ${name}\n`);
   return 0;
 }
 

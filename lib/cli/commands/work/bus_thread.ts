@@ -8,6 +8,7 @@ import type { RawBus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
 import { reply } from "../../../core/bus/request.ts";
 import type { EventParts } from "../../../core/event/event.ts";
+import { isDrained, listMatchingJobs } from "../../../core/work/group_filters.ts";
 import { isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts";
 import { type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
@@ -64,7 +65,7 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
   const { group, filters, options, concurrency, drains, sendsReplies } = settings;
   // Each job needs the identity. Fail early only for a bus in files, since a server's failure may be transient.
   if (bus.catalog !== undefined) await bus.identity();
-  const countDeadJobs = drains ? await beginDrain(bus, group) : undefined;
+  const countDeadJobs = drains ? await beginDrain(bus, group, filters) : undefined;
   const stopping = new AbortController();
   /** The jobs that the main thread has, by name. */
   const pending = new Map<string, { readonly job: RawJob; resolve(result: JobResult): void }>();
@@ -116,7 +117,7 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
 
 /**
  * Returns the number of jobs that have died in this run, with any worker. Returns `undefined` while a job is waiting,
- * running or retrying, or the bus is unreachable.
+ * running or retrying, or the bus is unreachable. Only the jobs of the worker's filters count.
  */
 type CountDeadJobs = () => Promise<number | undefined>;
 
@@ -125,17 +126,18 @@ type CountDeadJobs = () => Promise<number | undefined>;
  *
  * @throws {BusError} If the bus does not list its groups.
  */
-async function beginDrain({ groups }: RawBus, group: string): Promise<CountDeadJobs> {
+async function beginDrain({ groups }: RawBus, group: string, filters: Handler["filters"]): Promise<CountDeadJobs> {
   if (groups === undefined) throw new BusError("unsupported", `cannot use --drain: ${NO_WORK_GROUPS}`);
-  const countJobs = async () => (await groups.list()).find(({ name }) => name === group)?.jobs;
+  const readStatus = async () => (await groups.list()).find(({ name }) => name === group);
   // The key includes the time, since an operator may retry a job, which then dies again.
-  const listDeadJobs = async () => (await groups.jobs(group, ["dead"])).map(({ id, since }) => `${id} ${since}`);
-  const alreadyDead = new Set((await countJobs())?.dead ? await listDeadJobs() : []);
+  const listDeadJobs = async () =>
+    (await listMatchingJobs(groups, group, filters, ["dead"])).map(({ id, since }) => `${id} ${since}`);
+  const alreadyDead = new Set((await readStatus())?.jobs.dead ? await listDeadJobs() : []);
   return async () => {
     try {
-      const counts = await countJobs();
-      if (counts === undefined || counts.waiting + counts.running + counts.retrying > 0) return undefined;
-      return counts.dead && (await listDeadJobs()).filter((key) => !alreadyDead.has(key)).length;
+      const status = await readStatus();
+      if (status === undefined || !await isDrained(groups, status, filters)) return undefined;
+      return status.jobs.dead && (await listDeadJobs()).filter((key) => !alreadyDead.has(key)).length;
     } catch (error) {
       if (!(error instanceof BusError)) throw error;
     }

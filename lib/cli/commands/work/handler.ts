@@ -18,7 +18,10 @@ const MAX_EXIT_STATUS = 255;
 /** Options of a handler, on the command line and in a file. */
 export const HANDLER_OPTIONS = {
   group: { short: "g", value: "GROUP", help: "join the work group GROUP, or create it" },
-  event: { ...FILTER_OPTION, help: "handle only events whose topic matches FILTER; a new group otherwise handles all" },
+  event: {
+    ...FILTER_OPTION,
+    help: "handle only events that match FILTER, and add it to the group (default: all events of the group)",
+  },
   jobs: { short: "j", value: "N", help: "run up to N commands at a time (default: 1)" },
   new: { short: "n", help: "skip the stored events, if the group is new" },
   reply: { help: "answer requests with the output of the command" },
@@ -56,7 +59,7 @@ export const HANDLER_OPTIONS = {
 export interface Handler {
   /** Name of the group. */
   readonly group: string;
-  /** Filters of the group; `undefined` keeps its existing filters. */
+  /** Filters of the worker; `undefined` stands for those of the group. */
   readonly filters: readonly string[] | undefined;
   /** Maximum number of jobs at a time. */
   readonly concurrency: number;

@@ -62,6 +62,10 @@ export const GROUP = defineModel(
   {
     name: describe(v.string(), "Its name.", "resize"),
     filters: describe(createList(v.string()), "The events that it handles.", ["image.*"]),
+    unserved: describeOptional(
+      createList(v.string()),
+      "The filters that none of its workers covers, if it has workers.",
+    ),
     order: ORDER,
     paused: describe(v.boolean(), "Whether an operator has paused it."),
     workers: describe(COUNT, "Number of its workers."),
@@ -149,7 +153,11 @@ function describeWorkOption<Name extends keyof typeof OPTION_FIELDS>(name: Name,
 }
 
 const TAKE_QUERY = v.strictObject({
-  filter: describeOptional(createList(WORD), "The events of the group. By default, those that it has.", ["image.*"]),
+  filter: describeOptional(
+    createList(WORD),
+    "The events of the worker. A new filter widens the group. By default, all events of the group.",
+    ["image.*"],
+  ),
   from: describeOptional(
     createEnumParameter(["start", "now"]),
     "Where a new group begins. By default `start`, if the bus keeps events.",
@@ -358,6 +366,7 @@ export const WORKER = defineModel(
   "A worker that is connected, or the holder of one lease.",
   {
     name: describe(v.string(), "Its name, which other workers may have, too."),
+    filters: describeOptional(createList(v.string()), "Its filters, unless it takes all jobs of the group."),
     address: CONNECTION.entries.address,
     since: describe(TIME, "When it joined the group, or took its lease."),
     running: describe(COUNT, "Number of jobs that it has."),
@@ -425,6 +434,17 @@ export const JOB_CHANGES = ([
   responses: { 200: { description: "The jobs have changed.", content: { "application/json": CHANGED_JOBS } } },
   errors: { ...BUS_ERRORS, ...BODY_ERRORS },
 } as const));
+
+/** `POST /work/GROUP/remove-filter`. */
+export const REMOVE_FILTER = {
+  ...GROUP_OPERATION,
+  operationId: "removeGroupFilter",
+  method: "POST",
+  path: "/work/:group/remove-filter",
+  summary: "Remove a filter that no worker has from a group, with its unfinished jobs",
+  query: v.strictObject({ filter: describe(WORD, "One of the filters of the group.", "image.*") }),
+  responses: { 204: { description: "The group has changed." } },
+} satisfies Operation;
 
 /** `POST /work/GROUP/pause` and `resume`, and `DELETE /work/GROUP`. */
 export const GROUP_CHANGES = ([

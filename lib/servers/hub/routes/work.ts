@@ -4,6 +4,7 @@
  * @module
  */
 import { PUBLISHED_BY } from "../../../core/event/headers.ts";
+import { checkFilter } from "../../../core/filter/filter.ts";
 import { type LeaseAction, shortenReason } from "../../../core/work/job.ts";
 import { JOB_STATES, type JobDetails, type JobStatus, type RawWorkGroups } from "../../../core/work/work.ts";
 import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
@@ -30,6 +31,7 @@ import {
   LIST_JOBS,
   LIST_WORKERS,
   MAX_IDS,
+  REMOVE_FILTER,
   TAKE_JOB,
   type WORKER,
 } from "../api/work.ts";
@@ -67,6 +69,7 @@ export class WorkRoutes {
       return createJsonResponse<typeof JOB_DETAILS>(job);
     });
     router.add(GET_JOB_PAYLOAD, (context, input) => this.#readPayload(authorizeGroup(context, input), input.query.id));
+    router.add(REMOVE_FILTER, (context, input) => removeFilter(authorizeGroup(context, input), input.query.filter));
     for (const operation of GROUP_CHANGES) {
       router.add(operation, (context, input) => changeGroup(authorizeGroup(context, input), operation.action));
     }
@@ -247,6 +250,14 @@ function toLeaseAction(type: LeaseAction["type"], { query }: Input<typeof DELETE
 
 async function changeGroup(context: GroupRequest, action: "pause" | "resume" | "delete"): Promise<Response> {
   await requireGroups(context)[action](context.group);
+  return new Response(null, { status: 204 });
+}
+
+async function removeFilter(context: GroupRequest, filter: string): Promise<Response> {
+  checkFilter(filter);
+  // A client changes only the jobs that it can see.
+  context.visitor.checkSubscribe(filter);
+  await requireGroups(context).removeFilter(context.group, filter);
   return new Response(null, { status: 204 });
 }
 

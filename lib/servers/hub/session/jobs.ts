@@ -73,13 +73,16 @@ export class SessionJobs {
    */
   *handleWork(payload: unknown, ref: unknown): SlicedTask {
     const { request, capacity } = yield* parseWork(payload);
-    const { group, options } = request;
+    const { group, filters, options } = request;
     // It takes a millisecond to open a group.
     yield* endExpiredTurn();
     const existing = this.#workers.get(group);
     if (existing !== undefined) {
       if (!["{}", JSON.stringify(existing.jobs.request.options)].includes(JSON.stringify(options))) {
         throw new EnvelopeError(`cannot change the options of a worker in the group ${group}: send __leave first`);
+      }
+      if (filters !== undefined && JSON.stringify(filters) !== JSON.stringify(existing.jobs.request.filters)) {
+        throw new EnvelopeError(`cannot change the filters of a worker in the group ${group}: send __leave first`);
       }
       existing.capacity = capacity;
       existing.wakeup.notify();

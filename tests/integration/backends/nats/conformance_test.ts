@@ -8,7 +8,7 @@ import { testGaps } from "../../../../lib/conformance/gaps.ts";
 import { testModel } from "../../../../lib/conformance/model/property.ts";
 import { testPeriods } from "../../../../lib/conformance/periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "../../../../lib/conformance/retained.ts";
-import { testWork } from "../../../../lib/conformance/work.ts";
+import { testGroupFilters, testWork } from "../../../../lib/conformance/work.ts";
 import { JOB_STATES } from "../../../../lib/core/work/work.ts";
 import { takeJob } from "../../../../lib/conformance/support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -38,6 +38,14 @@ testRetained(jetStream);
 testRetainedAfterRemoval(jetStream, { hasDelayedEvents: NatsServer.hasSchedules });
 if (NatsServer.hasSchedules) testDelayedEvents(jetStream);
 testWork(jetStream);
+if (NatsServer.program === "nats-server-current") testGroupFilters(jetStream);
+else {
+  testOn(jetStream, "a worker with a new filter is refused before NATS 2.10", async (bus) => {
+    await using jobs = bus.work("g", "a");
+    await jobs.ready;
+    await assert.rejects(bus.work("g", ["a", "b"]).ready, /use NATS 2\.10 or later/);
+  });
+}
 
 testOn(jetStream, "a worker is refused with an option that the engine cannot honour", async (bus) => {
   for (

@@ -226,6 +226,16 @@ Deno.test("an operator retries and drops jobs by their ids", async () => {
   assert.equal((await hub.ask("GET", "")).text, "[]\n");
 });
 
+Deno.test("an HTTP worker widens its group, and leases only the jobs of its own filter", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g");
+  const waiting = hub.ask("POST", "/g?filter=b");
+  await until("the new filter", async () => (await hub.bus.groups.list())[0].filters.includes("b"));
+  for (const topic of ["image.new", "b"]) await hub.bus.publish(topic, `of ${topic}`);
+  assert.equal((await waiting).text, "of b");
+  await assert.rejects(hub.bus.groups.removeFilter("g", "b"), /takes its jobs/);
+});
+
 Deno.test("a wrong request for a group is answered with the reason", async () => {
   await using hub = await Served.start();
   await hub.publishTo("g");
@@ -233,7 +243,9 @@ Deno.test("a wrong request for a group is answered with the reason", async () =>
     const [method, path, status, reason] of [
       ["GET", "/a%20b", 400, /is not the name of a work group/],
       ["GET", "/none", 409, /there is no work group "none" on this bus/],
-      ["POST", "/g?filter=b", 409, /the group has image/],
+      ["POST", "/g?order=id", 409, /the group has "none"/],
+      ["POST", "/g/remove-filter?filter=b", 409, /the group has image/],
+      ["POST", "/g/remove-filter?filter=a..b", 400, /has an empty segment/],
       ["POST", "/g?lease=2d", 400, /lease= takes a time such as 60s, at most 24h, not "2d"/],
       ["POST", "/g?wait=0", 400, /wait= takes a number of seconds from 1 to 300/],
       ["POST", "/g?topic=a", 400, /unknown parameter "topic"; use filter=/],

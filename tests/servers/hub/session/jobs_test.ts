@@ -286,7 +286,30 @@ Deno.test("a worker that cannot connect or join fails with the reason", async ()
   await assert.rejects(hub.client("l1mited").work("other", "image.*").next(), /bob may not work in the group "other"/);
   await using first = hub.client("s3cret").work("g", "image.*");
   await first.ready;
-  await assert.rejects(hub.client("l1mited").work("g", "image.new").ready, /the group has image\.\*/);
+  await assert.rejects(hub.client("l1mited").work("g", "image.*", { order: "id" }).ready, /the group has "none"/);
+});
+
+Deno.test("a group that widens gives a restricted client no other events, and does not lock it out", async () => {
+  await using hub = await Served.start("s3cret alice\nl1mited bob sub=image.> work=g\n");
+  const [alice, bob] = [hub.client("s3cret"), hub.client("l1mited")];
+  await assert.rejects(bob.work("g", ["image.*", "pay.*"]).ready, /bob may not subscribe to "pay\.\*"/);
+  const wide = alice.work("g", ["image.*", "pay.*"]);
+  await wide.ready;
+  await wide.return();
+  await using jobs = bob.work("g", "image.*");
+  for (const topic of ["pay.1", "image.1"]) await alice.publish(topic, "");
+  assert.equal((await jobs.next()).value?.topic, "image.1");
+  await assert.rejects(bob.groups.removeFilter("g", "pay.*"), /bob may not subscribe to "pay\.\*"/);
+  const [{ id }] = await alice.groups.jobs("g", ["waiting"]);
+  assert.deepEqual((await alice.groups.job("g", id))?.attempts, []);
+});
+
+Deno.test("a connection cannot change the filters of its worker", async () => {
+  await using hub = await Served.start();
+  const peer = await hub.connect();
+  await join(peer, { topic: "a" });
+  await peer.say({ type: "__work", payload: { group: "g", topic: "b" }, ref: 2 });
+  assert.match((await peer.hear()).payload.reason, /cannot change the filters of a worker in the group g/);
 });
 
 Deno.test("a client can join only the groups of its token, with filters that the token allows", async () => {
@@ -407,7 +430,7 @@ Deno.test("a worker that the group refuses leaves nothing behind at the hub", as
   await using hub = await Served.start();
   await using first = hub.client().work("g", "image.*");
   await first.ready;
-  await assert.rejects(hub.client().work("g", "other").ready, /the group has image/);
+  await assert.rejects(hub.client().work("g", "image.*", { order: "id" }).ready, /the group has "none"/);
   await first.return();
   assert.equal((await hub.bus.groups.list())[0].workers, 0);
 });

@@ -96,6 +96,26 @@ Deno.test("--drain waits for retries, and exits with status 1 only if a job has 
   assert.deepEqual(await drain(), [0, "", drained]);
 });
 
+Deno.test("--drain leaves the jobs of other filters, which ollie jobs reports and removes", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  const wide = bus.work("g", ["a", "b"]);
+  await wide.ready;
+  await wide.return();
+  for (const topic of ["b", "a"]) await bus.publish(topic, topic);
+  const { code, stdout } = await ollie(["work", "-g", "g", "-e", "a", "--drain", path, "--", "cat"]);
+  assert.deepEqual([code, stdout], [0, "a"]);
+  await using jobs = bus.work("g", "a");
+  await jobs.ready;
+  assert.match((await ollie(["jobs", path])).stdout, /^g\t1\t1\t.*\tno worker for "b"$/m);
+  assert.equal(
+    (await ollie(["jobs", "remove-filter", "-e", "b", path])).stdout,
+    "removed the filter b from the group g\n",
+  );
+  assert.deepEqual(await bus.groups.jobs("g"), []);
+});
+
 Deno.test("--drain waits for a job that another worker has", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

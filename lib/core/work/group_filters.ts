@@ -1,0 +1,105 @@
+/**
+ * The filters of a work group and of its workers. A worker's filters widen its group, and the worker receives only the
+ * jobs that they match. Only an operator removes a filter from a group.
+ *
+ * @module
+ */
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { filterCovers } from "../filter/filter.ts";
+import { asksForAnnouncements, compileSelector } from "./announcements.ts";
+import type { GroupStatus, JobState, JobStatus, WorkerStatus, WorkGroups } from "./work.ts";
+
+/** Maximum number of filters of a group, and of a worker. */
+export const MAX_GROUP_FILTERS = 100;
+
+type NamedFilters = Pick<GroupStatus, "name" | "filters">;
+
+/** Returns the filters, among `wanted`, that select jobs which no single one of `existing` does. */
+export function selectUncovered(wanted: readonly string[], existing: readonly string[]): string[] {
+  const covers = (wide: string, narrow: string) =>
+    filterCovers(wide, narrow) && (asksForAnnouncements(wide) || !asksForAnnouncements(narrow));
+  return wanted.filter((filter) => !existing.includes(filter) && !existing.some((wide) => covers(wide, filter)));
+}
+
+/**
+ * Returns the filters of a group once a worker has joined. They begin with the existing ones.
+ *
+ * @param requested the worker's filters; `undefined` stands for those of the group
+ * @throws {BusError} If the group would have too many filters.
+ */
+export function widenFilters({ name, filters }: NamedFilters, requested: readonly string[] = []): readonly string[] {
+  const added = new Set(selectUncovered(requested, filters));
+  if (added.size === 0 || filters.length + added.size <= MAX_GROUP_FILTERS) return [...filters, ...added];
+  throw new BusError(
+    "conflict",
+    `cannot add ${added.size} to the ${filters.length} filters of the group ${name}: a group takes ` +
+      `${MAX_GROUP_FILTERS}; remove those that no worker needs with ollie jobs remove-filter`,
+  );
+}
+
+/**
+ * Returns the filters of a group without one of them.
+ *
+ * @throws {BusError} If the group lacks the filter or has no other one, or a worker still takes the filter's jobs.
+ */
+export function narrowFilters(
+  { name, filters }: NamedFilters,
+  filter: string,
+  workers: readonly Pick<WorkerStatus, "name" | "filters">[],
+): readonly string[] {
+  const action = `cannot remove the filter ${JSON.stringify(filter)} from the group ${name}`;
+  if (!filters.includes(filter)) {
+    throw new BusError("not-found", `${action}: the group has ${filters.join(" ")}; name one of these`);
+  }
+  const remaining = filters.filter((other) => other !== filter);
+  if (remaining.length === 0) throw new BusError("conflict", `${action}: it is the only one; delete the group instead`);
+  // Such a worker would add the filter again when it reconnects.
+  const worker = workers.find((worker) => selectUncovered(worker.filters ?? filters, remaining).length > 0);
+  if (worker === undefined) return remaining;
+  const subject = worker.name === "" ? "a worker" : `the worker ${JSON.stringify(worker.name)}`;
+  throw new BusError("conflict", `${action}: ${subject} takes its jobs; stop each such worker first`);
+}
+
+/** Returns {@linkcode GroupStatus.unserved}, as a part of a status. */
+export function findUnserved(
+  filters: readonly string[],
+  workers: readonly Pick<WorkerStatus, "filters">[],
+): Pick<GroupStatus, "unserved"> {
+  const served = new Set(workers.flatMap((worker) => worker.filters ?? filters));
+  const unserved = workers.length === 0 ? [] : selectUncovered(filters, [...served]);
+  return unserved.length === 0 ? {} : { unserved };
+}
+
+/**
+ * Lists the jobs of a group that a worker may take.
+ *
+ * @param filters the worker's filters; `undefined` stands for those of the group
+ */
+export async function listMatchingJobs(
+  groups: WorkGroups,
+  name: string,
+  filters: readonly string[] | undefined,
+  states: readonly JobState[],
+): Promise<readonly JobStatus[]> {
+  const jobs = await groups.jobs(name, states);
+  if (filters === undefined) return jobs;
+  const isSelected = compileSelector({ name, filters });
+  return jobs.filter(({ topic }) => isSelected(topic));
+}
+
+/**
+ * Whether no job that a worker may take is waiting, running or retrying.
+ *
+ * @param group the group's status, as `groups` has just listed it
+ * @param filters the worker's filters; `undefined` stands for those of the group
+ */
+export async function isDrained(
+  groups: WorkGroups,
+  group: GroupStatus,
+  filters: readonly string[] | undefined,
+): Promise<boolean> {
+  const { waiting, running, retrying } = group.jobs;
+  if (waiting + running + retrying === 0) return true;
+  if (filters === undefined || selectUncovered(group.filters, filters).length === 0) return false;
+  return (await listMatchingJobs(groups, group.name, filters, ["waiting", "running", "retrying"])).length === 0;
+}
