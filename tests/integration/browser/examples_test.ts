@@ -50,7 +50,7 @@ Deno.test("the Spoke in docs/guides/browser.md publishes, and logs what others p
   const test = async (tab: Page, bus: DirectoryBus) => {
     await using messages = bus.subscribe("message.*", { from: "start" });
     const { value: published } = await within(messages.next(), "the event of the page");
-    assert.deepEqual([published?.topic, published?.json()], ["message.sent:conv-123", { text: "hello" }]);
+    assert.deepEqual([published?.topic, published?.text()], ["message.sent:conv-123", '{"text":"hello"}']);
     // The page has subscribed before it published.
     const logged = tab.waitForEvent("console", (message) => message.text().includes("welcome"));
     await bus.publish("message.sent:conv-123", '{"text":"welcome"}');

@@ -62,6 +62,14 @@ Deno.test("the trace of docs/reference/http.md reaches a subscriber from a shell
   assert.match(stdout, new RegExp(`${trace} red\n${trace} green\n$`));
 });
 
+Deno.test("the commands of docs/reference/http.md list a reminder, and cancel it by its key", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await startHub(directory.path);
+  const [commands] = readExamples("docs/reference/http.md", "\n### Delayed and recurring events\n", "sh");
+  const { stdout } = await shell(`hub=http://127.0.0.1:${hub.port}\n${commands}curl $hub/later`);
+  assert.match(stdout, /\[\{.*"topic":"order.overdue:7".*\}\]\s*\[\]\s*$/);
+});
+
 Deno.test("the loop with ollie 9p in docs/reference/9p.md works off jobs, and retries one that fails", async () => {
   using directory = temporaryDirectory();
   const { running, address } = await startServer("--listen", `unix:${directory.path}/s`, `${directory.path}/bus`);

@@ -81,21 +81,21 @@ Deno.test("the Python worker repeats only a failed job when the hub is killed be
   await using hub = await startGuideHub(home.path, `${home.path}/bus`);
   await using bus = await openRawBus(`${home.path}/bus`);
   await using worker = startPython(home.path, "-c", WORKER);
-  const { id } = await bus.publishJson("order.new", { item: "tea" });
+  const { id } = await bus.publish("order.new", JSON.stringify({ item: "tea" }));
   for (const result of ["fail", "succeed"]) {
     assert.equal(await readLine(worker), "tea");
     await hub.kill();
     await worker.write(`${result}\n`);
     await hub.restart();
   }
-  await bus.publishJson("order.new", { item: "milk" });
+  await bus.publish("order.new", JSON.stringify({ item: "milk" }));
   assert.equal(await readLine(worker), "milk");
 
   // The worker now waits for a job, or is about to.
   await worker.write("succeed\n");
   await hub.kill();
   await hub.restart();
-  await bus.publishJson("order.new", { item: "sugar" });
+  await bus.publish("order.new", JSON.stringify({ item: "sugar" }));
   assert.equal(await readLine(worker), "sugar");
 
   const job = await bus.groups?.job("shipping", id);
