@@ -1,6 +1,7 @@
 /** The rules by which the folders of lib import each other. */
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
+import project from "../deno.json" with { type: "json" };
 
 const ROOT = new URL("../", import.meta.url);
 
@@ -99,4 +100,19 @@ Deno.test("a server takes the message of a bus's error only for its log", () => 
       .map((line) => `${path}: ${line.trim()}`)
   );
   assert.deepEqual(found, [], "send formatPublicError(error) to a client");
+});
+
+Deno.test("a timer or a monotonic clock is either realTime or programTime", () => {
+  const usesGlobal = /(?<!Time\.)\b((set|clear)(Timeout|Interval|Immediate)|queueMicrotask)[(),]|\bperformance\.now\b/;
+  // These modules run in no program's tests, or are tests themselves.
+  const isExempt = /^cli\.ts$|^lib\/(cli|dashboard|conformance)\/|^lib\/platform\/time\/(clock|fake_timers)\.ts$/;
+  assert.deepEqual([...IMPORTS.keys()].filter((path) => !isExempt.test(path) && usesGlobal.test(readCode(path))), []);
+});
+
+Deno.test("no module of the library has a top-level await, which CommonJS lacks", () => {
+  // The formatter indents the body of a function, unless it follows an arrow on the same line.
+  const awaits = /^(?![\s})])(?:(?!=>).)*(?:\bawait |[=([,]\n\s+await )/m;
+  const reached = new Set(Object.values(project.exports).map((path) => path.slice("./".length)));
+  for (const module of reached) IMPORTS.get(module)?.forEach((next) => reached.add(next));
+  assert.deepEqual([...reached].filter((path) => awaits.test(readCode(path))), []);
 });

@@ -8,6 +8,7 @@ import { type Incoming, toBusError } from "../backends/hub/incoming.ts";
 import { createRequestRefusal } from "../backends/hub/without_extensions.ts";
 import type { ListenerOptions, SpokeListener } from "../core/typed/event.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
+import { realTime } from "../platform/time/clock.ts";
 import { formatClientMessage } from "../protocols/hub/message.ts";
 import { type PresenceMember, subtractMembers } from "../protocols/hub/presence.ts";
 
@@ -74,7 +75,7 @@ export class TopicPresence extends EventTarget {
     for (const signal of signals) signal?.addEventListener("abort", () => this.close(), { signal: ended });
     if (signals.some((signal) => signal?.aborted)) this.close();
     // The members may be known already, and the caller has yet to add its listeners.
-    queueMicrotask(() => {
+    realTime.queueMicrotask(() => {
       if (!ended.aborted) presence.add(this);
     });
   }

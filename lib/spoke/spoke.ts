@@ -35,6 +35,7 @@ import {
   SIGNAL,
   TEXT,
 } from "../platform/runtime/options.ts";
+import { realTime } from "../platform/time/clock.ts";
 import { EnvelopeEvent } from "./event.ts";
 import { fetchHistoryPage, type SpokeHistoryOptions, type SpokeHistoryPage } from "./history.ts";
 import { ClientPresence, type SpokePresence, type SpokePresenceOptions, TopicPresence } from "./presence.ts";
@@ -332,7 +333,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     this.#listeners.delete(type);
     // A listener that is replaced at once, as one with `once` may replace itself, must miss no event.
     if (this.#refusedNames.has(type)) this.#unsubscribeListeners(type);
-    else queueMicrotask(() => this.#unsubscribeListeners(type));
+    else realTime.queueMicrotask(() => this.#unsubscribeListeners(type));
   }
 
   /**

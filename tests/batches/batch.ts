@@ -15,7 +15,7 @@ const BATCHES = {
 };
 
 /** A file that changes a clock needs its own isolate, since modules of lib remember the latest time. */
-const CHANGES_CLOCK = /\b(Date|performance)\.now = |\b(secondsLater|steppedClock|skipTime)\(/;
+const CHANGES_CLOCK = /\b(Date|performance|realTime)\.(now|dateNow) = |\b(secondsLater|steppedClock|skipTime)\(/;
 
 /** Lists the test files that batches import, relative to the repository. A run of the batches must ignore them. */
 export function listBatchedFiles(folders = Object.values(BATCHES).flat()): string[] {

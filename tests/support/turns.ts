@@ -6,25 +6,28 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { Account } from "../../lib/platform/async/fair_share.ts";
+import { realTime } from "../../lib/platform/time/clock.ts";
 
-/** Advances `performance.now()` for the rest of a test file. To set it back would make the present turn longer. */
+/** Advances both monotonic clocks for the rest of a test file. To set them back would make the present turn longer. */
 export function skipTime(milliseconds: number): void {
-  const before = performance.now.bind(performance);
-  performance.now = () => before() + milliseconds;
+  for (const clock of [realTime, performance]) {
+    const before = clock.now.bind(clock);
+    clock.now = () => before() + milliseconds;
+  }
 }
 
 /**
- * Replaces `performance.now()` with a clock that advances only when it is read. Disposing lets real time pass again.
+ * Replaces `realTime.now()` with a clock that advances only when it is read. Disposing lets real time pass again.
  *
  * @param stepMs time that each reading takes, in milliseconds. A turn has 2 ms
  */
 export function steppedClock(stepMs: number): Disposable {
-  const before = performance.now.bind(performance);
+  const before = realTime.now;
   let now = Math.ceil(before());
-  performance.now = () => now += stepMs;
+  realTime.now = () => now += stepMs;
   return {
     [Symbol.dispose]() {
-      performance.now = before;
+      realTime.now = before;
       skipTime(now - before());
     },
   };
@@ -47,13 +50,13 @@ export class TurnCounter {
 
 /** Counts the turns in which some work reads the clock. So a wait for a file or a timer adds no turns. */
 export async function turnsDuring(work: Promise<unknown>): Promise<number> {
-  const { now } = performance;
+  const { now } = realTime;
   const counter = new TurnCounter();
-  performance.now = () => {
+  realTime.now = () => {
     counter.count();
-    return now.call(performance);
+    return now();
   };
-  await work.finally(() => performance.now = now);
+  await work.finally(() => realTime.now = now);
   await counter.ending;
   return counter.turns.length;
 }

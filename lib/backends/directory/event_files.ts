@@ -24,6 +24,7 @@ import {
 import { syncIfReadable } from "../../platform/files/writer.ts";
 import { errorReason, hasCode, isOutOfDescriptors } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import type { RowContent } from "../store/event_table.ts";
 import { checkSubdirectory } from "./layout.ts";
 import { parseName } from "./name.ts";
@@ -52,7 +53,7 @@ export class EventFiles {
   readonly #bus: PinnedPath;
   readonly #onRead: ReadListener | undefined;
   #cachedIsShared = false;
-  /** When to check the permissions again, on the clock of `performance.now()`. */
+  /** When to check the permissions again, on the clock of `realTime.now()`. */
   #nextPermissionCheckAt = 0;
   #isBusSynced = false;
 
@@ -136,7 +137,7 @@ export class EventFiles {
 
   /** Whether other users may write to the directory. */
   #isShared(): boolean {
-    const now = performance.now();
+    const now = realTime.now();
     if (now >= this.#nextPermissionCheckAt) {
       this.#cachedIsShared = isSharedDirectory(checkSubdirectory(this.#bus.path, "events"));
       this.#nextPermissionCheckAt = now + PERMISSION_CHECK_INTERVAL_MS;

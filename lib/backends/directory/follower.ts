@@ -35,6 +35,7 @@ import { isSameInode } from "../../platform/files/regular_file.ts";
 import { errorReason, isOutOfDescriptors, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
 import { type Offset, readNewRows } from "../store/log.ts";
 import { UntrustedFileError } from "./database_file.ts";
@@ -160,7 +161,7 @@ export class DirectoryFollower {
    */
   async updateWhenSynced(signal: AbortSignal): Promise<void> {
     for (;;) {
-      const startedAt = performance.now();
+      const startedAt = realTime.now();
       try {
         await this.update();
         this.#hasWarnedOfSync = false;
@@ -172,7 +173,7 @@ export class DirectoryFollower {
         }
         this.#hasWarnedOfSync = true;
       }
-      await pauseAfterListing("stalled", performance.now() - startedAt, signal);
+      await pauseAfterListing("stalled", realTime.now() - startedAt, signal);
       signal.throwIfAborted();
     }
   }
@@ -217,18 +218,18 @@ export class DirectoryFollower {
 
   async #runPollLoop(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      const startedAt = performance.now();
+      const startedAt = realTime.now();
       await this.updateWhenSynced(signal).catch((error) => signal.aborted || this.#options.onError(error));
       if (signal.aborted) return;
       if (this.stallReason !== undefined) {
-        await pauseAfterListing("stalled", performance.now() - startedAt, signal);
+        await pauseAfterListing("stalled", realTime.now() - startedAt, signal);
       } else if (this.#watcher === undefined) {
-        await pauseAfterListing("unwatched", performance.now() - startedAt, signal);
+        await pauseAfterListing("unwatched", realTime.now() - startedAt, signal);
       } else {
-        const pollAt = performance.now() + POLL_INTERVAL_MS;
+        const pollAt = realTime.now() + POLL_INTERVAL_MS;
         await this.#watcher.changed.wait(POLL_INTERVAL_MS);
         // If a change has ended the wait early, the changes that follow it share its barrier.
-        if (performance.now() + BARRIER_DELAY_MS < pollAt) await sleep(BARRIER_DELAY_MS, signal);
+        if (realTime.now() + BARRIER_DELAY_MS < pollAt) await sleep(BARRIER_DELAY_MS, signal);
       }
     }
   }
@@ -266,9 +267,9 @@ export class DirectoryFollower {
       if (signal.aborted) return;
       const { stamp } = readFreshness(this.#bus.path);
       if (stamp !== "" && stamp === listedStamp) continue;
-      const startedAt = performance.now();
+      const startedAt = realTime.now();
       await rescanDirectory(index, { signal });
-      listingMs = performance.now() - startedAt;
+      listingMs = realTime.now() - startedAt;
       listedStamp = stamp;
       await this.#reportNewRows(index);
     }

@@ -14,7 +14,7 @@ import { readRegularTextFile } from "../../platform/files/regular_file.ts";
 import { createFile, inheritPermissions } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { hasPermission } from "../../platform/runtime/system.ts";
-import { formatEpochMs } from "../../platform/time/clock.ts";
+import { formatEpochMs, realTime } from "../../platform/time/clock.ts";
 import { checkSubdirectory, ensureSubdirectory } from "./layout.ts";
 
 /** Maximum bytes of a file: the length of the longest path that Linux takes. */
@@ -70,7 +70,7 @@ export function listRecordedCursors(busPath: string): RecordedCursor[] {
 function removeExpiredRecords(busPath: string): void {
   for (const file of listRecordFiles(busPath)) {
     const path = readCursorPath(file);
-    const isOld = Date.now() - (readMtime(file) ?? Infinity) > MISSING_CURSOR_TTL_MS;
+    const isOld = realTime.dateNow() - (readMtime(file) ?? Infinity) > MISSING_CURSOR_TTL_MS;
     if (isOld && (path === undefined || readMtime(path) === undefined)) ignoreNotFound(() => Deno.removeSync(file));
   }
 }

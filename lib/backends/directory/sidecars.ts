@@ -15,6 +15,7 @@ import { lstatIfExists } from "../../platform/files/paths.ts";
 import { isSharedDirectory, readRegularFile } from "../../platform/files/regular_file.ts";
 import { errorReason, isOutOfDescriptors, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { checkSubdirectory, statEvent } from "./layout.ts";
 import { isSpeltByOllie, mayBeCopiedByLink, mayHaveHeaders } from "./name.ts";
 
@@ -96,7 +97,7 @@ export function isAwaited({ isPending }: Sidecars, { ctime, mtime, birthtime }: 
   // A write changes `ctime` as a rename does. A program that keeps writing to the file must not stall the bus.
   const isLastChangeWrite = Number(mtime) >= Number(ctime);
   const arrivedAt = Math.min(Number(ctime), isLastChangeWrite && birthtime !== null ? Number(birthtime) : Infinity);
-  return isPending === true && Math.abs(Date.now() - arrivedAt) < SIDECAR_TIMEOUT_MS;
+  return isPending === true && Math.abs(realTime.dateNow() - arrivedAt) < SIDECAR_TIMEOUT_MS;
 }
 
 /** Resolves when an event is complete or gone, or its time to wait is over. Rejects if the signal aborts. */

@@ -19,6 +19,7 @@ import { watchDirectory } from "../../platform/files/watch_directory.ts";
 import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { parseName } from "./name.ts";
 
 /** Time after which a barrier counts as dropped, in milliseconds. */
@@ -68,7 +69,7 @@ export class DirectoryWatcher {
   /** The directory of the barriers. All watches of a process share one queue in the kernel. */
   #barrierPath: string | undefined;
   #barrier: { readonly name: string; hasPassed: boolean; readonly ended: Wakeup } | undefined;
-  #heartbeatAt = performance.now();
+  #heartbeatAt = realTime.now();
 
   /**
    * Starts watching a directory.
@@ -82,8 +83,8 @@ export class DirectoryWatcher {
     const events = this.#watch(path, (event) => this.#handleWatchEvent(event));
     // If the disk is full or there are no more watches, there are no barriers.
     const barriers = indexPath === undefined ? undefined : tryOrUndefined(() => this.#watchBarriers(indexPath));
-    const heartbeat = setInterval(() => this.#closeIfSuspended(), SUSPENSION_THRESHOLD_MS / 3);
-    this.released = Promise.all([events, barriers]).then(() => clearInterval(heartbeat));
+    const heartbeat = realTime.setInterval(() => this.#closeIfSuspended(), SUSPENSION_THRESHOLD_MS / 3);
+    this.released = Promise.all([events, barriers]).then(() => realTime.clearInterval(heartbeat));
   }
 
   /** Aborts when the watcher closes. */
@@ -111,8 +112,8 @@ export class DirectoryWatcher {
       await this.#batchReady.wait();
       this.#isReaderWaiting = false;
       // In a burst, all watch events of one macrotask share a batch.
-      if (performance.now() - takenAt < IDLE_THRESHOLD_MS) await new Promise<void>(queueMacrotask);
-      takenAt = performance.now();
+      if (realTime.now() - takenAt < IDLE_THRESHOLD_MS) await new Promise<void>(queueMacrotask);
+      takenAt = realTime.now();
       this.#closeIfSuspended();
       if (this.signal.aborted) return;
       const [{ files }, onDrained] = [this.#batch, this.#onDrained];
@@ -157,7 +158,7 @@ export class DirectoryWatcher {
   }
 
   #closeIfSuspended(): void {
-    const now = performance.now();
+    const now = realTime.now();
     if (now - this.#heartbeatAt > SUSPENSION_THRESHOLD_MS) this.close();
     this.#heartbeatAt = now;
   }

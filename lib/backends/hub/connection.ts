@@ -18,7 +18,7 @@
 import { sleep, waitAtMost } from "../../platform/async/timers.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
-import type { Timer } from "../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { toRecord } from "../../protocols/hub/envelope.ts";
 import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../protocols/hub/basic.ts";
 import { MessageAssembler, MessageBatch, splitMessage } from "../../protocols/hub/framing.ts";
@@ -76,7 +76,7 @@ export class ClientConnection {
   readonly #timeouts: ConnectionTimeouts;
   readonly #requiresExtensions: boolean;
   readonly #proxy: string | undefined;
-  readonly #startedAt = performance.now();
+  readonly #startedAt = realTime.now();
   readonly #socketClosed = Promise.withResolvers<void>();
   readonly #endController = new AbortController();
   readonly #assembler = new MessageAssembler(MAX_MESSAGE_LENGTH);
@@ -114,7 +114,10 @@ export class ClientConnection {
     this.#requiresExtensions = requiresExtensions;
     this.#proxy = transport.proxy;
     this.#fallbackConnect = transport.connectWithoutSubprotocol?.bind(transport);
-    this.#timer = setTimeout(() => this.#end(`it did not answer within ${timeouts.connectMs} ms`), timeouts.connectMs);
+    this.#timer = realTime.setTimeout(
+      () => this.#end(`it did not answer within ${timeouts.connectMs} ms`),
+      timeouts.connectMs,
+    );
     this.#connect(() => transport.connect());
   }
 
@@ -153,7 +156,7 @@ export class ClientConnection {
     if (!this.#batch.hasRoomFor(text)) this.#flush();
     this.#batch.add(text);
     if (!this.#usesBatches) this.#flush();
-    else if (this.#batch.size === 1) queueMicrotask(() => this.#flush());
+    else if (this.#batch.size === 1) realTime.queueMicrotask(() => this.#flush());
   }
 
   /** Sends the collected messages. Drops them if the socket is closing, since `onClose` is about to be called. */
@@ -164,7 +167,7 @@ export class ClientConnection {
     const text = this.#batch.take();
     if (isBatch) this.largestBatchBytes = Math.max(this.largestBatchBytes, measureUtf8(text));
     if (!this.isOpen || socket?.readyState !== OPEN) return;
-    this.#lastSentAt = performance.now();
+    this.#lastSentAt = realTime.now();
     if (this.lacksExtensions || socket instanceof PortSocket) socket.send(text);
     else for (const fragment of splitMessage(text)) socket.send(fragment);
   }
@@ -195,7 +198,7 @@ export class ClientConnection {
 
   /** Polls until the socket's buffer is empty, since a WebSocket has no event for that. */
   #pollBufferedAmount(): void {
-    this.#pollTimer = setTimeout(() => {
+    this.#pollTimer = realTime.setTimeout(() => {
       if (this.#socket?.bufferedAmount || this.#socket?.readyState !== OPEN) return this.#pollBufferedAmount();
       for (const callback of this.#drainCallbacks.splice(0)) callback();
     }, DRAIN_POLL_INTERVAL_MS);
@@ -206,7 +209,7 @@ export class ClientConnection {
     if (this.lacksExtensions || this.#socket instanceof PortSocket) return;
     // The ping would wait behind an upload, for which the heartbeat allows more time.
     if (this.#socket?.bufferedAmount) return;
-    const sentAt = performance.now();
+    const sentAt = realTime.now();
     this.send("__ping", null);
     // After a pause of the page, a timer runs before the answer is read. So one timer is not enough.
     for (let i = 0; i < 2; i++) await sleep((PROBE_TIMEOUT_MS + this.#handshakeMs) / 2, this.signal);
@@ -231,7 +234,7 @@ export class ClientConnection {
       socket = this.#socket = await connect();
     } catch (error) {
       // Such as a missing permission.
-      return queueMicrotask(() => this.#end(errorMessage(error)));
+      return realTime.queueMicrotask(() => this.#end(errorMessage(error)));
     }
     socket.addEventListener("open", () => this.#negotiate(socket));
     socket.addEventListener("message", (event) => this.#receive("data" in event ? event.data : undefined));
@@ -239,7 +242,7 @@ export class ClientConnection {
     socket.addEventListener("error", (event) => this.#handleSocketClose(socket, ...parseErrorEvent(event)));
     socket.addEventListener("close", (event) => this.#handleSocketClose(socket, ...parseCloseEvent(event)));
     // A worker may take any time to load, and there is no second attempt.
-    if (socket instanceof PortSocket) clearTimeout(this.#timer);
+    if (socket instanceof PortSocket) realTime.clearTimeout(this.#timer);
     if (this.#state === "closed") closeSocket(socket);
     else if (socket.readyState === OPEN) this.#negotiate(socket);
     else if (socket.readyState !== CONNECTING) this.#end("it is closed");
@@ -263,10 +266,13 @@ export class ClientConnection {
     if (socket instanceof PortSocket || socket.protocol === BATCH_PROTOCOL) return this.#enableExtensions();
     socket.send(EXTENSIONS_OFFER);
     if (this.#requiresExtensions) return;
-    clearTimeout(this.#timer);
-    const halfMs = (this.#timeouts.negotiateMs + performance.now() - this.#startedAt) / 2;
+    realTime.clearTimeout(this.#timer);
+    const halfMs = (this.#timeouts.negotiateMs + realTime.now() - this.#startedAt) / 2;
     // After a pause of the process, a timer runs before the answer is read. So one timer is not enough.
-    this.#timer = setTimeout(() => this.#timer = setTimeout(() => this.#openWithoutExtensions(), halfMs), halfMs);
+    this.#timer = realTime.setTimeout(
+      () => this.#timer = realTime.setTimeout(() => this.#openWithoutExtensions(), halfMs),
+      halfMs,
+    );
   }
 
   /**
@@ -282,8 +288,8 @@ export class ClientConnection {
   #enableExtensions(): void {
     if (this.#state === "extended") return;
     this.#state = "extended";
-    clearTimeout(this.#timer);
-    this.#lastReceivedAt = performance.now();
+    realTime.clearTimeout(this.#timer);
+    this.#lastReceivedAt = realTime.now();
     this.#handshakeMs = this.#lastReceivedAt - this.#startedAt;
     this.#scheduleHeartbeat(this.#timeouts.idleMs);
     if (!(this.#socket instanceof PortSocket)) this.send("__accept", { fragments: true, receipts: true });
@@ -297,7 +303,7 @@ export class ClientConnection {
     if (data === EXTENSIONS_AGREEMENT) return this.#enableExtensions();
     if (typeof data !== "string") return this.#end("it sent a frame that is not text, so it is not a hub");
     if (this.lacksExtensions) return this.#dispatch(parseBasicEvent(data));
-    this.#lastReceivedAt = performance.now();
+    this.#lastReceivedAt = realTime.now();
     this.#unansweredPings = 0;
     // On a slow link, the hub's own ping waits behind its events. It would take this client for dead.
     if (this.#lastReceivedAt - this.#lastSentAt > this.#timeouts.idleMs) this.send("__ping", null);
@@ -332,9 +338,9 @@ export class ClientConnection {
 
   /** Pings an idle connection, and ends it after two unanswered pings. */
   #scheduleHeartbeat(ms: number): void {
-    this.#timer = setTimeout(() => {
+    this.#timer = realTime.setTimeout(() => {
       const { idleMs, pongMs } = this.#timeouts;
-      const quietMs = performance.now() - this.#lastReceivedAt;
+      const quietMs = realTime.now() - this.#lastReceivedAt;
       // After a pause of the process, as in a debugger, this runs before the answer is read. So one ping is not enough.
       if (this.#unansweredPings === 2) return this.#end(`nothing has come from it for ${Math.round(quietMs)} ms`);
       if (quietMs < idleMs) return this.#scheduleHeartbeat(idleMs - quietMs);
@@ -351,8 +357,8 @@ export class ClientConnection {
     const opened = this.isOpen;
     this.#state = "closed";
     this.#endController.abort();
-    clearTimeout(this.#timer);
-    clearTimeout(this.#pollTimer);
+    realTime.clearTimeout(this.#timer);
+    realTime.clearTimeout(this.#pollTimer);
     if (this.#socket !== undefined) closeSocket(this.#socket);
     const proxySuffix = this.#proxy === undefined ? "" : `, through ${this.#proxy}`;
     this.#handlers.onClose({ opened, reason: `${reason}${proxySuffix}`, ...details });

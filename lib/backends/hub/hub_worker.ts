@@ -10,7 +10,7 @@ import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import type { Timer } from "../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { splitText } from "../../protocols/hub/framing.ts";
 import { formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
 import type { ClientConnection } from "./connection.ts";
@@ -81,7 +81,7 @@ export class HubWorker implements ClientObserver {
     this.group = request.group;
     this.#client = client;
     this.#request = request;
-    this.#pingTimer = setInterval(
+    this.#pingTimer = realTime.setInterval(
       () => client.connection?.send("__ping", null),
       IDLE_TIMEOUT_FRACTIONS.ping * getIdleTimeoutMs(client.transport),
     );
@@ -130,7 +130,7 @@ export class HubWorker implements ClientObserver {
   }
 
   async #leave(): Promise<void> {
-    clearInterval(this.#pingTimer);
+    realTime.clearInterval(this.#pingTimer);
     // The grace period of the jobs begins when the hub receives the request, or the answers that abandon them.
     this.#markJobsLost();
     const { connection } = this.#client;
@@ -170,7 +170,7 @@ export class HubWorker implements ClientObserver {
 
   /** Sends the worker's capacity to the hub. A microtask coalesces synchronous calls. */
   #updateCapacity(): void {
-    queueMicrotask(() => {
+    realTime.queueMicrotask(() => {
       // After a `__leave`, this request would join the group again.
       if (this.jobs.signal.aborted || this.#capacity === this.#desiredCapacity) return;
       this.#capacity = this.#desiredCapacity;

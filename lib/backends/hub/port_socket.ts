@@ -12,7 +12,7 @@
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { REPLY_PREFIX } from "../../core/event/topic.ts";
 import { closePort, listenToPort, type Port } from "../../platform/network/port.ts";
-import { formatEpochMs, type Timer } from "../../platform/time/clock.ts";
+import { formatEpochMs, realTime, type Timer } from "../../platform/time/clock.ts";
 import { type Envelope, isControl } from "../../protocols/hub/envelope.ts";
 import { EXTENSIONS_OFFER } from "../../protocols/hub/basic.ts";
 import { formatHubMessage, isClientMessageType, readMembers } from "../../protocols/hub/message.ts";
@@ -42,7 +42,7 @@ export class PortSocket {
   constructor(port: Port) {
     this.#port = port;
     this.#stopListening = listenToPort(port, (data) => this.#receive(data), (reason) => this.#end({ reason }));
-    this.#offerTimer = setInterval(() => port.postMessage(EXTENSIONS_OFFER), OFFER_INTERVAL_MS);
+    this.#offerTimer = realTime.setInterval(() => port.postMessage(EXTENSIONS_OFFER), OFFER_INTERVAL_MS);
     port.postMessage(EXTENSIONS_OFFER);
   }
 
@@ -86,7 +86,7 @@ export class PortSocket {
 
   #open(hasPeer: boolean): void {
     if (this.readyState !== CONNECTING) return;
-    clearInterval(this.#offerTimer);
+    realTime.clearInterval(this.#offerTimer);
     this.readyState = OPEN;
     this.#hasPeer = hasPeer;
     this.#listeners.open?.({});
@@ -120,15 +120,15 @@ export class PortSocket {
    * path, so they keep their order.
    */
   #deliver(data: string): void {
-    queueMicrotask(() => this.#listeners.message?.({ data }));
+    realTime.queueMicrotask(() => this.#listeners.message?.({ data }));
   }
 
   #end(event: { readonly code?: number; readonly reason?: string }): void {
-    clearInterval(this.#offerTimer);
+    realTime.clearInterval(this.#offerTimer);
     this.#stopListening();
     closePort(this.#port);
     // The state changes with the event, so that a client that has yet to add its listeners learns the reason.
-    queueMicrotask(() => {
+    realTime.queueMicrotask(() => {
       this.readyState = CLOSED;
       this.#listeners.close?.(event);
     });

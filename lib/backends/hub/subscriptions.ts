@@ -19,7 +19,7 @@ import { isLiteral, MAX_FILTER_CHARACTERS } from "../../core/filter/filter.ts";
 import { SubscriptionIndex } from "../../core/filter/subscription_index.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { formatEpochMs } from "../../platform/time/clock.ts";
+import { formatEpochMs, programTime, realTime } from "../../platform/time/clock.ts";
 import { formatTypeAndId } from "../../protocols/hub/basic.ts";
 import { type ClientPayload, formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
 import type { ClientConnection, Reply } from "./connection.ts";
@@ -64,7 +64,7 @@ export class ClientSubscriptions {
     this.#all.add(subscription);
     for (const filter of sanitizeFilters(subscriber)) this.#byFilter.add(filter, subscription);
     if (this.#closedError === undefined) this.resume(subscription);
-    else queueMicrotask(() => this.remove(subscription, this.#closedError));
+    else realTime.queueMicrotask(() => this.remove(subscription, this.#closedError));
     return subscription;
   }
 
@@ -147,7 +147,7 @@ export class ClientSubscriptions {
 
   /** Schedules a flush, so that synchronous changes share their requests. */
   #scheduleFlush(): void {
-    if (!this.#hasChanges) queueMicrotask(() => this.flush());
+    if (!this.#hasChanges) realTime.queueMicrotask(() => this.flush());
     this.#hasChanges = true;
   }
 
@@ -478,7 +478,7 @@ export class ClientSubscription {
   deliver(event: ReceivedEvent): void {
     const { position, at, time, deadline } = event.envelope;
     this.hasStarted = true;
-    if (deadline !== undefined && deadline <= performance.now() && !this.subscriber.includeExpired) return;
+    if (deadline !== undefined && deadline <= programTime.now() && !this.subscriber.includeExpired) return;
     if (this.#from === "retained" && position === undefined) {
       // The id alone would not do: a stream that is created anew counts its ids from the start.
       const key = `${at} ${time}`;

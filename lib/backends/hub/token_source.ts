@@ -6,6 +6,7 @@
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { SUBPROTOCOL_PATTERN } from "./address.ts";
 
 /**
@@ -37,14 +38,14 @@ export function createTokenSource(provider: TokenProvider): TokenSource {
   async function callProvider(signal?: AbortSignal): Promise<unknown> {
     const call = pendingCall ??= Promise.resolve().then(() => provider());
     const { promise: cancelled, reject } = Promise.withResolvers<never>();
-    const timer = setTimeout(() => reject(`no result within ${RESPONSE_TIMEOUT_MS} ms`), RESPONSE_TIMEOUT_MS);
+    const timer = realTime.setTimeout(() => reject(`no result within ${RESPONSE_TIMEOUT_MS} ms`), RESPONSE_TIMEOUT_MS);
     signal?.addEventListener("abort", reject);
     try {
       return await Promise.race([call, cancelled]);
     } catch (cause) {
       throw new BusError("unavailable", `the token function has failed: ${errorMessage(cause)}`, { cause });
     } finally {
-      clearTimeout(timer);
+      realTime.clearTimeout(timer);
       signal?.removeEventListener("abort", reject);
       if (pendingCall === call) pendingCall = undefined;
     }

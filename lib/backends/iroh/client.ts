@@ -10,7 +10,7 @@ import { ERROR_CODE_HEADER, parseErrorCode } from "../../platform/errors/bus_err
 import type { DuplexStream } from "../../platform/network/byte_stream.ts";
 import { NodeStream } from "../../platform/network/node_stream.ts";
 import { awaitResponse, readResponseBody } from "../../platform/network/response_timeout.ts";
-import { ws } from "../../platform/network/ws.ts";
+import { loadWsPackage } from "../../platform/network/ws.ts";
 import { onExit } from "../../platform/runtime/system.ts";
 import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import { explainUpgradeStatus } from "../hub/connect_error.ts";
@@ -79,7 +79,8 @@ export function irohTransport(address: string): Transport {
   };
 }
 
-function openWebSocket(address: IrohAddress): ClientSocket {
+async function openWebSocket(address: IrohAddress): Promise<ClientSocket> {
+  const ws = await loadWsPackage();
   const closed = new AbortController();
   const socket = new ws.WebSocket("ws://localhost/", BATCH_PROTOCOL, createRequestOptions(address, closed.signal));
   return socket.on("close", () => closed.abort());

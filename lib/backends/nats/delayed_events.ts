@@ -27,7 +27,7 @@ import {
 import { compareByTime, type EventParts } from "../../core/event/event.ts";
 import { isRetained, PUBLISHED_BY } from "../../core/event/headers.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
-import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
+import { formatEpochMs, parseEpochMs, realTime } from "../../platform/time/clock.ts";
 import { parseServerTime } from "./event_id.ts";
 import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, readHeaders } from "./headers.ts";
 import { RetentionPolicy, type StoredMsg, type StreamConfig } from "./library.ts";
@@ -293,11 +293,11 @@ export class NatsDelayedEvents implements DelayedEvents {
       const due = message === null ? undefined : findHeaderValue(parseStoredHeaders(message), DUE_HEADER);
       if (due === undefined) return await this.#remove(stream, "*", id);
 
-      const startedAt = performance.now();
+      const startedAt = realTime.now();
       const { ts: serverTime } = await stream.manager.streams.info(stream.name);
       const remainingMs = parseEpochMs(due) - Date.parse(`${serverTime}`);
       if (remainingMs < CANCEL_MARGIN_MS || !await this.#remove(stream, "*", id)) return false;
-      if (performance.now() - startedAt < remainingMs) return true;
+      if (realTime.now() - startedAt < remainingMs) return true;
       throw new BusError(
         "unknown-outcome",
         `cannot cancel ${id} for certain: it became due meanwhile; check whether the bus has it`,

@@ -19,7 +19,7 @@ import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.t
 import { BusError, type ErrorCode, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import { createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
+import { createIncreasingClock, formatTime, realTime, systemClock } from "../../platform/time/clock.ts";
 import { CLUSTER_UNAVAILABLE, STREAM_OFFLINE } from "./cluster.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
 import { type EventIdParts, formatEventId } from "./event_id.ts";
@@ -87,7 +87,7 @@ interface PendingEvent {
   /** The encoded producer and sequence. */
   readonly producer: string | undefined;
   readonly onRepeat: NatsPublishOptions["onRepeat"];
-  /** When the event was queued, as `performance.now()`. */
+  /** When the event was queued, as `realTime.now()`. */
   readonly queuedAt: number;
   /** When the event was first sent, also by an earlier call of its producer; `Infinity` until then. */
   sentAt: number;
@@ -199,7 +199,7 @@ export class NatsPublisher {
         `the event has ${payload.length} bytes: ${address} takes at most ${maxPayload}, of which ${headers.length} are for its headers`,
       );
     }
-    const queuedAt = performance.now();
+    const queuedAt = realTime.now();
     if (queuedAt < this.#failFastUntil) {
       throw new BusError(
         "unavailable",
@@ -225,7 +225,7 @@ export class NatsPublisher {
       result: Promise.withResolvers(),
     };
     this.pending.add(pending, () => `to ${address}`);
-    this.#timer ??= setInterval(() => this.#checkTimeouts(), TIMEOUT_CHECK_INTERVAL_MS);
+    this.#timer ??= realTime.setInterval(() => this.#checkTimeouts(), TIMEOUT_CHECK_INTERVAL_MS);
     if (this.#stream === undefined && this.#connection.isConnected) this.#send(pending);
     this.#scheduleSend();
     return pending.result.promise;
@@ -241,7 +241,7 @@ export class NatsPublisher {
   #scheduleSend(): void {
     if (this.#isScheduled || this.#inFlight.size > 0) return;
     this.#isScheduled = true;
-    queueMicrotask(() => {
+    realTime.queueMicrotask(() => {
       this.#isScheduled = false;
       if (!this.#connection.isConnected || this.#isPaused || this.pending.size === 0) return;
       if (this.#stream === undefined) this.#flush();
@@ -297,7 +297,7 @@ export class NatsPublisher {
     if (this.pending.get(pending.token) === undefined) return;
     try {
       this.#connection.nats.publish(pending.subject, pending.payload, { headers: toMsgHdrs(headers), reply });
-      if (pending.attempts++ === 0) pending.sentAt = performance.now();
+      if (pending.attempts++ === 0) pending.sentAt = realTime.now();
       pending.isInLog = false;
     } catch (cause) {
       const message = `cannot publish to ${this.#connection.address}: ${describeNatsError(cause)}`;
@@ -450,8 +450,8 @@ export class NatsPublisher {
     const { isConnected } = this.#connection;
     const stream = this.#stream;
     const [first] = this.pending.values();
-    if (performance.now() - first.queuedAt >= PUBLISH_TIMEOUT_MS) {
-      this.#failFastUntil = performance.now() + FAIL_FAST_MS;
+    if (realTime.now() - first.queuedAt >= PUBLISH_TIMEOUT_MS) {
+      this.#failFastUntil = realTime.now() + FAIL_FAST_MS;
       this.#rejectAll(this.#createTimeoutError(PUBLISH_TIMEOUT_MS));
     } else if (
       stream !== undefined && (this.#isPaused || ++this.#checksWithoutAck * TIMEOUT_CHECK_INTERVAL_MS >= ACK_TIMEOUT_MS)
@@ -463,7 +463,7 @@ export class NatsPublisher {
 
   /** Rejects an event that was sent so long ago that the stream would store a retry as a new event. */
   #rejectIfExpired({ duplicateWindowMs }: Stream, pending: PendingEvent): boolean {
-    const isExpired = performance.now() - pending.sentAt >= duplicateWindowMs;
+    const isExpired = realTime.now() - pending.sentAt >= duplicateWindowMs;
     if (isExpired) this.#reject(pending, addStorageStatus(pending, this.#createTimeoutError(duplicateWindowMs)));
     return isExpired;
   }
@@ -502,7 +502,7 @@ export class NatsPublisher {
     if (outcome instanceof BusError) pending.result.reject(outcome);
     else pending.result.resolve(outcome);
     if (this.pending.size > 0) return;
-    clearInterval(this.#timer);
+    realTime.clearInterval(this.#timer);
     this.#timer = undefined;
   }
 

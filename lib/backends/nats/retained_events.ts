@@ -16,7 +16,7 @@ import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { BusError, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
-import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
+import { formatEpochMs, parseEpochMs, realTime } from "../../platform/time/clock.ts";
 import { formatEventId, isEventId, parseEventId } from "./event_id.ts";
 import { EXPECTED_SEQUENCE_HEADER, findHeaderValue, ORIGINAL_HEADER, parseStoredHeaders } from "./headers.ts";
 import { fetchStoredEvent } from "./message.ts";
@@ -121,9 +121,9 @@ export class NatsRetainedEvents {
 
   /** Stores the copy of an event, unless its subject has the copy of a later one. */
   async #store({ stream, publisher }: OpenSideStream, subject: string, { id, time, payload, options }: Original) {
-    const deadline = performance.now() + PUBLISH_TIMEOUT_MS;
+    const deadline = realTime.now() + PUBLISH_TIMEOUT_MS;
     const requestWithRetry = <Result>(request: () => Promise<Result>) =>
-      stream.requestWithRetry(request, () => performance.now() < deadline);
+      stream.requestWithRetry(request, () => realTime.now() < deadline);
     for (;;) {
       const last = await requestWithRetry(() =>
         stream.manager.streams.getMessage(stream.name, { last_by_subj: subject })

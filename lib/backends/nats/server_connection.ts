@@ -7,6 +7,7 @@
 import { sleep, waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import type { NatsAddress } from "./address.ts";
 import { isUnavailable } from "./cluster.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
@@ -171,12 +172,12 @@ export class ServerConnection {
   async requestJetStream<Result>(request: JetStreamRequest<Result>): Promise<Result> {
     const mayRecover = this.hasJetStream && (this.isClustered || this.isVersion29);
     // The last refusal must reach a command before its own timeout hides the reason.
-    const deadline = performance.now() + RESPONSE_TIMEOUT_MS - HEALTH_CHECK_INTERVAL_MS;
+    const deadline = realTime.now() + RESPONSE_TIMEOUT_MS - HEALTH_CHECK_INTERVAL_MS;
     for (;;) {
       try {
         return await request(this.nats);
       } catch (error) {
-        if (!mayRecover || !isUnavailable(error) || performance.now() > deadline) throw error;
+        if (!mayRecover || !isUnavailable(error) || realTime.now() > deadline) throw error;
       }
       if (this.isClustered) await this.#failOver(request);
       await sleep(RETRY_DELAY_MS);

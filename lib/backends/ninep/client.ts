@@ -6,7 +6,7 @@
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { ByteStream } from "../../platform/network/byte_stream.ts";
 import { NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
-import type { Timer } from "../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../platform/time/clock.ts";
 import {
   ConnectionLostError,
   connectToServer,
@@ -126,7 +126,7 @@ export class NinepClient implements AsyncDisposable {
     client.#reading = client.#readReplies();
     if (signal?.aborted) client.#close(undefined, "closed");
     else signal?.addEventListener("abort", client.#abort);
-    const timer = setTimeout(() => client.#closeAsLost(NO_RESPONSE_REASON), timeoutMs);
+    const timer = realTime.setTimeout(() => client.#closeAsLost(NO_RESPONSE_REASON), timeoutMs);
     try {
       const { msize, version } = await client.#call("Tversion", { msize: MAX_MESSAGE_BYTES, version: "9P2000" });
       if (version !== "9P2000") {
@@ -151,7 +151,7 @@ export class NinepClient implements AsyncDisposable {
       await client[Symbol.asyncDispose]();
       throw error;
     } finally {
-      clearTimeout(timer);
+      realTime.clearTimeout(timer);
     }
   }
 
@@ -164,7 +164,7 @@ export class NinepClient implements AsyncDisposable {
   startHeartbeat(intervalMs = HEARTBEAT_INTERVAL_MS): void {
     if (this.#closeError !== undefined) return;
     let missedHeartbeats = 0;
-    this.#heartbeatTimer = setInterval(() => {
+    this.#heartbeatTimer = realTime.setInterval(() => {
       missedHeartbeats = this.#hasReceivedData ? 0 : missedHeartbeats + 1;
       this.#hasReceivedData = false;
       if (missedHeartbeats === MAX_MISSED_HEARTBEATS) this.#closeAsLost(NO_RESPONSE_REASON);
@@ -370,7 +370,7 @@ export class NinepClient implements AsyncDisposable {
       : new BusError(code, message, { cause });
     for (const { reject } of this.#pending.values()) reject(this.#closeError);
     this.#pending.clear();
-    clearInterval(this.#heartbeatTimer);
+    realTime.clearInterval(this.#heartbeatTimer);
     // The signal may outlive many connections.
     this.#signal?.removeEventListener("abort", this.#abort);
     this.#stream.close();

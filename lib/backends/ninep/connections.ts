@@ -4,6 +4,7 @@
  * @module
  */
 import { computeBackoffMs, sleep } from "../../platform/async/timers.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { ConnectionLostError } from "../../protocols/ninep/address.ts";
 import { ServerEndingError } from "../../protocols/ninep/error.ts";
 import { NinepClient, type RemoteFile } from "./client.ts";
@@ -24,7 +25,7 @@ export class ConnectionManager {
   /** Whether there has been a connection. Then the bus retries while the server is unreachable. */
   #hasConnected = false;
   #reconnectAttempts = 0;
-  /** When the last connection was lost or could not be made, on the clock of `performance.now()`. */
+  /** When the last connection was lost or could not be made, on the clock of `realTime.now()`. */
   #failedAt = -Infinity;
 
   /** @param signal closes the connection, and ends the wait for one */
@@ -83,13 +84,13 @@ export class ConnectionManager {
   #discardConnection(connection: NinepConnection): void {
     if (this.#connected !== connection) return;
     this.#connected = this.#connecting = undefined;
-    this.#failedAt = performance.now();
+    this.#failedAt = realTime.now();
   }
 
   async #connect(): Promise<NinepConnection> {
     for (;;) {
       const delay = this.#hasConnected
-        ? this.#failedAt + computeBackoffMs(this.#reconnectAttempts++) - performance.now()
+        ? this.#failedAt + computeBackoffMs(this.#reconnectAttempts++) - realTime.now()
         : 0;
       if (delay > 0) await sleep(delay, this.#signal);
       this.#signal.throwIfAborted();
@@ -99,7 +100,7 @@ export class ConnectionManager {
         this.#hasConnected = true;
         return this.#connected = { client, pub: undefined, identity: undefined };
       } catch (error) {
-        this.#failedAt = performance.now();
+        this.#failedAt = realTime.now();
         if (this.shouldReconnect(error, undefined)) continue;
         this.#hasConnected = false;
         throw error;

@@ -8,6 +8,7 @@ import { Buffer } from "node:buffer";
 import { once } from "node:events";
 import { computeBackoffMs, INITIAL_RETRY_DELAY_MS, sleep } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import type { RedisAddress } from "./address.ts";
 import { classifyError, isErrorReply, RedisConnectionError, suggestRemedy } from "./errors.ts";
 import type { Reply } from "./reply.ts";
@@ -112,8 +113,8 @@ export class RedisServer {
    * @throws {BusError} If the server refuses a command, or is unreachable.
    */
   async request<Result>(operation: (connection: RedisConnection) => Promise<Result>): Promise<Result> {
-    const deadline = performance.now() + REQUEST_TIMEOUT_MS;
-    return await this.runWithRetry(operation, () => performance.now() < deadline);
+    const deadline = realTime.now() + REQUEST_TIMEOUT_MS;
+    return await this.runWithRetry(operation, () => realTime.now() < deadline);
   }
 
   /** Closes the connection. */
@@ -184,7 +185,7 @@ export class RedisConnection {
   /** Aborted, with the reason, when the connection is lost. */
   readonly #lossController: AbortController;
   #inFlightCount = 0;
-  /** Since when commands have waited without any reply, on the clock of `performance.now()`. */
+  /** Since when commands have waited without any reply, on the clock of `realTime.now()`. */
   #waitingSince = 0;
   readonly #deferredCalls: (() => void)[] = [];
 
@@ -236,17 +237,17 @@ export class RedisConnection {
     this.#lossController.signal.throwIfAborted();
     // Each write resets the socket's idle timeout, and the kernel accepts writes to a dead server. So
     // further commands wait for a reply, which lets the timeout fire.
-    if (this.#inFlightCount > 0 && performance.now() - this.#waitingSince > SOCKET_TIMEOUT_MS / 2) {
+    if (this.#inFlightCount > 0 && realTime.now() - this.#waitingSince > SOCKET_TIMEOUT_MS / 2) {
       return new Promise((resolve) => this.#deferredCalls.push(() => resolve(this.call(request))));
     }
-    if (this.#inFlightCount++ === 0) this.#waitingSince = performance.now();
+    if (this.#inFlightCount++ === 0) this.#waitingSince = realTime.now();
     try {
       return await request(this.route);
     } catch (error) {
       throw this.#lossController.signal.reason ?? classifyError(error, this.#address);
     } finally {
       this.#inFlightCount--;
-      this.#waitingSince = performance.now();
+      this.#waitingSince = realTime.now();
       for (const send of this.#deferredCalls.splice(0)) send();
     }
   }

@@ -8,7 +8,7 @@ import { PendingEvents } from "../../core/bus/publish/pending_events.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
-import type { Timer } from "../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { RedisConnectionError } from "./errors.ts";
 import type { RedisConnection, RedisServer } from "./redis_server.ts";
 
@@ -16,7 +16,7 @@ import type { RedisConnection, RedisServer } from "./redis_server.ts";
 export interface UnacknowledgedEvent {
   readonly token: number;
   readonly bytes: number;
-  /** When the event times out, on the clock of `performance.now()`. */
+  /** When the event times out, on the clock of `realTime.now()`. */
   readonly deadline: number;
   /** The result for the caller that has published the event. */
   readonly result: PromiseWithResolvers<Published>;
@@ -50,12 +50,12 @@ export class UnacknowledgedEvents {
    * @throws {BusError} If the queue is full.
    */
   add({ length }: Uint8Array, isChained = false): UnacknowledgedEvent {
-    const deadline = performance.now() + this.#ackTimeoutMs;
+    const deadline = realTime.now() + this.#ackTimeoutMs;
     const result = Promise.withResolvers<Published>();
     const event = { token: this.#nextToken++, bytes: length + EVENT_OVERHEAD_BYTES, deadline, result };
     this.pending.add(event, () => `to ${this.#server.address.redacted}`);
     if (isChained) this.#chained.add(event);
-    this.#timer ??= setTimeout(this.#rejectExpired, this.#ackTimeoutMs);
+    this.#timer ??= realTime.setTimeout(this.#rejectExpired, this.#ackTimeoutMs);
     return event;
   }
 
@@ -98,7 +98,7 @@ export class UnacknowledgedEvents {
     if (!this.pending.delete(event)) return false;
     this.#chained.delete(event);
     if (this.pending.size > 0) return true;
-    clearTimeout(this.#timer);
+    realTime.clearTimeout(this.#timer);
     this.#timer = undefined;
     return true;
   }
@@ -107,9 +107,9 @@ export class UnacknowledgedEvents {
   readonly #rejectExpired = (): void => {
     this.#timer = undefined;
     for (const event of this.pending.values()) {
-      const remainingMs = event.deadline - performance.now();
+      const remainingMs = event.deadline - realTime.now();
       if (remainingMs > 0) {
-        this.#timer = setTimeout(this.#rejectExpired, remainingMs);
+        this.#timer = realTime.setTimeout(this.#rejectExpired, remainingMs);
         return;
       }
       this.reject(event, this.#createUnacknowledgedError(this.#server.lastError));

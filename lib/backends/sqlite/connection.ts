@@ -13,6 +13,7 @@ import { openRegularFile } from "../../platform/files/regular_file.ts";
 import {
   createSystemError,
   hasCode,
+  isError,
   isSystemError,
   isWriteRefused,
   tryOrUndefined,
@@ -38,6 +39,7 @@ import {
   runIfUnused,
   Sqlite,
 } from "../../platform/sqlite/sqlite.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import type { Row } from "../store/event_table.ts";
 import { addAuthorIndex, releaseKeys } from "../store/ledger.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
@@ -90,7 +92,7 @@ interface WriteAccess {
 
 /** A transaction that has checked the files, written a stamp, and filled the reserve. */
 interface Check {
-  /** When the check ran, on the clock of `performance.now()`. */
+  /** When the check ran, on the clock of `realTime.now()`. */
   readonly at: number;
   /** The result of `readVersion`. */
   readonly version: number;
@@ -134,7 +136,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   #isWalOversized = false;
   #lastAppend: Promise<unknown> | undefined;
   #lastCheck: Check | undefined;
-  /** When a worker or prune last found the disk full, on the clock of `performance.now()`. */
+  /** When a worker or prune last found the disk full, on the clock of `realTime.now()`. */
   #diskFullAt = -Infinity;
 
   /** @param purpose A bus creates a missing database, and completes the commit of a killed process. */
@@ -173,10 +175,10 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     checkSchema(this.readOnlySql);
     checkFilesInPlace(path, this.#files);
     const access = this.#writeAccess = openForWriting(path, resources);
-    this.sql = access instanceof Error ? this.readOnlySql : access.sql;
+    this.sql = isError(access) ? this.readOnlySql : access.sql;
     this.sql.exec("PRAGMA cache_size = -8000; PRAGMA temp_store = MEMORY");
-    this.commitSignal = new CommitSignal(path, access instanceof Error ? undefined : access.signalFiles);
-    if (!(access instanceof Error)) this.#joinWriters(access, recovers, resources);
+    this.commitSignal = new CommitSignal(path, isError(access) ? undefined : access.signalFiles);
+    if (!isError(access)) this.#joinWriters(access, recovers, resources);
     const table = this.table = new DatabaseTable(this.sql);
     this.#appender = new Appender(table);
     // A program may exit without closing its bus.
@@ -204,12 +206,12 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
 
   /** Why this connection may not write; otherwise `undefined`. */
   get writeError(): Error | undefined {
-    return this.#writeAccess instanceof Error ? this.#writeAccess : this.#damage;
+    return isError(this.#writeAccess) ? this.#writeAccess : this.#damage;
   }
 
   /** Stops all writes if an error shows that the file is damaged, also the checkpoint at the end. */
   stopWritesIfCorrupt(error: unknown): void {
-    if (isCorrupt(error) && error instanceof Error) this.#damage = error;
+    if (isCorrupt(error) && isError(error)) this.#damage = error;
   }
 
   /** Whether the file or its WAL has been removed, replaced or overwritten. */
@@ -219,7 +221,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
 
   /** Whether a worker or a removal of this connection has lately found the disk full. */
   get isLowOnSpace(): boolean {
-    return performance.now() - this.#diskFullAt < DISK_FULL_WINDOW_MS;
+    return realTime.now() - this.#diskFullAt < DISK_FULL_WINDOW_MS;
   }
 
   /**
@@ -306,7 +308,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
           this.checkFiles();
           throw error;
         }
-        if (kind !== "publish") this.#diskFullAt = performance.now();
+        if (kind !== "publish") this.#diskFullAt = realTime.now();
         if (retries > 0) await sleep(retries);
         await this.reclaimSpace(kind);
       }
@@ -319,7 +321,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     const last = this.#lastCheck;
     if (last !== undefined) { for (const { bytes } of changes) last.bytesSince += bytes; }
     const isCheckDue = last === undefined || last.bytesSince > CHECK_INTERVAL.bytes ||
-      performance.now() - last.at > CHECK_INTERVAL.ms || HEADROOM_BYTES[kind] > HEADROOM_BYTES[last.kind];
+      realTime.now() - last.at > CHECK_INTERVAL.ms || HEADROOM_BYTES[kind] > HEADROOM_BYTES[last.kind];
     if (isCheckDue) this.#warnOfLongWal(this.checkFiles().walBytes);
     const { publish, work, remove } = Object.groupBy(changes, ({ kind }) => kind);
     const movesEnd = (publish ?? remove) !== undefined;
@@ -336,7 +338,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
       if (isCheckDue || version !== last.version || appended?.events.length === 0) {
         writeStamp(sql, access.inodes);
         this.#fillReserve(access, kind, isFull);
-        this.#lastCheck = { at: isCheckDue ? performance.now() : last.at, version, kind, bytesSince: 0 };
+        this.#lastCheck = { at: isCheckDue ? realTime.now() : last.at, version, kind, bytesSince: 0 };
       }
       return appended;
     }, sync);
@@ -351,7 +353,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
 
   #requireWriteAccess(): WriteAccess {
     if (this.#resources.disposed) throw new Error("the bus was closed");
-    if (this.#writeAccess instanceof Error) throw this.#writeAccess;
+    if (isError(this.#writeAccess)) throw this.#writeAccess;
     if (this.#damage !== undefined) throw this.#damage;
     return this.#writeAccess;
   }
@@ -393,7 +395,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     if (this.#resources.disposed) return false;
     const access = this.#writeAccess;
     using _resources = this.#resources;
-    if (access instanceof Error || !tryOrUndefined(() => access.lock.tryLock("exclusive"))) return false;
+    if (isError(access) || !tryOrUndefined(() => access.lock.tryLock("exclusive"))) return false;
     // After a failure, the WAL stays for the next process.
     const files = this.#damage === undefined ? tryOrUndefined(() => this.checkFiles()) : undefined;
     if (files?.walBytes) tryOrUndefined(() => emptyWal(access, "publish"));
@@ -410,7 +412,7 @@ function openForWriting(path: string, resources: DisposableStack): WriteAccess |
     prepareRunDirectory(path);
     reserve = open("reserve");
   } catch (error) {
-    if (error instanceof Error && isWriteRefused(error)) return error;
+    if (isError(error) && isWriteRefused(error)) return error;
     throw error;
   }
   const lock = resources.use(new FileLock(`${path}-run/lock`));

@@ -52,6 +52,7 @@ import {
   isOutOfSpaceError,
   Sqlite,
 } from "../../platform/sqlite/sqlite.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { AUTHOR_INDEX } from "../store/ledger.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
 
@@ -169,7 +170,7 @@ function checkLocalFileSystem(path: string, existingPath: string, info: FileInfo
 /** Refuses a hard link that lacks the side files. Each name would get its own WAL, and corrupt the other's commits. */
 function checkSingleName({ nlink, ctime }: FileInfo): void {
   if ((nlink ?? 1) <= 1) return;
-  if (Math.abs(Date.now() - Number(ctime)) < TEMPORARY_LINK_MS) throw createSystemError("Busy");
+  if (Math.abs(realTime.dateNow() - Number(ctime)) < TEMPORARY_LINK_MS) throw createSystemError("Busy");
   throw new Error("the file has another hard link, with which it cannot share its log; replace one of them by a copy");
 }
 

@@ -6,6 +6,7 @@
 import type { Pruned, PruneOptions } from "../../core/bus/upkeep.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
 import { sweepKeys } from "../store/ledger.ts";
 import { Pruner, type PruneRun, type RunOptions } from "../store/retention/pruning.ts";
@@ -76,7 +77,7 @@ export function createRetentionTarget(name: string, connect: () => Promise<Datab
 class DatabasePruning extends Pruner {
   readonly #connection: DatabaseConnection;
   readonly #isServed: boolean;
-  /** When the step ends, on the clock of `performance.now()`. */
+  /** When the step ends, on the clock of `realTime.now()`. */
   #stepEnd = 0;
   #pauseMs: number = PAUSE_MS.short;
   /** The last sequence number when the step began, and one more for each removal since. */
@@ -179,7 +180,7 @@ class DatabasePruning extends Pruner {
 
   /** Pauses after a step. A server's steps are short, unless its bus is idle, or so busy that they would fall behind. */
   protected override yieldIfExpired(): Promise<void> | undefined {
-    if (performance.now() < this.#stepEnd) return undefined;
+    if (realTime.now() < this.#stepEnd) return undefined;
     return this.timeSlice.awaitUntimed(sleep(this.#pauseMs)).then(() => {
       if (this.#isServed) {
         const { seq } = this.#connection.table.head();
@@ -189,7 +190,7 @@ class DatabasePruning extends Pruner {
         this.#pauseMs = added > 0 ? PAUSE_MS.long : PAUSE_MS.short;
         this.#lastSeq = seq;
       }
-      this.#stepEnd = performance.now() + this.maxBatchRows / STEP_ROWS.perMs;
+      this.#stepEnd = realTime.now() + this.maxBatchRows / STEP_ROWS.perMs;
     });
   }
 

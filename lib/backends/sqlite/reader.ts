@@ -15,6 +15,7 @@ import { yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { Wakeup } from "../../platform/async/timers.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { isLocked, retryWhileLocked } from "../../platform/sqlite/sqlite.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { TableCatalog } from "../store/catalog.ts";
 import type { EventTable, Row, TableHead } from "../store/event_table.ts";
 import { type LoadEvent, type Offset, readNewRows, SharedEventCache, type TableReader } from "../store/log.ts";
@@ -96,18 +97,18 @@ export class DatabaseReader implements TableReader {
       wakeup.notify();
     });
     listener.start(this.head);
-    const pollTimer = setInterval(() => wakeup.notify(), POLL_INTERVAL_MS);
+    const pollTimer = realTime.setInterval(() => wakeup.notify(), POLL_INTERVAL_MS);
     // Without a watch, the polls remain.
     this.#connection.commitSignal.watch(() => wakeup.notify(), signal).catch(() => {});
     try {
       for (let checkedAt = 0; !signal.aborted; await wakeup.wait()) {
         await this.update({ signal });
-        if (performance.now() - checkedAt < POLL_INTERVAL_MS) continue;
+        if (realTime.now() - checkedAt < POLL_INTERVAL_MS) continue;
         await this.read({ signal }, () => this.#connection.checkFiles());
-        checkedAt = performance.now();
+        checkedAt = realTime.now();
       }
     } finally {
-      clearInterval(pollTimer);
+      realTime.clearInterval(pollTimer);
     }
   }
 }

@@ -29,7 +29,7 @@ import { system } from "../../platform/runtime/system.ts";
 import { catchRefusal, CHANGE_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { ReplacedFilesError } from "../../platform/sqlite/replaced_files.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
-import { systemClock, type Timer } from "../../platform/time/clock.ts";
+import { realTime, systemClock, type Timer } from "../../platform/time/clock.ts";
 import "../../platform/time/register_croner.ts";
 import { checkEvent, type NewEvent } from "../store/ledger.ts";
 import { parsePosition, TableLog } from "../store/log.ts";
@@ -228,12 +228,12 @@ export class SqliteBus extends AbstractBus {
     const connection = await this.#connect();
     // On a full disk, the server must still start and prune.
     if (connection.writeError === undefined) await this.#store([]).catch(warn);
-    this.#checkTimer ??= setInterval(() => {
+    this.#checkTimer ??= realTime.setInterval(() => {
       try {
         connection.checkHealth();
       } catch (error) {
         if (!(error instanceof ReplacedFilesError || isCorrupt(error))) return;
-        clearInterval(this.#checkTimer);
+        realTime.clearInterval(this.#checkTimer);
         onFailure(toBusError(`use ${this.#name}`, error));
       }
     }, CHECK_INTERVAL_MS);
@@ -285,7 +285,7 @@ export class SqliteBus extends AbstractBus {
   protected override async closeBackend(): Promise<void> {
     await this.#upkeep.close();
     await this.#workers.close();
-    clearInterval(this.#checkTimer);
+    realTime.clearInterval(this.#checkTimer);
     this.#checkTimer = undefined;
     this.#subscriptions.cancelAll();
     // A recurring event may still wait for `croner`.

@@ -17,7 +17,7 @@ import { hasPassed } from "../../core/event/headers.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { isOutOfDescriptors } from "../../platform/runtime/errors.ts";
-import { formatTime, systemClock } from "../../platform/time/clock.ts";
+import { formatTime, realTime, systemClock } from "../../platform/time/clock.ts";
 import { type EventTable, type IdFormat, MAX_KEY, type Row, ROWS_PER_PAGE, type TableHead } from "./event_table.ts";
 
 /** The access to a table that the subscriptions of a bus share. */
@@ -468,7 +468,7 @@ export class SharedEventCache {
   /** The cached events by sequence number, not by id, since a new file can have the name of a removed one. */
   readonly #events = new Map<number, RawEvent>();
   #bytes = 0;
-  /** When the whole cache expires, on the clock of `performance.now()`. */
+  /** When the whole cache expires, on the clock of `realTime.now()`. */
   #expiresAt = 0;
 
   constructor(load: LoadEvent) {
@@ -477,7 +477,7 @@ export class SharedEventCache {
 
   /** Loads the event of a row, unless it is in the cache. */
   load(row: Row): ReturnType<LoadEvent> {
-    const now = performance.now();
+    const now = realTime.now();
     if (now >= this.#expiresAt || this.#bytes > MAX_CACHE_BYTES) {
       this.#events.clear();
       this.#bytes = 0;

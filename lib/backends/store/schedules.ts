@@ -23,6 +23,7 @@ import {
   formatTime,
   MAX_SKEW_MS,
   parseEpochMs,
+  programTime,
   toEpochMs,
 } from "../../platform/time/clock.ts";
 import type { CronSchedule } from "../../platform/time/cron.ts";
@@ -183,8 +184,9 @@ export class Schedules implements DelayedEvents {
         const unreadable = new Map<string, BusError>();
         while (sql !== undefined && !signal.aborted && await this.#publishBatch(sql, unreadable));
         const next = sql && selectReadable(sql, unreadable, "ORDER BY due LIMIT 1").at(0);
-        if (next !== undefined) waitMs = Math.min(waitMs, parseEpochMs(next.due) + 1 - toEpochMs(host.clock()));
-        else if (host.isPrivate) waitMs = Infinity;
+        if (next !== undefined) {
+          waitMs = Math.min(waitMs, programTime.toRealDelay(parseEpochMs(next.due) + 1 - toEpochMs(host.clock())));
+        } else if (host.isPrivate) waitMs = Infinity;
         for (const error of unreadable.values()) throw error;
         host.checkPublished?.();
         lastWarning = undefined;

@@ -11,6 +11,7 @@ import type { PrunePolicy, Upkeep, UpkeepOptions } from "../../core/bus/upkeep.t
 import { sleep } from "../../platform/async/timers.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorMessage, isWriteRefused } from "../../platform/runtime/errors.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import type { RetentionLoop, RetentionTarget } from "./retention/retention.ts";
 import type { Schedules } from "./schedules.ts";
 
@@ -41,8 +42,8 @@ export class StoreUpkeep implements Upkeep {
   #retention: RetentionLoop | undefined;
   #serving: AbortController | undefined;
   #sweeping: AbortController | undefined;
-  /** When to check for expired events next, on the clock of `performance.now()`. It outlasts short subscriptions. */
-  #nextCheckAt = performance.now() + EXPIRY_INTERVAL_MS.check;
+  /** When to check for expired events next, on the clock of `realTime.now()`. It outlasts short subscriptions. */
+  #nextCheckAt = realTime.now() + EXPIRY_INTERVAL_MS.check;
   /** Resolves when retention has started, and all sweeps so far have ended. It does not reject. */
   #tasks: Promise<unknown> | undefined;
 
@@ -137,12 +138,12 @@ export class StoreUpkeep implements Upkeep {
     let target: RetentionTarget | undefined;
     let lastWarning: string | undefined;
     for (;;) {
-      await sleep(Math.max(0, this.#nextCheckAt - performance.now()), signal, { ref: false });
+      await sleep(Math.max(0, this.#nextCheckAt - realTime.now()), signal, { ref: false });
       if (signal.aborted) return await target?.close();
-      const startedAt = performance.now();
+      const startedAt = realTime.now();
       // The subscriber or the server reports a bus that cannot be read.
       const hasExpired = await this.#host.hasExpiredEvents().catch(() => false);
-      const checkMs = performance.now() - startedAt;
+      const checkMs = realTime.now() - startedAt;
       try {
         if (hasExpired && !signal.aborted) {
           target ??= await this.#host.loadTarget();

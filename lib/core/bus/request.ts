@@ -4,9 +4,8 @@
  *
  * @module
  */
-import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
+import { MAX_TIMER_MS, programTime } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
 import { addTtlHeader, readTtlMs } from "../event/headers.ts";
 import { REPLY_PREFIX, TopicError } from "../event/topic.ts";
@@ -70,7 +69,7 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
 ): Promise<Answer> {
   signal?.throwIfAborted();
   const waitMs = Math.min(timeoutMs, MAX_TIMER_MS);
-  const deadline = performance.now() + waitMs;
+  const deadline = programTime.now() + waitMs;
   let replies: ReturnType<typeof bus.subscribe> | undefined;
   const ended = new AbortController();
   const { promise: aborted, resolve: abort } = Promise.withResolvers<void>();
@@ -85,18 +84,20 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
     await replies.ready;
     // A bus without the capability `expiry` would refuse the option, but takes the header.
     await bus.publish(topic, payload, {
-      headers: { ...addTtlHeader(headers, deadline - performance.now()), [REPLY_TO]: replyTo },
+      headers: { ...addTtlHeader(headers, deadline - programTime.now()), [REPLY_TO]: replyTo },
     });
     response = (await replies.next()).value;
     if (response === undefined) {
       throw new BusError("closed", `no answer to the request ${JSON.stringify(topic)}: the bus is closed`);
     }
   };
+  // The timeout also covers publishing, which blocks while the server is unreachable.
+  const cancelTimeout = programTime.startTimeout(onAbort, waitMs);
   try {
-    // The timeout also covers publishing, which blocks while the server is unreachable.
-    await waitAtMost(waitMs, Promise.race([sendAndReceive(), aborted]));
+    await Promise.race([sendAndReceive(), aborted]);
     signal?.throwIfAborted();
   } finally {
+    cancelTimeout();
     ended.abort();
     signal?.removeEventListener("abort", onAbort);
     // Node 22 does not support `await using`.

@@ -5,7 +5,7 @@
  * @module
  */
 import { refuseEvent } from "../../platform/errors/bus_error.ts";
-import { parseEpochMs } from "../../platform/time/clock.ts";
+import { parseEpochMs, programTime } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "./event.ts";
 
 /** Maximum characters of the names and values of an event's headers together. */
@@ -96,7 +96,7 @@ export function addTtlHeader(headers: EventHeaders | undefined, ttlMs: number | 
  */
 export function computeDeadline(expiresInMs: unknown, headers: EventHeaders | undefined): number | undefined {
   const remainingMs = typeof expiresInMs === "number" ? expiresInMs : readTtlMs(headers);
-  return remainingMs === undefined ? undefined : performance.now() + remainingMs;
+  return remainingMs === undefined ? undefined : programTime.now() + remainingMs;
 }
 
 /** Returns the milliseconds until an expiry, as a server reports them: 0 once it has passed. */
@@ -106,7 +106,7 @@ export function computeRemainingMs(expires: number | undefined): number | undefi
 
 /** Returns when an event expires, in milliseconds since 1970; `undefined` if it never does. */
 export function findExpiry(event: DatedEvent): number | undefined {
-  if (event.deadline !== undefined) return Date.now() + Math.ceil(event.deadline - performance.now());
+  if (event.deadline !== undefined) return Date.now() + Math.ceil(event.deadline - programTime.now());
   const ttlMs = readTtlMs(event.headers);
   if (ttlMs === undefined) return undefined;
   // An event with a time to live of 0 has expired, even if its date is ahead of this clock.

@@ -21,6 +21,7 @@ import {
   TEXT,
   TEXT_LIST,
 } from "../../platform/runtime/options.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import type { RawBus, RawSubscribeOptions } from "../bus/bus.ts";
 import { type BusHandle, unwrapBus } from "../bus/handle.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
@@ -251,7 +252,7 @@ async function followSource(source: RawLinkEnd, transfers: Transfers, options: C
       failures = 0;
       reader = new SourceReader(subscription, transfers);
       await Promise.race([reader.finished, aborted]);
-      stoppedAt = performance.now();
+      stoppedAt = realTime.now();
       if (cursor !== undefined) return !transfers.hasCapacity;
       // The source was closed.
       if (!signal.aborted) return false;
@@ -269,7 +270,7 @@ async function followSource(source: RawLinkEnd, transfers: Transfers, options: C
     } finally {
       reader?.stop();
       // The cursor is closed with the subscription, so the last events are acknowledged before.
-      const elapsedMs = stoppedAt === undefined ? 0 : performance.now() - stoppedAt;
+      const elapsedMs = stoppedAt === undefined ? 0 : realTime.now() - stoppedAt;
       await waitAtMost(Math.max(0, DRAIN_TIMEOUT_MS - elapsedMs), transfers.drain());
       drained.resolve();
       await subscription.return();

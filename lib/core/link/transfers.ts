@@ -6,7 +6,7 @@
  */
 import { computeBackoffMs } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
-import type { Timer } from "../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { estimateQueuedBytes } from "../bus/subscription/subscription.ts";
 import type { RawEvent } from "../event/event.ts";
 import { TopicError } from "../event/topic.ts";
@@ -56,7 +56,7 @@ export class Transfers {
   #targetState: "healthy" | "silent" | "failing" | "resending" = "healthy";
   /**
    * When the target last answered, or got an event while it had no other to answer, on the clock of
-   * `performance.now()`.
+   * `realTime.now()`.
    */
   #lastResponseAt = 0;
   /** Consecutive failures, for the backoff. */
@@ -106,8 +106,8 @@ export class Transfers {
   /** Drops the events in flight. */
   close(): void {
     this.#isClosed = true;
-    clearTimeout(this.#retryTimer);
-    clearTimeout(this.#stallTimer);
+    realTime.clearTimeout(this.#retryTimer);
+    realTime.clearTimeout(this.#stallTimer);
     this.#notifyWaiters();
   }
 
@@ -118,8 +118,8 @@ export class Transfers {
 
   #startTransfer(transfer: Transfer): void {
     transfer.state = "begun";
-    if (this.#pendingPublishes++ === 0) this.#lastResponseAt = performance.now();
-    this.#stallTimer ??= setTimeout(() => this.#checkStall(), STALL_WARNING_MS);
+    if (this.#pendingPublishes++ === 0) this.#lastResponseAt = realTime.now();
+    this.#stallTimer ??= realTime.setTimeout(() => this.#checkStall(), STALL_WARNING_MS);
     this.#transfer(transfer).catch(this.#options.onError);
   }
 
@@ -149,7 +149,7 @@ export class Transfers {
 
   #handleSuccess(transfer: Transfer): void {
     transfer.state = "done";
-    this.#lastResponseAt = performance.now();
+    this.#lastResponseAt = realTime.now();
     this.#acknowledgeCompleted();
     if (this.#targetState === "healthy") return;
     if (this.#targetState !== "resending") this.#options.log(`${this.#options.target} is back`);
@@ -172,7 +172,7 @@ export class Transfers {
     // To keep the order, retry only after all pending publish calls have settled.
     if (this.#pendingPublishes > 0) return;
     const delayMs = this.#targetState === "resending" ? 0 : computeBackoffMs(this.#failures++);
-    this.#retryTimer = setTimeout(() => this.#retryFirstTransfer(), delayMs);
+    this.#retryTimer = realTime.setTimeout(() => this.#retryFirstTransfer(), delayMs);
   }
 
   #recordFailure(error: BusError): void {
@@ -192,12 +192,12 @@ export class Transfers {
   #checkStall(): void {
     this.#stallTimer = undefined;
     if (this.#pendingPublishes === 0) return;
-    const stalledMs = performance.now() - this.#lastResponseAt;
+    const stalledMs = realTime.now() - this.#lastResponseAt;
     if (stalledMs >= STALL_WARNING_MS && this.#targetState === "healthy") {
       this.#targetState = "silent";
       this.#options.log(`${this.#options.target} does not answer; events wait until it does`);
     }
-    this.#stallTimer = setTimeout(
+    this.#stallTimer = realTime.setTimeout(
       () => this.#checkStall(),
       Math.max(STALL_WARNING_MS - stalledMs, STALL_WARNING_MS / 10),
     );

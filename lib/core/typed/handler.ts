@@ -7,7 +7,7 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { runGuarded } from "../../platform/runtime/callbacks.ts";
 import { errorMessage, errorStack, listCauses, warn } from "../../platform/runtime/errors.ts";
-import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
+import { MAX_TIMER_MS, programTime } from "../../platform/time/clock.ts";
 import { type RawJob, shortenReason } from "../work/job.ts";
 import type { JobResult } from "../work/job_worker.ts";
 import type { WorkOptions } from "./bus.ts";
@@ -92,7 +92,7 @@ class Deadline {
   /** Aborted at the deadline, and with the job's own signal. */
   readonly signal = this.#controller.signal;
   readonly #passed = Promise.withResolvers<BusError>();
-  readonly #timers: Timer[] = [];
+  readonly #cancellations: (() => void)[] = [];
   readonly #job: RawJob;
   readonly #closing: AbortSignal;
   readonly #onClose: () => void;
@@ -109,14 +109,14 @@ class Deadline {
   /** Returns the outcome of the handler, or the reason with which it was aborted before. */
   async race(handled: Promise<Outcome>): Promise<Outcome | BusError> {
     const outcome = await Promise.race([this.#passed.promise, handled]);
-    this.#timers.forEach((timer) => clearTimeout(timer));
+    for (const cancel of this.#cancellations) cancel();
     this.#closing.removeEventListener("abort", this.#onClose);
     return outcome;
   }
 
   #startTimer(delayMs: number | undefined, code: "timeout" | "closed", reason: string): void {
     if (delayMs === undefined || delayMs > MAX_TIMER_MS) return;
-    this.#timers.push(setTimeout(() => {
+    this.#cancellations.push(programTime.startTimeout(() => {
       // A job that was cancelled or lost has not failed.
       const error = new BusError(this.#job.signal.aborted ? "closed" : code, reason);
       this.#passed.resolve(error);

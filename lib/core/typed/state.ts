@@ -4,7 +4,7 @@
  * @module
  */
 import type { BusError } from "../../platform/errors/bus_error.ts";
-import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
+import { programTime, realTime, type Timer } from "../../platform/time/clock.ts";
 import { isNewer } from "../event/event.ts";
 import { computeRemainingMs, findExpiry, isExpired } from "../event/headers.ts";
 import { eventNameToTopic, typeAndIdToTopic } from "../event/topic.ts";
@@ -102,7 +102,7 @@ export class TopicState extends EventTarget {
   constructor(filter: string, followLatest: FollowLatest) {
     super();
     this.#subscription = followLatest(filter, (event) => this.#receive(event), (error) => {
-      this.#expiryTimers.forEach((timer) => clearTimeout(timer));
+      this.#expiryTimers.forEach((timer) => realTime.clearTimeout(timer));
       const detail = { reason: error.message, topic: filter, error };
       if (error.code !== "closed") this.dispatchEvent(new CustomEvent<SpokeStatus>("error", { detail }));
     });
@@ -155,13 +155,16 @@ export class TopicState extends EventTarget {
   /** Drops the topic of an event when the event expires. Returns `false` if it has already expired. */
   #watchExpiry(source: SourceEvent): boolean {
     const { topic } = source;
-    clearTimeout(this.#expiryTimers.get(topic));
+    realTime.clearTimeout(this.#expiryTimers.get(topic));
     this.#expiryTimers.delete(topic);
     const remainingMs = computeRemainingMs(findExpiry(source));
     if (remainingMs === undefined) return true;
     const last = this.#entries.get(topic);
     if (remainingMs > 0) {
-      this.#expiryTimers.set(topic, setTimeout(() => this.#watchExpiry(source), Math.min(remainingMs, MAX_TIMER_MS)));
+      this.#expiryTimers.set(
+        topic,
+        realTime.setTimeout(() => this.#watchExpiry(source), programTime.toRealDelay(remainingMs)),
+      );
     } else if (last !== undefined) {
       this.#entries.delete(topic);
       this.dispatchEvent(new SpokeEvent("delete", last.event));

@@ -100,7 +100,11 @@ export class TypedBus implements Record<keyof Bus, unknown> {
       closed: worker.closed,
       close: () => worker.close(),
       drain: async () => {
-        const dead = await worker.drain(() => countDeadIfDrained(this.jobs, group, filters));
+        const dead = await worker.drain(async () => {
+          // A test may have moved its clock, which the scheduler has yet to notice.
+          await this.#source.later?.publishDue?.();
+          return await countDeadIfDrained(this.jobs, group, filters);
+        });
         if (dead !== undefined) return { dead };
         throw new BusError("closed", `cannot drain the group ${group}: its worker has closed; drain before closing`);
       },

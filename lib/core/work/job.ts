@@ -5,7 +5,7 @@
  */
 import { copyString } from "../../platform/encoding/bytes.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import type { Timer } from "../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { type EventParts, RawEvent } from "../event/event.ts";
 
 /** A worker's answer to a job, after which the worker does not have the job any more. */
@@ -279,7 +279,7 @@ export class RawJob extends RawEvent {
   #addOutput(output: JobOutput): void {
     if (this.#owner.log === undefined || this.#answered !== undefined) return;
     this.#pendingOutput = joinOutput(this.#pendingOutput, output);
-    this.#logTimer ??= setTimeout(() => this.#flushAndReschedule(), LOG_FLUSH_DELAY_MS);
+    this.#logTimer ??= realTime.setTimeout(() => this.#flushAndReschedule(), LOG_FLUSH_DELAY_MS);
   }
 
   /** Keeps one flush in flight at most, which bounds the memory on a slow bus. */
@@ -314,7 +314,7 @@ export class RawJob extends RawEvent {
       const id = JSON.stringify(this.id);
       return Promise.reject(new BusError("conflict", `cannot answer the job ${id} with "${answer.type}": ${reason}`));
     }
-    clearTimeout(this.#logTimer);
+    realTime.clearTimeout(this.#logTimer);
     this.#logTimer = undefined;
     this.#flush();
     const recorded = this.#owner.answer(answer).catch((error) => {

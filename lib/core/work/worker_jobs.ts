@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { realTime } from "../../platform/time/clock.ts";
 import { isExpired } from "../event/headers.ts";
 import { isLost, type RawJob } from "./job.ts";
 import type { Jobs, RawWorkOptions } from "./work.ts";
@@ -61,7 +62,7 @@ export class WorkerJobs implements Jobs {
     this.ready.catch((error) => this.fail(error));
     this.#callerSignal = signal;
     // Defer the cancellation: the caller has yet to finish constructing the source.
-    if (signal?.aborted) queueMicrotask(this.#cancel);
+    if (signal?.aborted) realTime.queueMicrotask(this.#cancel);
     else signal?.addEventListener("abort", this.#cancel, { once: true });
   }
 

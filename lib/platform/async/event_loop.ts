@@ -25,17 +25,18 @@
  *
  * @module
  */
+import { realTime } from "../time/clock.ts";
 import { Queue } from "./queue.ts";
 
-/** The global scope, typed so that `setImmediate` is optional: browsers lack it. */
-const platform: { setImmediate?(callback: () => void): unknown } = globalThis as object;
+/** Browsers lack `setImmediate`. To read the property would load Node's timers, which costs `ollie pub` 15 ms. */
+const hasSetImmediate = "setImmediate" in globalThis;
 
 /**
  * Schedules a macrotask. `setTimeout` would wait a millisecond longer, in which a hub can serve a thousand
  * sockets.
  */
 function scheduleImmediate(callback: () => void): void {
-  if (platform.setImmediate !== undefined) return void platform.setImmediate(callback);
+  if (hasSetImmediate) return realTime.setImmediate(callback);
   if (channel === undefined) {
     channel = new MessageChannel();
     channel.port1.onmessage = () => postedCallbacks.shift()?.();
@@ -62,19 +63,18 @@ class MacrotaskQueue {
 
   constructor(maxBurstMs: number) {
     // A hidden tab of a browser would wait a second for each timer.
-    // To read the property would load Node's timers, which costs `ollie pub` 15 ms.
-    this.#maxBurstMs = "setImmediate" in platform ? maxBurstMs : Infinity;
+    this.#maxBurstMs = hasSetImmediate ? maxBurstMs : Infinity;
   }
 
   enqueue(callback: () => void): void {
-    const now = performance.now();
+    const now = realTime.now();
     if (this.#pendingCount === 0) this.#burstStartedAt = now;
     if (this.#delayedCallbacks.length === 0 && now - this.#burstStartedAt <= this.#maxBurstMs) {
       return this.#schedule(callback);
     }
     if (this.#delayedCallbacks.push(callback) > 1) return;
-    setTimeout(() => {
-      this.#burstStartedAt = performance.now();
+    realTime.setTimeout(() => {
+      this.#burstStartedAt = realTime.now();
       for (const callback of this.#delayedCallbacks.splice(0)) this.#schedule(callback);
     });
   }
@@ -113,7 +113,7 @@ export function queueTimeSlice(callback: () => void): void {
 /** Functions that resume waiting work. The work that has waited longest comes first. */
 const waiters = /* @__PURE__ */ new Queue<() => void>();
 
-/** When the running task must yield, on the clock of `performance.now()`. */
+/** When the running task must yield, on the clock of `realTime.now()`. */
 let deadline = 0;
 
 /** Whether the next time slice is scheduled. */
@@ -125,7 +125,7 @@ let isTimeSliceScheduled = false;
  * are done several at a time.
  */
 export function isTimeSliceOver(): boolean {
-  const now = performance.now();
+  const now = realTime.now();
   if (now < deadline) return false;
   if (isTimeSliceScheduled) return true;
   // This may be a new macrotask, so start a slice. If it is the same one, `isTimeSliceScheduled` will be set when the
@@ -154,8 +154,8 @@ function scheduleTimeSlice(): void {
 }
 
 async function resumeWaiters(): Promise<void> {
-  const sliceEnd = performance.now() + TIME_SLICE_MS;
-  for (let now; waiters.size > 0 && (now = performance.now()) < sliceEnd;) {
+  const sliceEnd = realTime.now() + TIME_SLICE_MS;
+  for (let now; waiters.size > 0 && (now = realTime.now()) < sliceEnd;) {
     deadline = Math.min(sliceEnd, now + TIME_SLICE_MS / waiters.size);
     waiters.shift()?.();
     // Lets the resumed task run first. That takes two microtasks if it has waited in the queue of an account.
@@ -165,7 +165,7 @@ async function resumeWaiters(): Promise<void> {
   if (waiters.size === 0) return;
   scheduleTimeSlice();
   // New work does not wait for all other work.
-  deadline = performance.now() + TIME_SLICE_MS;
+  deadline = realTime.now() + TIME_SLICE_MS;
 }
 
 /** Number of subscriptions that return an event in the same time slice. For a 9P server, this takes 10 ms. */
@@ -201,28 +201,28 @@ const PRUNE_SLICE_MS = 4;
  * the busy time, so that the caller can pause in proportion.
  */
 export class TimeSlice {
-  #startedAt = performance.now();
+  #startedAt = realTime.now();
   #busyMs = 0;
 
   /** Time that this process has worked, in milliseconds, excluding pauses and waits. */
   get busyMs(): number {
-    return this.#busyMs + performance.now() - this.#startedAt;
+    return this.#busyMs + realTime.now() - this.#startedAt;
   }
 
   /** Yields if the time slice has expired. */
   yieldIfExpired(): Promise<void> | undefined {
-    if (performance.now() - this.#startedAt < PRUNE_SLICE_MS) return undefined;
+    if (realTime.now() - this.#startedAt < PRUNE_SLICE_MS) return undefined;
     return this.awaitUntimed(yieldToEventLoop());
   }
 
   /** Waits for a promise. That time does not count as work. */
   async awaitUntimed<Result>(promise: Promise<Result>): Promise<Result> {
-    this.#busyMs += performance.now() - this.#startedAt;
+    this.#busyMs += realTime.now() - this.#startedAt;
     this.#startedAt = Infinity;
     try {
       return await promise;
     } finally {
-      this.#startedAt = performance.now();
+      this.#startedAt = realTime.now();
     }
   }
 }

@@ -26,6 +26,8 @@
  * @module
  */
 import { type AsyncStorage, getNodeProcess } from "../runtime/node.ts";
+import { realTime } from "../time/clock.ts";
+import { unwrapFake } from "../time/fake_timers.ts";
 import { hasWaitingTasks, isTimeSliceOver, queueTimeSlice, TIME_SLICE_MS, yieldToEventLoop } from "./event_loop.ts";
 import { Queue } from "./queue.ts";
 import { sleep } from "./timers.ts";
@@ -57,7 +59,7 @@ export class Account {
   lastTurn: Promise<void> = Promise.resolve();
   readonly #share: number;
   readonly #onThrottled: (() => void) | undefined;
-  /** When the account will have earned the time that it has used, on the clock of `performance.now()`. */
+  /** When the account will have earned the time that it has used, on the clock of `realTime.now()`. */
   #paidAt = 0;
   /** How long the account has sat out since the last call of `onThrottled`, in milliseconds. */
   #unreportedMs = 0;
@@ -78,7 +80,7 @@ export class Account {
 
   /** How long the account must sit out, in milliseconds; 0 or less if it need not. */
   get debtMs(): number {
-    return this.#paidAt - BURST_MS - performance.now();
+    return this.#paidAt - BURST_MS - realTime.now();
   }
 
   /** Waits while the account earns some milliseconds. */
@@ -92,7 +94,7 @@ export class Account {
 
   /** Charges a turn that has just ended. */
   chargeTurn(startedAt: number): void {
-    let elapsedMs = performance.now() - startedAt;
+    let elapsedMs = realTime.now() - startedAt;
     if (elapsedMs > MAX_SHORT_TURN_MS) {
       for (const debtor of longTurnDebtors) if (debtor.#paidAt < startedAt) longTurnDebtors.delete(debtor);
       elapsedMs *= longTurnDebtors.add(this).size;
@@ -198,12 +200,12 @@ export class FairQueue {
 const shortTurns = /* @__PURE__ */ new FairQueue();
 const longTurns = /* @__PURE__ */ new FairQueue();
 
-/** The turn that is under way. It ends on the clock of `performance.now()`. */
+/** The turn that is under way. It ends on the clock of `realTime.now()`. */
 let turn: { readonly account: Account; readonly endsAt: number } | undefined;
 
 /**
  * When the next long turn may begin while short ones wait, or for a limited account, on the clock of
- * `performance.now()`.
+ * `realTime.now()`.
  */
 let nextLongTurnAt = 0;
 
@@ -215,7 +217,7 @@ let isDispatching = false;
  */
 export function isTurnOver(): boolean {
   const account = getClient()?.account ?? serverAccount;
-  if (account === turn?.account) return performance.now() >= turn.endsAt;
+  if (account === turn?.account) return realTime.now() >= turn.endsAt;
   return account.isLimited || isTimeSliceOver();
 }
 
@@ -225,7 +227,7 @@ export function waitForTurn(): Promise<void> {
   if (account === undefined) return yieldToEventLoop();
   // Such an account takes turns with the shared loops, too. So live events slow down until its replay has caught up.
   if (!account.isLimited) return account.lastTurn = account.lastTurn.then(yieldToEventLoop);
-  queueMicrotask(dispatchTurns);
+  realTime.queueMicrotask(dispatchTurns);
   return shortTurns.wait();
 }
 
@@ -235,7 +237,7 @@ export function waitForTurn(): Promise<void> {
  * other clients.
  */
 export function waitForLongTurn(): Promise<void> {
-  queueMicrotask(dispatchTurns);
+  realTime.queueMicrotask(dispatchTurns);
   return longTurns.wait();
 }
 
@@ -259,27 +261,27 @@ async function dispatchTurns(): Promise<void> {
   isDispatching = true;
   while (shortTurns.size + longTurns.size > 0) {
     await new Promise<void>(queueTimeSlice);
-    const sliceEnd = performance.now() + TIME_SLICE_MS;
-    do await runTurn(shortTurns); while (shortTurns.size > 0 && performance.now() < sliceEnd);
+    const sliceEnd = realTime.now() + TIME_SLICE_MS;
+    do await runTurn(shortTurns); while (shortTurns.size > 0 && realTime.now() < sliceEnd);
     const isIdle = shortTurns.size === 0 && !hasWaitingTasks();
-    if (isIdle || performance.now() >= nextLongTurnAt) await runTurn(longTurns);
+    if (isIdle || realTime.now() >= nextLongTurnAt) await runTurn(longTurns);
   }
   isDispatching = false;
 }
 
 async function runTurn(queue: FairQueue): Promise<void> {
   // Another client may wait for its disk or its socket, and not for a turn.
-  queue.suspendDebtors(queue === longTurns ? nextLongTurnAt - performance.now() : 0, dispatchTurns);
+  queue.suspendDebtors(queue === longTurns ? nextLongTurnAt - realTime.now() : 0, dispatchTurns);
   const accountCount = queue.size;
   const next = queue.resumeNext();
   if (next === undefined) return;
   const { account, taskCount } = next;
-  const startedAt = performance.now();
+  const startedAt = realTime.now();
   const shortTurnMs = Math.max(MIN_TURN_MS, Math.min(TIME_SLICE_MS, ROUND_MS / accountCount) / taskCount);
   turn = { account, endsAt: startedAt + (queue === longTurns ? LONG_TURN_MS : shortTurnMs) };
   // The task may pass through many promises. Node's next tick comes after all of them.
-  await new Promise<void>(storage === undefined ? queueTimeSlice : getNodeProcess().nextTick);
+  await new Promise<void>(storage === undefined ? queueTimeSlice : unwrapFake("nextTick", getNodeProcess().nextTick));
   turn = undefined;
-  if (queue === longTurns) nextLongTurnAt = 2 * performance.now() - startedAt;
+  if (queue === longTurns) nextLongTurnAt = 2 * realTime.now() - startedAt;
   if (account.isLimited) account.chargeTurn(startedAt);
 }

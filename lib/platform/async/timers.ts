@@ -1,8 +1,9 @@
 /**
- * Timeouts, abortable sleep, wakeups and exponential backoff.
+ * Timeouts, abortable sleep, wakeups and exponential backoff. They use real time, also under the fake timers of a test.
  *
  * @module
  */
+import { realTime, type Timer } from "../time/clock.ts";
 
 /** Options of a wait. */
 export interface WaitOptions {
@@ -11,7 +12,7 @@ export interface WaitOptions {
 }
 
 /** Lets the process exit before a timer fires. */
-export function unrefTimer(timer: ReturnType<typeof setTimeout>): void {
+export function unrefTimer(timer: Timer): void {
   // In a browser, a timer is a number.
   if (typeof timer === "object") timer.unref();
 }
@@ -28,12 +29,12 @@ export async function waitAtMost(
   options?: WaitOptions,
 ): Promise<void> {
   const { promise: timeout, resolve } = Promise.withResolvers<void>();
-  const timer = setTimeout(resolve, milliseconds);
+  const timer = realTime.setTimeout(resolve, milliseconds);
   if (options?.ref === false) unrefTimer(timer);
   try {
     await Promise.race([promise, timeout]);
   } finally {
-    clearTimeout(timer);
+    realTime.clearTimeout(timer);
   }
 }
 
@@ -56,11 +57,11 @@ export function sleep(milliseconds: number, signal?: AbortSignal, options?: Wait
   if (signal?.aborted) return Promise.resolve();
   return new Promise((resolve) => {
     const finish = () => {
-      clearTimeout(timer);
+      realTime.clearTimeout(timer);
       signal?.removeEventListener("abort", finish);
       resolve();
     };
-    const timer = setTimeout(finish, milliseconds);
+    const timer = realTime.setTimeout(finish, milliseconds);
     if (options?.ref === false) unrefTimer(timer);
     signal?.addEventListener("abort", finish);
   });

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isOutOfDescriptors } from "../runtime/errors.ts";
+import { isError, isOutOfDescriptors } from "../runtime/errors.ts";
 
 /**
  * The error of a bus that has failed, or does not support a request. A program reads `code`; the message is for a
@@ -147,7 +147,7 @@ function isErrorCode(value: unknown): value is ErrorCode {
  * @param fallback the code of a foreign error
  */
 export function toErrorCode(error: unknown, fallback: ErrorCode = "failed"): ErrorCode {
-  for (let cause = error; cause instanceof Error; cause = cause.cause) {
+  for (let cause = error; isError(cause); cause = cause.cause) {
     if ("code" in cause && isErrorCode(cause.code)) return cause.code;
   }
   return isOutOfDescriptors(error) ? "overloaded" : fallback;

@@ -4,6 +4,7 @@
  * @module
  */
 import { isOutOfDescriptors } from "../runtime/errors.ts";
+import { realTime } from "../time/clock.ts";
 
 /** Time until another attempt, in milliseconds. */
 const RETRY_INTERVAL_MS = 100;
@@ -27,12 +28,12 @@ export async function retryWhileOutOfDescriptors<Result>(
     } catch (error) {
       if (!isOutOfDescriptors(error) || !shouldRetry()) throw error;
     }
-    await new Promise((resolve) => setTimeout(resolve, RETRY_INTERVAL_MS));
+    await new Promise<void>((resolve) => realTime.setTimeout(resolve, RETRY_INTERVAL_MS));
   }
 }
 
 /** Returns a predicate that is true until the timeout expires. */
 function createDeadlineCheck(): () => boolean {
-  const deadline = performance.now() + RETRY_TIMEOUT_MS;
-  return () => performance.now() < deadline;
+  const deadline = realTime.now() + RETRY_TIMEOUT_MS;
+  return () => realTime.now() < deadline;
 }

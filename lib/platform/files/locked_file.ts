@@ -6,6 +6,7 @@
  */
 import { createSystemError, isSystemError } from "../runtime/errors.ts";
 import { hasPermission, isDeno, type OpenFile, SEEK, system } from "../runtime/system.ts";
+import { realTime } from "../time/clock.ts";
 import { ignoreNotFound, lstatIfExists } from "./paths.ts";
 import { isSameInode, openRegularFile, readExactly } from "./regular_file.ts";
 import { copyPermissions, createLockFile, type Permissions, writeFileAtomically } from "./writer.ts";
@@ -126,10 +127,12 @@ function createBusyError(): Error {
  * @returns whether the lock was acquired
  */
 async function lockWithTimeout(tryLock: () => boolean, timeoutMs: number): Promise<boolean> {
-  const deadline = performance.now() + timeoutMs;
+  const deadline = realTime.now() + timeoutMs;
   for (let tries = 0; !tryLock(); tries++) {
-    if (performance.now() >= deadline) return false;
-    await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(MAX_RETRY_DELAY_MS, 2 ** tries)));
+    if (realTime.now() >= deadline) return false;
+    await new Promise<void>((resolve) =>
+      realTime.setTimeout(resolve, Math.random() * Math.min(MAX_RETRY_DELAY_MS, 2 ** tries))
+    );
   }
   return true;
 }

@@ -6,6 +6,7 @@
  */
 import { sleep } from "../async/timers.ts";
 import { errorReason, hasCode, isOutOfDescriptors } from "../runtime/errors.ts";
+import { realTime } from "../time/clock.ts";
 
 /** The server that {@linkcode runAcceptLoop} accepts connections for. */
 export interface Acceptor<Connection> {
@@ -62,7 +63,7 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
   const log = throttleLog(acceptor.log);
   let limit = { max: maxConnections, at: -Infinity };
   const ensureCapacity = () => {
-    if (performance.now() - limit.at > MINUTE_MS) limit = { max: maxConnections, at: -Infinity };
+    if (realTime.now() - limit.at > MINUTE_MS) limit = { max: maxConnections, at: -Infinity };
     return connections() < limit.max || evict();
   };
   for (;;) {
@@ -84,7 +85,7 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
       // Retry at once: with a delay, clients that reset their connections would keep out the others.
       if (hasCode(error, "ENOTCONN", "ECONNRESET", "ECONNABORTED")) continue;
       if (isOutOfDescriptors(error)) {
-        limit = { max: Math.max(1, connections() + closing() - RESERVED_DESCRIPTORS), at: performance.now() };
+        limit = { max: Math.max(1, connections() + closing() - RESERVED_DESCRIPTORS), at: realTime.now() };
         const reason = errorReason(error);
         log(
           "files",
@@ -125,7 +126,7 @@ export async function acceptConnection<Connection extends Deno.Conn>(
 export function throttleLog(log: (message: string) => void): (kind: string, message: string) => void {
   const lastLoggedAt = new Map<string, number>();
   return (kind, message) => {
-    const now = performance.now();
+    const now = realTime.now();
     if (now - (lastLoggedAt.get(kind) ?? -Infinity) < MINUTE_MS) return;
     lastLoggedAt.set(kind, now);
     log(message);

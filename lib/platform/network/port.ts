@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { realTime } from "../time/clock.ts";
 
 /** One end of a channel between threads. */
 export type Port = WebPort | NodeWorker;
@@ -48,7 +49,7 @@ export function listenToPort(
   };
   if (!("addEventListener" in port)) {
     const exit = () => onClose("the worker has exited");
-    if (port.threadId === -1) queueMicrotask(exit);
+    if (port.threadId === -1) realTime.queueMicrotask(exit);
     const listeners = Object.entries({ message: receive, exit });
     for (const [type, listener] of listeners) port.on(type, listener);
     return () => listeners.forEach(([type, listener]) => port.off(type, listener));

@@ -4,6 +4,7 @@
  * @module
  */
 import { concatBytes } from "../encoding/bytes.ts";
+import { realTime } from "../time/clock.ts";
 
 /**
  * Maximum time for a server to accept a connection, to answer a request, or to continue a response, in milliseconds.
@@ -30,13 +31,13 @@ export async function awaitResponse<Result>(response: Promise<Result>): Promise<
   // which a pause takes only one.
   const steps = 10;
   let step = 0;
-  const timer = setInterval(() => {
+  const timer = realTime.setInterval(() => {
     if (++step === steps) timeout.reject(new DOMException(NO_RESPONSE_REASON, "TimeoutError"));
   }, RESPONSE_TIMEOUT_MS / steps);
   try {
     return await Promise.race([response, timeout.promise]);
   } finally {
-    clearInterval(timer);
+    realTime.clearInterval(timer);
   }
 }
 

@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { realTime } from "../time/clock.ts";
 import { MAX_CLOSING_CONNECTIONS } from "./accept.ts";
 import { closeStream, type DuplexStream } from "./byte_stream.ts";
 import { type Endpoints, shutDown } from "./socket_calls.ts";
@@ -81,7 +82,7 @@ export class TlsConnections {
     const count = this.#pendingShutdowns.push(endpoints);
     if (count === 1) setUnrefTimeout(SHUTDOWN_BATCH_DELAY_MS, flushShutdowns);
     // Flush at once: the accept loop may now be waiting for these file descriptors.
-    else if (count === MAX_CLOSING_CONNECTIONS) queueMicrotask(flushShutdowns);
+    else if (count === MAX_CLOSING_CONNECTIONS) realTime.queueMicrotask(flushShutdowns);
   }
 
   /**
@@ -104,7 +105,7 @@ export class TlsConnections {
 
 /** Calls back after a time, also if the server has stopped. This timer does not keep the process running. */
 function setUnrefTimeout(milliseconds: number, callback: () => void): void {
-  Deno.unrefTimer(setTimeout(callback, milliseconds));
+  Deno.unrefTimer(realTime.setTimeout(callback, milliseconds));
 }
 
 function toEndpointsKey({ localAddr, remoteAddr }: Endpoints): string {

@@ -1,6 +1,6 @@
 // deno-lint-ignore-file no-import-prefix -- a program that imports a checkout lacks the import map
 /**
- * The npm package `ws`, for the modules that always need it.
+ * The npm package `ws` with all its types, for the modules that run in no page.
  *
  * @module
  */
@@ -16,7 +16,11 @@ interface Sender {
   frame(payload: Buffer, options: { readonly opcode: number; readonly fin: boolean }): Buffer[];
 }
 
-const loaded: unknown = await loadWs();
+/** The exports of the package. */
+export type WsPackage = typeof Ws & { readonly Sender: Sender };
 
-/** The exports of the package. The cast adds the one that its types lack. */
-export const ws = loaded as typeof Ws & { readonly Sender: Sender };
+/** Returns the exports of the package. The first call takes about a tenth of a second. */
+export function loadWsPackage(): Promise<WsPackage> {
+  // The loader also goes into pages, and so declares only the client.
+  return loadWs() as Promise<unknown> as Promise<WsPackage>;
+}

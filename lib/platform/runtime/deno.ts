@@ -13,7 +13,7 @@ export interface DenoRuntime {
     set(name: string, value: string): void;
     delete(name: string): void;
   };
-  readonly permissions: { querySync(descriptor: { name: "env"; variable: string }): { readonly state: string } };
+  readonly permissions: { querySync(descriptor: { name: "env"; variable?: string }): { readonly state: string } };
   connect(
     options: { hostname: string; port: number; signal?: AbortSignal },
   ): Promise<DenoConnection & { setNoDelay(): void }>;

@@ -11,6 +11,11 @@ export function errorMessage(thrown: unknown): string {
   return tryOrUndefined(() => String(hasMessage ? thrown.message : thrown)) ?? "an object without a text";
 }
 
+/** Whether a value is an error. Under Jest, those of Node's modules are instances of another `Error`. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
+}
+
 /** Returns a thrown value as an `Error`. */
 export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(errorMessage(thrown), { cause: thrown });
@@ -27,7 +32,7 @@ export function tryOrUndefined<Result>(action: () => Result): Result | undefined
 
 /** Whether a thrown value is an error with one of these codes, such as `ENOENT`. */
 export function hasCode(thrown: unknown, ...codes: readonly string[]): boolean {
-  return thrown instanceof Error && "code" in thrown && codes.some((code) => code === thrown.code);
+  return isError(thrown) && "code" in thrown && codes.some((code) => code === thrown.code);
 }
 
 /** Deno's names for errors of the system, with the codes that Node has for them. */
@@ -98,7 +103,7 @@ export function formatRootCause(thrown: unknown): string {
 
 /** Returns the stack of a thrown value, for errors that are faults of Ollie. */
 export function errorStack(thrown: unknown): string {
-  return thrown instanceof Error && typeof thrown.stack === "string" ? thrown.stack : errorMessage(thrown);
+  return isError(thrown) && typeof thrown.stack === "string" ? thrown.stack : errorMessage(thrown);
 }
 
 /** Why a relative path cannot be used. */
@@ -116,7 +121,7 @@ const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working
 export function errorReason(error: unknown, directory?: string): string {
   // A query of Deno's permissions throws this as a string.
   if (CWD_REMOVED.test(errorMessage(error))) return CWD_REMOVED_REASON;
-  if (!(error instanceof Error)) return errorMessage(error);
+  if (!isError(error)) return errorMessage(error);
   const permissionProblem = explainPermissionError(error.message, directory);
   if (permissionProblem !== undefined) return permissionProblem;
   const reason = (/^(.+?)\.? \(os error \d+\)/.exec(error.message) ?? /^E[A-Z]+: (.+?), /.exec(error.message))?.[1];
@@ -130,7 +135,7 @@ export function errorReason(error: unknown, directory?: string): string {
  * succeed a moment later.
  */
 export function isOutOfDescriptors(error: unknown): boolean {
-  if (!(error instanceof Error)) return false;
+  if (!isError(error)) return false;
   // Errors of watches have no code.
   const isExhausted = "code" in error
     ? error.code === "EMFILE" || error.code === "ENFILE"
@@ -145,7 +150,7 @@ const DISK_FULL_NUMBERS: Readonly<Record<string, readonly number[]>> = { darwin:
 export function isDiskFull(error: unknown): boolean {
   const numbers = DISK_FULL_NUMBERS[getDenoRuntime()?.build.os ?? ""] ?? [28, 122];
   if (hasCode(error, "ENOSPC", "EDQUOT")) return true;
-  return error instanceof Error && numbers.some((number) => error.message.includes(`(os error ${number})`));
+  return isError(error) && numbers.some((number) => error.message.includes(`(os error ${number})`));
 }
 
 /**

@@ -12,6 +12,7 @@
  *
  * @module
  */
+import { realTime } from "../time/clock.ts";
 
 /** An owner of some of the memory. */
 export interface MemoryOwner {
@@ -178,7 +179,7 @@ export class SendBufferBudget {
       const drop = () => {
         this.#chunks.delete(key);
         // The caller may be sending something to one of these clients.
-        queueMicrotask(() => readers.forEach((reader) => reader.drop()));
+        realTime.queueMicrotask(() => readers.forEach((reader) => reader.drop()));
       };
       chunk = { bytes, readers, drop };
       this.#chunks.set(key, chunk);

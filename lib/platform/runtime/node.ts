@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { getDenoRuntime } from "./deno.ts";
 
 type Callback = (error?: unknown) => void;
 
@@ -42,4 +43,31 @@ interface NodeProcess {
 /** Returns the global `process`. A browser has none. */
 export function getNodeProcess(): NodeProcess {
   return Reflect.get<object, string>(globalThis, "process");
+}
+
+/** Settles when the last import has restored `process.env`. */
+let lastImport: Promise<unknown> | undefined;
+
+/**
+ * Imports a package that reads environment variables while it loads. Deno throws if the program may not read them.
+ *
+ * @param variables the values that the package gets instead
+ */
+export function importWithVariables<Module>(
+  variables: Readonly<Record<string, string>>,
+  importModule: () => Promise<Module>,
+): Promise<Module> {
+  const run = () => {
+    const process = getNodeProcess();
+    const { env } = process;
+    const mayList = (getDenoRuntime()?.permissions.querySync({ name: "env" }).state ?? "granted") === "granted";
+    // The program runs on during the import, and may copy or change its environment.
+    process.env = new Proxy(Object.create(env, Object.getOwnPropertyDescriptors(variables)), {
+      deleteProperty: (_, name) => Object.hasOwn(variables, name) || Reflect.deleteProperty(env, name),
+      ownKeys: () => mayList ? Reflect.ownKeys(env) : [],
+      getOwnPropertyDescriptor: (_, name) => Reflect.getOwnPropertyDescriptor(env, name),
+    });
+    return importModule().finally(() => void (process.env = env));
+  };
+  return lastImport = Promise.resolve(lastImport).then(run, run);
 }

@@ -15,6 +15,7 @@ import { openRegularFile } from "../files/regular_file.ts";
 import { createLockFile, removeQuietly } from "../files/writer.ts";
 import { createSystemError, tryOrUndefined } from "../runtime/errors.ts";
 import { type OpenFile, SEEK, system } from "../runtime/system.ts";
+import { realTime } from "../time/clock.ts";
 import { isIoError, Sqlite } from "./sqlite.ts";
 
 /** The layout of a WAL, in bytes. See https://sqlite.org/fileformat.html, section 4.1. */
@@ -128,7 +129,7 @@ export class DurableSqlite extends Sqlite {
 
   get #isMarked(): boolean {
     const marker = this.#marker;
-    if (marker && performance.now() < marker.expiresAt) return marker.file.seekSync(0, SEEK.end) > 0;
+    if (marker && realTime.now() < marker.expiresAt) return marker.file.seekSync(0, SEEK.end) > 0;
     marker?.file.close();
     this.#marker = undefined;
     const info = ignoreNotFound(() => system.lstatSync(this.#options.getFailureMarker()));
@@ -136,7 +137,7 @@ export class DurableSqlite extends Sqlite {
     const file = info?.nlink === 1
       ? tryOrUndefined(() => openRegularFile(this.#options.getFailureMarker()))
       : undefined;
-    this.#marker = file && { file, expiresAt: performance.now() + MARKER_REOPEN_MS };
+    this.#marker = file && { file, expiresAt: realTime.now() + MARKER_REOPEN_MS };
     return Boolean(info?.size);
   }
 

@@ -10,8 +10,9 @@
  */
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import { sleep } from "../async/timers.ts";
-import { errorMessage, hasCode, isDiskFull, isSystemError, tryOrUndefined } from "../runtime/errors.ts";
+import { errorMessage, hasCode, isDiskFull, isError, isSystemError, tryOrUndefined } from "../runtime/errors.ts";
 import { isDeno } from "../runtime/system.ts";
+import { realTime } from "../time/clock.ts";
 
 /** Default time to wait for a lock, in milliseconds. */
 const LOCK_TIMEOUT_MS = 10_000;
@@ -50,7 +51,7 @@ export async function retryWhileLocked<Result>(
   let lastProgress: number | undefined;
   for (let waitedMs = 0;;) {
     signal?.throwIfAborted();
-    const startedAt = performance.now();
+    const startedAt = realTime.now();
     try {
       return await operation();
     } catch (error) {
@@ -62,7 +63,7 @@ export async function retryWhileLocked<Result>(
     }
     await sleep(Math.min(1 + waitedMs / 200, MAX_LOCK_DELAY_MS));
     // The time for which this process was stopped does not count.
-    waitedMs += Math.min(performance.now() - startedAt, 10 * MAX_LOCK_DELAY_MS);
+    waitedMs += Math.min(realTime.now() - startedAt, 10 * MAX_LOCK_DELAY_MS);
   }
 }
 
@@ -78,7 +79,7 @@ export function isFailedOpen(error: unknown): boolean {
 
 /** Whether an error is `SQLITE_IOERR_FSYNC`. */
 export function isFailedSync(error: unknown): boolean {
-  return error instanceof Error && "errcode" in error && error.errcode === 1034;
+  return isError(error) && "errcode" in error && error.errcode === 1034;
 }
 
 /**

@@ -2,8 +2,14 @@
  * Clocks and times, in whole nanoseconds since 1970-01-01T00:00:00Z. Events are ordered by time, so two events of one
  * process must not share one. The platform's clock counts milliseconds and can step back.
  *
+ * A program's tests may replace the global clocks and timers. So Ollie has two kinds of time, and only this module uses
+ * the global timers. Due times, backoff, times to live and the timeouts that a caller sets follow the test: they use
+ * `Date` and {@linkcode programTime}. Ollie's own scheduling goes on while the test's clock stands still: it uses
+ * {@linkcode realTime}.
+ *
  * @module
  */
+import { captureGlobal, isDateFaked } from "./fake_timers.ts";
 
 /** Returns the time, in nanoseconds since 1970-01-01T00:00:00Z. Tests replace {@linkcode systemClock} by their own. */
 export type Clock = () => bigint;
@@ -13,6 +19,71 @@ export type Timer = ReturnType<typeof setTimeout>;
 
 /** Maximum delay of a timer of the platform, in milliseconds. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
+
+const realPerformance = captureGlobal<typeof performance>("performance")();
+const getSetTimeout = captureGlobal<(callback: () => void, delayMs?: number) => Timer>("setTimeout");
+const getSetInterval = captureGlobal<(callback: () => void, intervalMs: number) => Timer>("setInterval");
+const getClearTimeout = captureGlobal<(timer: Timer | undefined) => void>("clearTimeout");
+const getSetImmediate = captureGlobal<((callback: () => void) => void) | undefined>("setImmediate");
+const getQueueMicrotask = captureGlobal<(callback: () => void) => void>("queueMicrotask");
+
+/** The platform's own clocks and timers, for yields, polls, pings, retries and the timeouts of connections. */
+export const realTime = {
+  /** The real `performance.now()`. A test may have hidden the method of the prototype. */
+  now: (Object.getPrototypeOf(realPerformance).now ?? realPerformance.now).bind(realPerformance) as () => number,
+  /** The real `Date.now()`, to compare with the times of files. */
+  dateNow: isDateFaked() ? (): number => Math.floor(realPerformance.timeOrigin + realTime.now()) : Date.now,
+  setTimeout: (callback: () => void, delayMs?: number): Timer => getSetTimeout()(callback, delayMs),
+  setInterval: (callback: () => void, intervalMs: number): Timer => getSetInterval()(callback, intervalMs),
+  clearTimeout: (timer: Timer | undefined): void => getClearTimeout()(timer),
+  clearInterval: (timer: Timer | undefined): void => getClearTimeout()(timer),
+  /** Does nothing in a browser. */
+  setImmediate: (callback: () => void): void => getSetImmediate()?.(callback),
+  queueMicrotask: (callback: () => void): void => getQueueMicrotask()(callback),
+};
+
+/** Time between two readings of a test's clock while something waits for it, in milliseconds. */
+const FAKE_CLOCK_POLL_MS = 10;
+
+/** The clocks and timers that the program sees, which are fake in some of its tests. */
+export const programTime = {
+  /** The program's `performance.now()`. */
+  now: (): number => performance.now(),
+
+  /**
+   * Returns how long to wait in real time before checking again whether a time has come. A test can move its clock at
+   * any moment. A fake timer would miss `setSystemTime`, and fire as often in one jump as the machine's speed allows.
+   *
+   * @param remainingMs the time that remains on the program's clock
+   */
+  toRealDelay: (remainingMs: number): number =>
+    Math.min(remainingMs, isDateFaked() ? FAKE_CLOCK_POLL_MS : MAX_TIMER_MS),
+
+  /**
+   * Calls a function after a timeout that the program has set.
+   *
+   * @param timeoutMs at most {@linkcode MAX_TIMER_MS}
+   * @returns a function that cancels the call
+   */
+  startTimeout(callback: () => void, timeoutMs: number): () => void {
+    const { setTimeout, clearTimeout } = globalThis;
+    const finish = () => {
+      cancel();
+      callback();
+    };
+    const timer = setTimeout(finish, timeoutMs);
+    // A test drops its fake timers when it restores the real ones.
+    const isFake = setTimeout !== getSetTimeout();
+    const isDropped = () => isFake && globalThis.setTimeout !== setTimeout;
+    const backup = isFake ? realTime.setInterval(() => isDropped() && finish(), timeoutMs) : undefined;
+    const cancel = () => {
+      // To clear a dropped timer would corrupt the queue of `node:test`.
+      if (!isDropped()) clearTimeout(timer);
+      realTime.clearInterval(backup);
+    };
+    return cancel;
+  },
+};
 
 /**
  * Maximum difference between clocks that is tolerated, in milliseconds. A recorded time that is further in the future

@@ -3,7 +3,7 @@
  * Parses and encodes packets with `mqtt-packet`, and adds the checks that a server needs for hostile clients.
  *
  * The library accepts texts that are not UTF-8, fields that are cut off, bytes after the last field, and any number of
- * filters and properties. To stop it in time, {@linkcode StrictParser} overrides some of its private methods. So the
+ * filters and properties. To stop it in time, {@linkcode createStrictParser} overrides some of its private methods. So the
  * version is exact.
  *
  * @see https://docs.oasis-open.org/mqtt/mqtt/v3.1.1/os/mqtt-v3.1.1-os.html
@@ -11,23 +11,12 @@
  * @module
  */
 import { Buffer, isUtf8 } from "node:buffer";
-import process from "node:process";
 import type * as Mqtt from "npm:mqtt-packet@9.0.2";
 import { errorMessage } from "../../platform/runtime/errors.ts";
-// This module also replaces `process.env` while it loads, so it must have finished.
-import "../../platform/network/ws.ts";
+import { importWithVariables } from "../../platform/runtime/node.ts";
 import { MqttError, Reason } from "./reason.ts";
 
 export type { Mqtt };
-
-// The dependencies of the library read two variables while they load. Deno throws if the program may not read them.
-const { env } = process;
-const emptyVariable = { value: "", writable: true, configurable: true };
-process.env = Object.create(env, { DEBUG: emptyVariable, READABLE_STREAM: emptyVariable });
-const { default: library } = await import("npm:mqtt-packet@9.0.2").finally(() => void (process.env = env));
-
-// Otherwise the library keeps a buffer for each of 65,536 numbers.
-library.writeToStream.cacheNumbers = false;
 
 /** The variant of MQTT that a client speaks. */
 export interface Dialect {
@@ -70,96 +59,116 @@ interface ParserInternals extends Mqtt.Parser {
   parser(settings: object): this;
 }
 
-// The library does not export the class.
-const Parser = library.parser().constructor as new () => ParserInternals;
+/** The library and its parser, once they have loaded. */
+let codec:
+  | { readonly library: typeof Mqtt.default; readonly parser: ReturnType<typeof createStrictParser> }
+  | undefined;
+
+/** Loads the library. Await this before the first {@linkcode parsePacket} or {@linkcode encodePacket}. */
+export async function loadCodec(): Promise<void> {
+  if (codec !== undefined) return;
+  const variables = { DEBUG: "", READABLE_STREAM: "" };
+  const { default: library } = await importWithVariables(variables, () => import("npm:mqtt-packet@9.0.2"));
+  // Otherwise the library keeps a buffer for each of 65,536 numbers.
+  library.writeToStream.cacheNumbers = false;
+  codec = { library, parser: createStrictParser(library) };
+}
+
+function getCodec(): NonNullable<typeof codec> {
+  if (codec === undefined) throw new Error("cannot use the codec of MQTT: it has not loaded; await loadCodec() first");
+  return codec;
+}
 
 function createMalformedError(reason: string): MqttError {
   return new MqttError(Reason.malformedPacket, reason);
 }
 
-/** Parses whole packets, and throws at the first fault. It keeps nothing of a packet, so all clients share one. */
-class StrictParser extends Parser {
-  #maxFilters = 0;
-  /** The properties of the list that is being parsed, without user properties, and the number of these. */
-  #propertyCount = 0;
-  #userPropertyCount = 0;
+/** Creates a parser of whole packets that throws at the first fault. It keeps nothing, so all clients share one. */
+function createStrictParser(library: typeof Mqtt.default) {
+  // The library does not export the class.
+  const Parser = library.parser().constructor as new () => ParserInternals;
+  class StrictParser extends Parser {
+    #maxFilters = 0;
+    /** The properties of the list that is being parsed, without user properties, and the number of these. */
+    #propertyCount = 0;
+    #userPropertyCount = 0;
 
-  parseWhole(bytes: Buffer, dialect: Dialect, maxFilters: number): Mqtt.Packet {
-    const { packet } = this;
-    this.settings = dialect;
-    this.#maxFilters = maxFilters;
-    try {
-      this.parse(bytes);
-      return packet;
-    } catch (error) {
-      this._resetState();
-      this._pos = 0;
-      throw error;
+    parseWhole(bytes: Buffer, dialect: Dialect, maxFilters: number): Mqtt.Packet {
+      const { packet } = this;
+      this.settings = dialect;
+      this.#maxFilters = maxFilters;
+      try {
+        this.parse(bytes);
+        return packet;
+      } catch (error) {
+        this._resetState();
+        this._pos = 0;
+        throw error;
+      }
+    }
+
+    override _parseString(): string {
+      const { packet, _pos: start } = this;
+      const text = super._parseString();
+      if (text === null) throw createMalformedError("a packet ends within a field");
+      if (text.includes("\0")) throw createMalformedError("a text has the character U+0000");
+      if (text.includes("\ufffd") && !isUtf8(this._list.slice(start + 2, this._pos))) {
+        throw createMalformedError("a text is not UTF-8");
+      }
+      if (getTopicFilters(packet)?.length === this.#maxFilters) {
+        throw new MqttError(
+          Reason.quotaExceeded,
+          `a packet has more than ${this.#maxFilters} filters, the maximum of a client`,
+        );
+      }
+      return text;
+    }
+
+    override _parseProperties(): object {
+      const start = this._pos;
+      const length = this._parseVarByteNum() || 0;
+      if (length > MAX_PROPERTY_BYTES) {
+        throw new MqttError(
+          Reason.packetTooLarge,
+          `a packet has ${length} bytes of properties, and may have ${MAX_PROPERTY_BYTES}`,
+        );
+      }
+      const end = this._pos + length;
+      this._pos = start;
+      this.#propertyCount = this.#userPropertyCount = 0;
+      const properties = super._parseProperties();
+      if (this._pos !== end) throw createMalformedError("a property goes on after the end of the properties");
+      if (Object.keys(properties).filter((name) => name !== "userProperties").length < this.#propertyCount) {
+        throw new MqttError(Reason.protocolError, "a packet has a property twice");
+      }
+      return properties;
+    }
+
+    /** Parses the value of a property. */
+    override _parseByType(type: string): unknown {
+      if (type !== "pair") this.#propertyCount++;
+      else this.#userPropertyCount++;
+      if (Math.max(this.#propertyCount, this.#userPropertyCount) > MAX_USER_PROPERTIES) {
+        throw new MqttError(Reason.packetTooLarge, `a packet has more than ${MAX_USER_PROPERTIES} properties`);
+      }
+      const start = this._pos;
+      const value = super._parseByType(type);
+      if (this._pos === start || value === null || (type === "var" && value === false)) {
+        throw createMalformedError("a packet ends within a field");
+      }
+      return value;
+    }
+
+    /** Ends a packet. */
+    override _newPacket(): boolean {
+      if (this.packet.cmd !== "publish" && this._pos < this._list.length) {
+        throw createMalformedError("a packet goes on after its last field");
+      }
+      return super._newPacket();
     }
   }
-
-  override _parseString(): string {
-    const { packet, _pos: start } = this;
-    const text = super._parseString();
-    if (text === null) throw createMalformedError("a packet ends within a field");
-    if (text.includes("\0")) throw createMalformedError("a text has the character U+0000");
-    if (text.includes("\ufffd") && !isUtf8(this._list.slice(start + 2, this._pos))) {
-      throw createMalformedError("a text is not UTF-8");
-    }
-    if (getTopicFilters(packet)?.length === this.#maxFilters) {
-      throw new MqttError(
-        Reason.quotaExceeded,
-        `a packet has more than ${this.#maxFilters} filters, the maximum of a client`,
-      );
-    }
-    return text;
-  }
-
-  override _parseProperties(): object {
-    const start = this._pos;
-    const length = this._parseVarByteNum() || 0;
-    if (length > MAX_PROPERTY_BYTES) {
-      throw new MqttError(
-        Reason.packetTooLarge,
-        `a packet has ${length} bytes of properties, and may have ${MAX_PROPERTY_BYTES}`,
-      );
-    }
-    const end = this._pos + length;
-    this._pos = start;
-    this.#propertyCount = this.#userPropertyCount = 0;
-    const properties = super._parseProperties();
-    if (this._pos !== end) throw createMalformedError("a property goes on after the end of the properties");
-    if (Object.keys(properties).filter((name) => name !== "userProperties").length < this.#propertyCount) {
-      throw new MqttError(Reason.protocolError, "a packet has a property twice");
-    }
-    return properties;
-  }
-
-  /** Parses the value of a property. */
-  override _parseByType(type: string): unknown {
-    if (type !== "pair") this.#propertyCount++;
-    else this.#userPropertyCount++;
-    if (Math.max(this.#propertyCount, this.#userPropertyCount) > MAX_USER_PROPERTIES) {
-      throw new MqttError(Reason.packetTooLarge, `a packet has more than ${MAX_USER_PROPERTIES} properties`);
-    }
-    const start = this._pos;
-    const value = super._parseByType(type);
-    if (this._pos === start || value === null || (type === "var" && value === false)) {
-      throw createMalformedError("a packet ends within a field");
-    }
-    return value;
-  }
-
-  /** Ends a packet. */
-  override _newPacket(): boolean {
-    if (this.packet.cmd !== "publish" && this._pos < this._list.length) {
-      throw createMalformedError("a packet goes on after its last field");
-    }
-    return super._newPacket();
-  }
+  return new StrictParser().parser({});
 }
-
-const parser = new StrictParser().parser({});
 
 function getTopicFilters(packet: Mqtt.Packet): readonly unknown[] | undefined {
   if (packet.cmd === "subscribe") return packet.subscriptions;
@@ -194,6 +203,7 @@ export function parsePacketSize(
 export function parsePacket(bytes: Uint8Array, dialect: Dialect, maxFilters: number): Mqtt.Packet {
   const name = SERVER_TYPES[bytes[0] >> 4];
   if (name !== undefined) throw new MqttError(Reason.protocolError, `a client may not send a ${name}`);
+  const { parser } = getCodec();
   let packet;
   try {
     packet = parser.parseWhole(Buffer.from(new Uint8Array(bytes).buffer), dialect, maxFilters);
@@ -224,5 +234,5 @@ function createUnsupportedVersionError(): MqttError {
  * @param packet the packet. Version 3.1.1 has no fields for its reason code and its properties
  */
 export function encodePacket(packet: Mqtt.Packet, dialect: Dialect): Uint8Array {
-  return library.generate(packet, dialect);
+  return getCodec().library.generate(packet, dialect);
 }

@@ -5,6 +5,7 @@
  */
 import { writeAll } from "../../platform/encoding/bytes.ts";
 import { type ByteStream, ReadBuffer } from "../../platform/network/byte_stream.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { Encoder } from "./codec.ts";
 import { FrameError, HEADER_BYTES, type Message } from "./message.ts";
 
@@ -84,7 +85,7 @@ export class FrameWriter extends Encoder {
     }
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
-    queueMicrotask(() => {
+    realTime.queueMicrotask(() => {
       this.#isFlushScheduled = false;
       this.#write();
     });

@@ -10,7 +10,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../platform/network/accept.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
-import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
+import { programTime, realTime, type Timer } from "../../platform/time/clock.ts";
 import { readCookieToken, readHeaderToken, readUrlToken, TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import { Access, ANONYMOUS, formatClientName, type TokenVerifier } from "./access.ts";
 import type { ClientLimiter } from "./limiter.ts";
@@ -211,12 +211,12 @@ export class Authenticator {
 
   #scheduleExpiry(session: WatchedSession, access: Access): void {
     const { expires } = access;
-    clearTimeout(session.timer);
+    realTime.clearTimeout(session.timer);
     if (expires === undefined) return;
-    session.timer = setTimeout(() => {
+    session.timer = realTime.setTimeout(() => {
       if (expires > Date.now()) this.#scheduleExpiry(session, access);
       else this.#revoke(session, "the token has expired");
-    }, Math.min(expires - Date.now(), MAX_TIMER_MS));
+    }, programTime.toRealDelay(expires - Date.now()));
   }
 
   #revoke(session: WatchedSession, reason: string): void {
@@ -225,7 +225,7 @@ export class Authenticator {
   }
 
   #unwatch(session: WatchedSession): void {
-    clearTimeout(session.timer);
+    realTime.clearTimeout(session.timer);
     this.#sessions.delete(session);
   }
 }

@@ -5,6 +5,7 @@
  */
 import { throttleLog } from "../../platform/network/accept.ts";
 import { checkOptions, FUNCTION, NUMBER, OBJECT, type OptionRules } from "../../platform/runtime/options.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { type ClientLimits, DEFAULT_CONNECTIONS, Usage } from "./usage.ts";
 
 /** Options of a {@linkcode ClientLimiter}: the default limits of each user, and exceptions. */
@@ -63,7 +64,7 @@ export class ClientLimiter {
   readonly #log: (kind: string, message: string) => void;
   readonly #usageByName = new Map<string, Usage>();
   readonly #hits = new Map<string, number>(Object.values(LIMITS).map(([word]) => [word, 0]));
-  #sweptAt = performance.now();
+  #sweptAt = realTime.now();
 
   /**
    * Creates a limiter, and checks the limits.
@@ -115,8 +116,8 @@ export class ClientLimiter {
   }
 
   #removeIdleUsers(): void {
-    if (performance.now() - this.#sweptAt < SWEEP_INTERVAL_MS) return;
-    this.#sweptAt = performance.now();
+    if (realTime.now() - this.#sweptAt < SWEEP_INTERVAL_MS) return;
+    this.#sweptAt = realTime.now();
     for (const [name, usage] of this.#usageByName) if (usage.isIdle) this.#usageByName.delete(name);
   }
 }

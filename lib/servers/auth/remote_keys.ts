@@ -9,6 +9,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { explainCertificateError, isNonTlsResponse } from "../../platform/network/certificates.ts";
 import { explainProxyError, fetchWithProxy } from "../../platform/network/proxy.ts";
 import { errorMessage, formatRootCause, tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { createLocalJWKSet, errors, type JWSHeaderParameters } from "./jose.ts";
 
 /** Finds the public key that the header of a token names. */
@@ -40,7 +41,7 @@ export class RemoteKeys {
   #keys: KeyFinder | undefined;
   #refreshAt = -Infinity;
   #discardAt = -Infinity;
-  /** The earliest time of the next fetch, on the clock of `performance.now()`. */
+  /** The earliest time of the next fetch, on the clock of `realTime.now()`. */
   #nextFetchAt = -Infinity;
   #fetching: Promise<void> | undefined;
   /** The reason, if the last fetch has failed. */
@@ -87,7 +88,7 @@ export class RemoteKeys {
   }
 
   async #refresh(): Promise<void> {
-    const pauseMs = this.#nextFetchAt - performance.now();
+    const pauseMs = this.#nextFetchAt - realTime.now();
     if (pauseMs > 0 && this.#failure !== undefined) return;
     await (this.#fetching ??= this.#fetchAfter(pauseMs));
   }
@@ -104,7 +105,7 @@ export class RemoteKeys {
       if (reason !== this.#failure) this.#options.onFailure?.(reason);
       this.#failure = reason;
     }
-    this.#nextFetchAt = performance.now() + FETCH_PAUSE_MS;
+    this.#nextFetchAt = realTime.now() + FETCH_PAUSE_MS;
     this.#fetching = undefined;
   }
 }

@@ -9,6 +9,7 @@ import { toPayloadBytes } from "../../core/event/payload.ts";
 import { Account } from "../../platform/async/fair_share.ts";
 import { Semaphore } from "../../platform/async/semaphore.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { realTime } from "../../platform/time/clock.ts";
 
 /**
  * The rate limits and quotas of one user, who is identified by the name of a token. Each is a positive number;
@@ -116,7 +117,7 @@ export class Usage {
   get isIdle(): boolean {
     const { events, bytes } = this.#refilledAt;
     const requests = this.#connections + this.#uploads.size + this.#scheduleMutex.size;
-    return requests === 0 && Math.max(events, bytes) < performance.now();
+    return requests === 0 && Math.max(events, bytes) < realTime.now();
   }
 
   /**
@@ -141,13 +142,13 @@ export class Usage {
   /** Returns the rate whose bucket is emptier, and the time until it admits an event. */
   #findDelay(): { readonly rate: "events" | "bytes"; readonly delayMs: number } {
     const rate = this.#refilledAt.events > this.#refilledAt.bytes ? "events" : "bytes";
-    return { rate, delayMs: Math.max(0, this.#refilledAt[rate] - BURST_MS - performance.now()) };
+    return { rate, delayMs: Math.max(0, this.#refilledAt[rate] - BURST_MS - realTime.now()) };
   }
 
   /** A bucket can go into debt, so no event or batch is too large for it. */
   #takeTokens(events: number, bytes: number): void {
     const refilledAt = this.#refilledAt;
-    const now = performance.now();
+    const now = realTime.now();
     refilledAt.events = Math.max(refilledAt.events, now) + 1000 * events / this.#limits.events;
     refilledAt.bytes = Math.max(refilledAt.bytes, now) + 1000 * bytes / this.#limits.bytes;
   }

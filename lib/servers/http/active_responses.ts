@@ -6,7 +6,7 @@
  */
 import type { RawEvent } from "../../core/event/event.ts";
 import { createDropLog, type DropLog } from "../../platform/network/drop_log.ts";
-import { formatEpochMs, type Timer } from "../../platform/time/clock.ts";
+import { formatEpochMs, realTime, type Timer } from "../../platform/time/clock.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import { type ConnectionKind, type ConnectionStatus, truncateFilterList } from "../shared/connection_status.ts";
 import { FILTER_QUOTA_REASON, FilterQuota, MAX_FILTERS } from "../shared/filter_quota.ts";
@@ -190,7 +190,7 @@ export class ActiveResponses {
     const others = this.#idleClients.get(key);
     if (others === undefined) this.#idleClients.set(key, [client]);
     else others.push(client);
-    client.graceTimer = setTimeout(() => {
+    client.graceTimer = realTime.setTimeout(() => {
       // All clients wait for the same time, so the first in the list is this one.
       this.#takeIdleClient(key);
       this.#clients.delete(client);
@@ -201,7 +201,7 @@ export class ActiveResponses {
   #registerClient(reader: ClientSummary, response: ActiveResponse): TrackedClient {
     const idleClient = this.#takeIdleClient(toClientKey(reader));
     if (idleClient !== undefined) {
-      clearTimeout(idleClient.graceTimer);
+      realTime.clearTimeout(idleClient.graceTimer);
       idleClient.response = response;
       return idleClient;
     }
@@ -242,7 +242,7 @@ export class ActiveResponses {
     const since = formatEpochMs(Date.now());
     const controller = new AbortController();
     const response = this.add(reader, () => ({ end: () => controller.abort() }));
-    const timer = setTimeout(() => response.end(), timeoutMs);
+    const timer = realTime.setTimeout(() => response.end(), timeoutMs);
     const { signal: disconnectSignal } = reader.request;
     disconnectSignal.addEventListener("abort", response.end);
     if (disconnectSignal.aborted) response.end();
@@ -251,7 +251,7 @@ export class ActiveResponses {
       if (event !== undefined) this.counters[reader.kind].recordDelivery(1, event.payload.length, event.time, since);
       return event;
     } finally {
-      clearTimeout(timer);
+      realTime.clearTimeout(timer);
       disconnectSignal.removeEventListener("abort", response.end);
       this.delete(response);
     }
@@ -266,7 +266,7 @@ export class ActiveResponses {
   endAll(): void {
     this.#closed = true;
     for (const response of this.#clientsByResponse.keys()) response.end();
-    for (const { graceTimer } of this.#clients) clearTimeout(graceTimer);
+    for (const { graceTimer } of this.#clients) realTime.clearTimeout(graceTimer);
   }
 }
 

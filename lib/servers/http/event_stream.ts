@@ -15,7 +15,7 @@ import { getClient, isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../p
 import { concatBytes } from "../../platform/encoding/bytes.ts";
 import { type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
-import { formatEpochMs, type Timer } from "../../platform/time/clock.ts";
+import { formatEpochMs, realTime, type Timer } from "../../platform/time/clock.ts";
 import { getAgeMs } from "../shared/connection_status.ts";
 import { REDACTED_UNREADABLE_REASON } from "../shared/redaction.ts";
 import type { ActiveResponses, ResponseClient, ResponseCounters } from "./active_responses.ts";
@@ -129,7 +129,7 @@ export class EventStream {
   end(reason?: string): void {
     if (this.#ended) return;
     this.#ended = true;
-    clearInterval(this.#heartbeatTimer);
+    realTime.clearInterval(this.#heartbeatTimer);
     this.#records.end();
     const isSending = this.#batch !== undefined && (this.#batch.length > 0 || this.#records.hasPendingRecord);
     if (reason !== undefined || !isSending) this.#close(reason);
@@ -145,7 +145,7 @@ export class EventStream {
   async #start(controller: ReadableStreamDefaultController<Uint8Array>): Promise<Position | undefined> {
     this.#controller = controller;
     const { format, warning } = this.#options;
-    this.#heartbeatTimer = setInterval(() => this.#sendHeartbeat(controller), HEARTBEAT_INTERVAL_MS);
+    this.#heartbeatTimer = realTime.setInterval(() => this.#sendHeartbeat(controller), HEARTBEAT_INTERVAL_MS);
     const position = await this.#records.ready();
     const first = [format.begin(position), ...warning === undefined ? [] : [format.error("gap", warning)]];
     this.#controller?.enqueue(concatBytes(first));
@@ -309,14 +309,14 @@ class RecordSource {
     // `next()` reports a failure.
     await this.#subscription.ready.catch(() => {});
     const { waitMs, from } = this.#options;
-    if (waitMs !== undefined && !this.#ended) this.#waitTimer = setTimeout(() => this.end(), waitMs);
+    if (waitMs !== undefined && !this.#ended) this.#waitTimer = realTime.setTimeout(() => this.end(), waitMs);
     return this.#takePosition() ?? (from === "now" ? NO_POSITION : undefined);
   }
 
   /** Cancels the subscription. A waiting call of {@linkcode next} returns `undefined`. */
   end(): void {
     this.#ended = true;
-    clearTimeout(this.#waitTimer);
+    realTime.clearTimeout(this.#waitTimer);
     this.#subscription.return();
   }
 

@@ -11,7 +11,7 @@ import { BusError, type ErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { errorMessage, toError } from "../../platform/runtime/errors.ts";
-import type { Timer } from "../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../platform/time/clock.ts";
 import type { HubOptions } from "./options.ts";
 
 /** Time between two pings, in milliseconds. */
@@ -66,7 +66,7 @@ export class BusMonitor {
   /** Starts to ping, unless it has started before. Resolves once the first ping has ended or timed out. */
   async start(): Promise<void> {
     if (this.#timer !== undefined || this.#isClosed) return;
-    const timer = this.#timer = setInterval(() => this.#tick(), TICK_INTERVAL_MS);
+    const timer = this.#timer = realTime.setInterval(() => this.#tick(), TICK_INTERVAL_MS);
     // In a browser, a timer is a number.
     if (typeof timer === "object") timer.unref();
     this.#ping().then(this.#firstPing.resolve);
@@ -109,7 +109,7 @@ export class BusMonitor {
   /** Stops the timer. The result of an unanswered ping is ignored. */
   close(): void {
     this.#isClosed = true;
-    clearInterval(this.#timer);
+    realTime.clearInterval(this.#timer);
     this.#firstPing.resolve();
   }
 

@@ -6,7 +6,7 @@
 import { runForAll } from "../../platform/async/fair_share.ts";
 import { finishSlicedTask, type SlicedTask } from "../../platform/async/sliced_task.ts";
 import type { ErrorCode } from "../../platform/errors/bus_error.ts";
-import type { Timer } from "../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { EnvelopeError } from "../../protocols/hub/envelope.ts";
 import { formatHubMessage } from "../../protocols/hub/message.ts";
 import { type PresenceMember, subtractMembers } from "../../protocols/hub/presence.ts";
@@ -93,14 +93,14 @@ export class Presence {
 
   /** Drops the pending reports, once all sessions have closed. */
   close(): void {
-    clearTimeout(this.#reportTimer);
+    realTime.clearTimeout(this.#reportTimer);
   }
 
   #scheduleReport(topic: string): void {
     const room = this.#rooms.get(topic);
     if (room === undefined) return;
     this.#changedRooms.add(room);
-    this.#reportTimer ??= setTimeout(() => {
+    this.#reportTimer ??= realTime.setTimeout(() => {
       this.#reportTimer = undefined;
       runForAll(() => finishSlicedTask(this.#reportChangedRooms(), () => this.#rooms.size > 0));
     }, REPORT_DELAY_MS);

@@ -7,6 +7,7 @@ import type { RawEvent } from "../../core/event/event.ts";
 import type { JobStatus, ListedJob } from "../../core/work/work.ts";
 import { isTurnOver, LARGE_MESSAGE_BYTES, waitForLongTurn, waitForTurn } from "../../platform/async/fair_share.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { extractSearchableText, MAX_SEARCH_TERM_LENGTH } from "../../protocols/hub/envelope.ts";
 import type { FrameCache } from "./delivery/frames.ts";
 
@@ -25,7 +26,7 @@ export class ReplaySearch {
   readonly #patterns: readonly RegExp[];
   readonly #frameCache: FrameCache;
   readonly #onProgress: (time: string) => void;
-  /** When to report again, on the clock of `performance.now()`. */
+  /** When to report again, on the clock of `realTime.now()`. */
   #nextProgressAt = 0;
 
   /** @param onProgress called with the time of the first event, and then once a second with that of the next one */
@@ -42,9 +43,9 @@ export class ReplaySearch {
    * @param event the next event of the replay, which the client may receive
    */
   async matches(event: RawEvent): Promise<boolean> {
-    if (performance.now() >= this.#nextProgressAt) {
+    if (realTime.now() >= this.#nextProgressAt) {
       this.#onProgress(event.time);
-      this.#nextProgressAt = performance.now() + PROGRESS_INTERVAL_MS;
+      this.#nextProgressAt = realTime.now() + PROGRESS_INTERVAL_MS;
     }
     const unmatchedPatterns = this.#patterns.filter((pattern) => !pattern.test(event.topic));
     if (unmatchedPatterns.length === 0) return true;

@@ -8,6 +8,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
 import type { Certificate } from "../../platform/network/listener.ts";
+import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { isDeno } from "../../platform/runtime/system.ts";
 import {
@@ -19,6 +20,7 @@ import {
   type OptionRules,
   TEXT,
 } from "../../platform/runtime/options.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { serveOnDeno } from "../http/transports/deno.ts";
 import type { WsConnections } from "../http/transports/ws.ts";
 import { changeCertificate, createListenError, createOriginPolicy } from "../shared/listening.ts";
@@ -190,7 +192,7 @@ export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): P
   let closed: Promise<void> | undefined;
   const shutdown = async () => {
     const timeoutMs = DRAIN_TIMEOUT_MS + (reusePort ? HANDOVER_MS : 0);
-    const deadline = performance.now() + timeoutMs;
+    const deadline = realTime.now() + timeoutMs;
     // The transport `deno` closes its WebSockets when it stops listening. So it listens until the hub has closed them.
     const httpShutdown = transport === "ws" ? http.shutdown() : undefined;
     const clientsClosed = reusePort ? server.drain(HANDOVER_MS) : server.close();
@@ -200,7 +202,7 @@ export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): P
       externalConnections?.then((others) => others.shutdown()),
       server.close(),
     ]);
-    await server.waitUntilClosed(allClosed, Math.max(FINAL_RESPONSES_MS, deadline - performance.now()));
+    await server.waitUntilClosed(allClosed, Math.max(FINAL_RESPONSES_MS, deadline - realTime.now()));
     const count = hub.unconfirmedCount;
     if (count === 0) return;
     throw new BusError(
@@ -231,6 +233,8 @@ export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): P
 }
 
 /** Loads the transport `ws`, which takes a tenth of a second. */
-function loadWs(): Promise<typeof import("../http/transports/ws.ts")> {
-  return import("../http/transports/ws.ts");
+async function loadWs(): Promise<typeof import("../http/transports/ws.ts")> {
+  // Otherwise the first WebSocket would wait for the package.
+  await loadWsPackage();
+  return await import("../http/transports/ws.ts");
 }

@@ -12,6 +12,7 @@ import { readTrustedFile, resolveTrustedSymlink } from "../../platform/files/tru
 import { hasModeBit } from "../../platform/files/writer.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { checkOptions, integerFrom, type OptionRules, TEXT } from "../../platform/runtime/options.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import type { ServedHub } from "../hub/serve.ts";
 
 /** Options of {@linkcode serveIroh}. */
@@ -144,7 +145,7 @@ async function authenticateClient(incoming: Incoming, secret: string): Promise<I
   const connection = await (await incoming.accept()).connect();
   const refuse = () =>
     connection.close(WRONG_SECRET_CODE, Array.from(utf8.encode("the secret in the address is wrong")));
-  const authTimer = setTimeout(refuse, AUTH_TIMEOUT_MS);
+  const authTimer = realTime.setTimeout(refuse, AUTH_TIMEOUT_MS);
   try {
     const stream = await connection.acceptBi();
     const clientSecret = await stream.recv.readExact(SECRET_LENGTH);
@@ -153,7 +154,7 @@ async function authenticateClient(incoming: Incoming, secret: string): Promise<I
   } catch {
     // The client has closed the stream, or was too late.
   } finally {
-    clearTimeout(authTimer);
+    realTime.clearTimeout(authTimer);
   }
   refuse();
   return undefined;

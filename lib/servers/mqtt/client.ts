@@ -9,6 +9,7 @@ import { Client, runFor } from "../../platform/async/fair_share.ts";
 import { Queue } from "../../platform/async/queue.ts";
 import { type ByteStream, closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { readSubprotocols } from "../../protocols/credentials.ts";
 import { CONNECT } from "../../protocols/mqtt/codec.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
@@ -83,7 +84,7 @@ function unreadFirstByte(stream: DuplexStream, first: number): DuplexStream {
 export class MqttClient implements FilterOwner {
   readonly #stream: DuplexStream;
   readonly #host: ProtocolHosts;
-  readonly #acceptedAt = performance.now();
+  readonly #acceptedAt = realTime.now();
   /** The connection, if it has begun with HTTP. */
   #http: Duplex | undefined;
   #mqtt: MqttConnection | undefined;
@@ -154,7 +155,7 @@ export class MqttClient implements FilterOwner {
   /**
    * Closes the connection if it has exceeded a time limit. The server calls it about once a second.
    *
-   * @param now the value of `performance.now()`
+   * @param now the value of `realTime.now()`
    */
   checkTimeouts(now: number): void {
     if (this.#mqtt !== undefined) this.#mqtt.checkTimeouts(now);

@@ -9,6 +9,7 @@ import type { ByteStream } from "../../platform/network/byte_stream.ts";
 import { formatDrop } from "../../platform/network/drop_log.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason, toConnectReturnCode } from "../../protocols/mqtt/reason.ts";
 import { toMqttTopicName } from "../../protocols/mqtt/topic.ts";
@@ -74,9 +75,9 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   user: FilterOwner["user"];
   readonly #host: ConnectionHost;
   readonly #packets: PacketStream;
-  readonly #acceptedAt = performance.now();
+  readonly #acceptedAt = realTime.now();
   #keepAliveMs = 0;
-  /** When the server last handled a CONNECT or a PINGREQ, on the clock of `performance.now()`. */
+  /** When the server last handled a CONNECT or a PINGREQ, on the clock of `realTime.now()`. */
   #pingedAt = Infinity;
   /** The client identifier, once the CONNECT has arrived. */
   #clientId: string | undefined;
@@ -153,7 +154,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
    * Closes the connection if it has exceeded a time limit, and keeps a throttled client from doing so. The server calls
    * it about once a second.
    *
-   * @param now the value of `performance.now()`
+   * @param now the value of `realTime.now()`
    */
   checkTimeouts(now: number): void {
     if (this.#clientId === undefined && now - this.#acceptedAt > CONNECT_TIMEOUT_MS) {
@@ -311,7 +312,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     // A closure would keep this connection in memory for as long as the will waits.
     this.#will = createWill(packet, client, this.#host.logIn.bind(undefined, password));
     this.#keepAliveMs = keepalive * 1000;
-    this.#pingedAt = performance.now();
+    this.#pingedAt = realTime.now();
     await this.#packets.send({
       cmd: "connack",
       sessionPresent: isPresent,
@@ -363,7 +364,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       case "unsubscribe":
         return handlers.subscriber.unsubscribe(packet);
       case "pingreq":
-        this.#pingedAt = performance.now();
+        this.#pingedAt = realTime.now();
         return this.#packets.send({ cmd: "pingresp" });
       case "disconnect":
         return this.#disconnect(packet, handlers);

@@ -8,6 +8,7 @@ import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
 import { type ByteStream, closeStream, ReadBuffer } from "../../platform/network/byte_stream.ts";
 import type { MemoryBudget, MemoryOwner } from "../../platform/runtime/memory_budget.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import {
   CONNECT,
   type Dialect,
@@ -72,13 +73,13 @@ export class PacketStream {
     this.#options = options;
   }
 
-  /** When the current write began, on the clock of `performance.now()`; `Infinity` if there is none. */
+  /** When the current write began, on the clock of `realTime.now()`; `Infinity` if there is none. */
   get writingSince(): number {
     return this.#writingSince;
   }
 
   /**
-   * When the wait for the next packet began, on the clock of `performance.now()`; `Infinity` while the server is busy
+   * When the wait for the next packet began, on the clock of `realTime.now()`; `Infinity` while the server is busy
    * with one.
    */
   get readingSince(): number {
@@ -121,7 +122,7 @@ export class PacketStream {
   async read(maxBytes: number = this.#options.maxPacketBytes): Promise<Mqtt.Packet | undefined> {
     const { maxSubscriptions } = this.#options;
     let received = 0;
-    this.#readingSince = performance.now();
+    this.#readingSince = realTime.now();
     try {
       for (;;) {
         const { bytes } = this.#input;
@@ -202,7 +203,7 @@ export class PacketStream {
       while (this.#queue.length > 0) {
         const bytes = concatBytes(this.#queue.splice(0));
         for (let written = 0; written < bytes.length;) {
-          this.#writingSince = performance.now();
+          this.#writingSince = realTime.now();
           // Renew the reservation: a full budget evicts the oldest one and disconnects its client.
           unread.release(this.#memoryOwner);
           if (bytes.length > MAX_UNBUDGETED_BYTES) unread.reserve(this.#memoryOwner, bytes.length);

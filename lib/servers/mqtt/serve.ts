@@ -11,10 +11,13 @@ import { closeStream, type DuplexStream } from "../../platform/network/byte_stre
 import { createDropLog, type DropLog, formatDrop } from "../../platform/network/drop_log.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { ServerListener } from "../../platform/network/listener.ts";
+import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import { checkOptions, integerFrom } from "../../platform/runtime/options.ts";
+import { realTime } from "../../platform/time/clock.ts";
+import { loadCodec } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
 import { Authenticator } from "../auth/authenticator.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
@@ -98,6 +101,7 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;
   const originPolicy = createOriginPolicy("MQTT", { ...options, hostname, port });
   const capabilities = await probeCapabilities(bus);
+  await Promise.all([loadWsPackage(), loadCodec()]);
   const listener = startListening({ hostname, port, tls }, (options) => new ServerListener(options));
   const listenAddress = joinHostPort(hostname, listener.addr.port);
 
@@ -163,15 +167,15 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
     refuse: closeStream,
     log,
   });
-  const checkTimer = setInterval(() => {
-    const now = performance.now();
+  const checkTimer = realTime.setInterval(() => {
+    const now = realTime.now();
     for (const client of clients) client.checkTimeouts(now);
     sessions.expire(Date.now());
   }, TIMEOUT_CHECK_INTERVAL_MS);
   const upkeep = bus.upkeep?.addServer();
   const shutDown = async () => {
     upkeep?.[Symbol.dispose]();
-    clearInterval(checkTimer);
+    realTime.clearInterval(checkTimer);
     listener.close();
     await Promise.all(Array.from(clients, (client) => client.shutDown()));
     await Promise.all([accepting, http.shutdown(), sessions.expire(Infinity)]);

@@ -11,6 +11,9 @@ const CREATE_VITE = "create-vite@9.4.1";
 const VITE = "vite@8.4.3";
 export const TYPESCRIPT = "typescript@7.0.2";
 
+/** The tools with which users test and bundle their programs. */
+export const USER_TOOLS = ["vitest@4.1.12", "jest@30.5.2", "esbuild@0.28.2"];
+
 /** The further packages of each template, and of the guide that uses it. */
 const PACKAGES = {
   "vanilla-ts": [],
@@ -93,4 +96,5 @@ export async function installLibrary(
 if (import.meta.main) {
   using directory = temporaryDirectory();
   await createViteProject(directory.path, "react-ts");
+  await succeed(directory.path, `npm install ${USER_TOOLS.join(" ")}`);
 }

@@ -1,8 +1,14 @@
 /** A program that uses a bus of the installed package. Arguments: its role, the bus, and its name. */
 import process from "node:process";
-import { openBus } from "@ollie/ollie";
 
 const [role, address, name] = process.argv.slice(2);
+
+if (role === "answer") {
+  // Ollie captures the timers when it loads.
+  const { setInterval } = globalThis;
+  globalThis.setInterval = (callback) => setInterval(callback, 3_600_000);
+}
+const { openBus } = await import("@ollie/ollie");
 
 const ROLES = {
   /** Publishes without end, eight at a time, and prints each acknowledged payload. */
@@ -28,8 +34,6 @@ const ROLES = {
 
   /** Answers each ping. It never polls, so only the signal of another process can wake it. */
   async answer(bus) {
-    const { setInterval } = globalThis;
-    globalThis.setInterval = (callback) => setInterval(callback, 3_600_000);
     const events = bus.subscribe(["ping", "pong"]);
     await events.ready;
     console.log("ready");

@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
 import { Client, runFor, waitForLongTurn } from "../../../lib/platform/async/fair_share.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 
 let now = 1000;
-performance.now = () => now;
+realTime.now = () => now;
 
 /** Does steps of 0.1 ms until it is told to stop. */
 async function work(done: { steps: number }, isWanted: () => boolean): Promise<void> {

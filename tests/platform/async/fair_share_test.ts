@@ -11,10 +11,11 @@ import {
 } from "../../../lib/platform/async/fair_share.ts";
 import { Semaphore } from "../../../lib/platform/async/semaphore.ts";
 import { FairSingleFlight } from "../../../lib/platform/async/single_flight.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 import { PausedAccount } from "../../support/turns.ts";
 
 let now = 1000;
-performance.now = () => now;
+realTime.now = () => now;
 
 /** An account whose pauses pass at once, and move the clock. */
 class InstantAccount extends Account {

@@ -1,8 +1,10 @@
 /** The checks that the server adds to those of `mqtt-packet`. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { parsePacket, parsePacketSize } from "../../../lib/protocols/mqtt/codec.ts";
+import { loadCodec, parsePacket, parsePacketSize } from "../../../lib/protocols/mqtt/codec.ts";
 import { MqttError } from "../../../lib/protocols/mqtt/reason.ts";
+
+await loadCodec();
 
 const CONNECT = [0, 4, ...new TextEncoder().encode("MQTT"), 4, 2, 0, 0, 0, 0];
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus, RawEvent } from "../../../lib/backends/mod.ts";
 import type { RawBus } from "../../../lib/core/bus/bus.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 import { ResponseCounters } from "../../../lib/servers/http/active_responses.ts";
 import { EventStream, type EventStreamOptions } from "../../../lib/servers/http/event_stream.ts";
 import { createCloudEventFormat, STREAM_FORMATS } from "../../../lib/servers/hub/routes/stream_format.ts";
@@ -11,15 +12,15 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Replaces the timer of heartbeats by a function that the test calls. */
 function manualHeartbeats(): Disposable & { beat(): void } {
-  const original = globalThis.setInterval;
+  const original = realTime.setInterval;
   let beat = () => {};
-  globalThis.setInterval = Object.assign((callback: () => void, intervalMs?: number) => {
+  realTime.setInterval = (callback, intervalMs) => {
     // The bus has timers of its own.
     if (intervalMs !== 15_000) return original(callback, intervalMs);
     beat = callback;
     return original(() => {}, 1_000_000);
-  }, original);
-  return { beat: () => beat(), [Symbol.dispose]: () => void (globalThis.setInterval = original) };
+  };
+  return { beat: () => beat(), [Symbol.dispose]: () => void (realTime.setInterval = original) };
 }
 
 /** Opens a stream of all events on the topic `n`. */

@@ -23,6 +23,7 @@ import {
   retryWhileLocked,
   Sqlite,
 } from "../../../platform/sqlite/sqlite.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import {
   checkConnection,
   checkDatabaseFiles,
@@ -137,7 +138,7 @@ export class IndexDatabase extends Sqlite {
    */
   verify(): void {
     if (this.#isClosed) throw new CorruptDatabaseError("it has been closed");
-    const now = performance.now();
+    const now = realTime.now();
     if (now - this.#verifiedAt < VERIFY_INTERVAL_MS) return;
     this.#files = this.#files.map((before, at) => {
       const info = ignoreNotFound(() => Deno.lstatSync(this.#path + DATABASE_SUFFIXES[at]));

@@ -69,7 +69,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
   /** The directory, which exists and so has been resolved. */
   readonly busPath: string;
   readonly files: EventFiles;
-  /** When to check the incomplete rows again, on the clock of `performance.now()`. */
+  /** When to check the incomplete rows again, on the clock of `realTime.now()`. */
   nextCompletionAt = 0;
   readonly #pendingCacheRows: [stamp: number, payload: Uint8Array, key: string][] = [];
 

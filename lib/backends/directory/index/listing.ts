@@ -8,7 +8,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event
 import { sleep } from "../../../platform/async/timers.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isLocked, isOutOfSpaceError, retryWhileLocked } from "../../../platform/sqlite/sqlite.ts";
-import { formatEpochMs, formatTime, systemClock } from "../../../platform/time/clock.ts";
+import { formatEpochMs, formatTime, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { ROWS_PER_PAGE } from "../../store/event_table.ts";
 import { checkSubdirectory, MTIME_GRANULARITY_MS } from "../layout.ts";
 import { isEventName, sortKeyToName, toLowerBoundKey, toSortKey } from "../name.ts";
@@ -53,7 +53,7 @@ export interface ListingOptions {
 
 /** Returns the current state of the directory, to store once the index has all its events. */
 export function readFreshness(busPath: string): Freshness {
-  const complete = Date.now();
+  const complete = realTime.dateNow();
   const { ino, mtime, ctime, size, mode } = checkSubdirectory(busPath, "events");
   const mtimeMs = mtime?.getTime() ?? complete;
   const isTrusted =
@@ -103,7 +103,7 @@ export async function addToIndex(
 
 /** Completes the rows whose sidecar files have come late. No watch reports those, and `events/` does not change. */
 export async function completeIndex(index: EventIndex, signal?: AbortSignal): Promise<void> {
-  if (performance.now() < index.nextCompletionAt) return;
+  if (realTime.now() < index.nextCompletionAt) return;
   let pauseMs = 0;
   for (let rows = index.listIncomplete(0); rows.length > 0; rows = index.listIncomplete(rows[rows.length - 1].seq)) {
     await writeWhenUnlocked(index, () => index.completeRows(rows), signal);
@@ -111,17 +111,17 @@ export async function completeIndex(index: EventIndex, signal?: AbortSignal): Pr
     if (isTimeSliceOver()) await yieldToEventLoop();
     signal?.throwIfAborted();
   }
-  index.nextCompletionAt = performance.now() + pauseMs;
+  index.nextCompletionAt = realTime.now() + pauseMs;
 }
 
 /** Resolves when each event that is in the directory now is indexed. Lists the directory only if it has to. */
 export async function refreshIndex(index: EventIndex, options: ListingOptions = {}): Promise<void> {
   await completeIndex(index, options.signal);
   if (isIndexFresh(index)) return;
-  const startedAt = Date.now();
+  const startedAt = realTime.dateNow();
   const isUpdatedByFollower = () => {
     const { complete } = index.freshness;
-    return complete > startedAt && complete <= Date.now();
+    return complete > startedAt && complete <= realTime.dateNow();
   };
   if (index.readTotals().events >= LARGE_INDEX_EVENTS) {
     for (let waitedMs = 0; waitedMs < FOLLOWER_WAIT_MS; waitedMs += 2) {

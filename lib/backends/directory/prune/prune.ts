@@ -18,6 +18,7 @@ import { generateTemporaryPath, syncPath, TEMPORARY_FILE_PREFIX, tryLinkFile } f
 import { errorReason, isDiskFull, tryOrUndefined, warn } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
 import { releaseKeys, sweepKeys } from "../../store/ledger.ts";
 import { Pruner, type PruneRun, type RunOptions } from "../../store/retention/pruning.ts";
@@ -73,7 +74,7 @@ export interface IndexCache {
 function findFollowedIndex({ index, usedAt = Infinity }: IndexCache = {}): EventIndex | undefined {
   const complete = tryOrUndefined(() => index?.freshness.complete) ?? 0;
   // Retention runs once more when the last change is older than the granularity. That run has all events.
-  return complete > usedAt && Math.abs(Date.now() - complete) < MTIME_GRANULARITY_MS / 2 ? index : undefined;
+  return complete > usedAt && Math.abs(realTime.dateNow() - complete) < MTIME_GRANULARITY_MS / 2 ? index : undefined;
 }
 
 /**
@@ -155,7 +156,7 @@ class DirectoryPruning extends Pruner {
       // A copy keeps the `mtime` of a sidecar file, and may bring its event later.
       const time = subdirectory === "headers" || subdirectory === "via" ? info?.ctime : info?.mtime;
       // A time far in the future is from a clock that was wrong.
-      if (!time || Math.abs(Date.now() - time.getTime()) < MIN_ORPHAN_AGE_MS) continue;
+      if (!time || Math.abs(realTime.dateNow() - time.getTime()) < MIN_ORPHAN_AGE_MS) continue;
       this.#remove(subdirectory, name);
       await this.#freeing.pop();
       count++;
@@ -168,7 +169,7 @@ class DirectoryPruning extends Pruner {
     let index: EventIndex | undefined;
     try {
       index = findFollowedIndex(indexCache) ?? await this.timeSlice.awaitUntimed(this.#openFreshIndex());
-      if (indexCache !== undefined) indexCache.usedAt = Date.now();
+      if (indexCache !== undefined) indexCache.usedAt = realTime.dateNow();
       await this.applyRules(index, rules);
       if (this.#recordFailureReason !== undefined && !indexCache?.hasWarned) {
         if (indexCache !== undefined) indexCache.hasWarned = true;

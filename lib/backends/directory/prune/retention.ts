@@ -5,6 +5,7 @@
  */
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import type { PruneRun, RunOptions } from "../../store/retention/pruning.ts";
 import type { RetentionTarget } from "../../store/retention/retention.ts";
 import type { Rule } from "../../store/retention/rules.ts";
@@ -36,7 +37,7 @@ export class DirectoryTarget implements RetentionTarget {
 
   readVersion(): number | undefined {
     const mtimeMs = ignoreNotFound(() => Deno.statSync(`${this.#bus.path}/events`))?.mtime?.getTime();
-    return mtimeMs !== undefined && Math.abs(Date.now() - mtimeMs) > MTIME_GRANULARITY_MS ? mtimeMs : undefined;
+    return mtimeMs !== undefined && Math.abs(realTime.dateNow() - mtimeMs) > MTIME_GRANULARITY_MS ? mtimeMs : undefined;
   }
 
   async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {

@@ -15,7 +15,7 @@ import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { readRegularFile } from "../../../platform/files/regular_file.ts";
 import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
-import { type Clock, systemClock } from "../../../platform/time/clock.ts";
+import { type Clock, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { parseEpochNs } from "../../../platform/time/parse.ts";
 import { checkEvent, needsLedger, type NewEvent } from "../../store/ledger.ts";
 import { Schedules } from "../../store/schedules.ts";
@@ -116,7 +116,7 @@ export class CompletePublisher extends DirectoryPublisher {
     const otherOrigins = ORIGINS.filter((other) => other !== origin);
     // Staging an event costs more than `lstat`. So check the name first, unless the time is probably free.
     let isLikelyFree = true;
-    const startedAt = performance.now();
+    const startedAt = realTime.now();
     for (let timeNs = originalTimeNs;;) {
       const name = formatName(timeNs, topic, origin);
       const otherNames = otherOrigins.map((other) => formatName(timeNs, topic, other));
@@ -130,7 +130,7 @@ export class CompletePublisher extends DirectoryPublisher {
       }
       isLikelyFree = existingNames.length === 0;
       let writerState = isLikelyFree
-        ? checkOtherWriter(`${this.bus.path}/tmp/${name}`, performance.now() - startedAt)
+        ? checkOtherWriter(`${this.bus.path}/tmp/${name}`, realTime.now() - startedAt)
         : "stuck";
       if (writerState === "killed") {
         writerState = "writing";
@@ -181,7 +181,7 @@ function checkOtherWriter(temporary: string, waitedMs: number): "writing" | "gon
   if (info === undefined) return "gone";
   if (isBeingWritten(temporary)) return waitedMs < OTHER_WRITER_TIMEOUT_MS ? "writing" : "stuck";
   // A date far in the future is wrong, so do not wait until then.
-  if (Math.abs(Date.now() - (info.mtime?.getTime() ?? 0)) <= ABANDONED_FILE_AGE_MS) {
+  if (Math.abs(realTime.dateNow() - (info.mtime?.getTime() ?? 0)) <= ABANDONED_FILE_AGE_MS) {
     // Another user may change the file repeatedly.
     return waitedMs < 2 * ABANDONED_FILE_AGE_MS ? "writing" : "stuck";
   }

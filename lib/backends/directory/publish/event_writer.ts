@@ -31,6 +31,7 @@ import {
 } from "../../../platform/files/writer.ts";
 import { errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { OpenFile } from "../../../platform/runtime/system.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import type { NewEvent } from "../../store/ledger.ts";
 import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
 import { isEventName, type Origin, parseNameTime } from "../name.ts";
@@ -170,7 +171,7 @@ export class EventWriter {
       this.#batch = undefined;
       this.#acknowledged = this.#acknowledge(renamed, this.#acknowledged);
       if (staged.length === 0 && this.#queue.size > 0) {
-        await new Promise((resolve) => setTimeout(resolve, NAME_POLL_INTERVAL_MS));
+        await new Promise<void>((resolve) => realTime.setTimeout(resolve, NAME_POLL_INTERVAL_MS));
       }
     }
     this.#isRunning = false;
@@ -326,7 +327,7 @@ function listSidecars({ via, headers }: EventFile): (readonly [Sidecar, string])
 class Batch {
   readonly #busPath: string;
   readonly #nameChecker: FreeNameChecker;
-  readonly #startedAt = performance.now();
+  readonly #startedAt = realTime.now();
   readonly #names = new Set<string>();
   /** The open files, each with whether to sync it. */
   readonly #files = new Map<OpenFile, boolean>();
@@ -415,9 +416,12 @@ class Batch {
    */
   close(renews: boolean): void {
     this.expireChecks();
-    const isOld = performance.now() - this.#startedAt > ABANDONED_FILE_AGE_MS / 2;
+    const isOld = realTime.now() - this.#startedAt > ABANDONED_FILE_AGE_MS / 2;
     for (const file of this.#files.keys()) {
-      if (renews && isOld) tryOrUndefined(() => file.utimeSync(new Date(), new Date()));
+      if (renews && isOld) {
+        const now = new Date(realTime.dateNow());
+        tryOrUndefined(() => file.utimeSync(now, now));
+      }
       file.close();
     }
   }

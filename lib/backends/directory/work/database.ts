@@ -33,6 +33,7 @@ import {
   retryWhileLocked,
   Sqlite,
 } from "../../../platform/sqlite/sqlite.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { addAuthorIndex, AUTHOR_INDEX, LEDGER_SCHEMA } from "../../store/ledger.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
 import { JOB_SCHEMA } from "../../store/work/job_store.ts";
@@ -290,7 +291,7 @@ class DiskReserve {
   /** Whether less than half of the reserve is left. */
   isLow = false;
   readonly #busPath: string;
-  /** Earliest time of the next refill, on the clock of `performance.now()`. */
+  /** Earliest time of the next refill, on the clock of `realTime.now()`. */
   #nextFillAt = 0;
 
   constructor(busPath: string) {
@@ -299,7 +300,7 @@ class DiskReserve {
 
   /** Frees only one step, since publishers consume all free space. Returns `false` if the reserve was empty. */
   release(): boolean {
-    this.#nextFillAt = performance.now() + DISK_FULL_RETRY_MS;
+    this.#nextFillAt = realTime.now() + DISK_FULL_RETRY_MS;
     try {
       using file = this.#open();
       const { size } = file.statSync();
@@ -313,8 +314,8 @@ class DiskReserve {
 
   /** Grows the file to its full size, as far as the disk allows. */
   fill(): void {
-    if (performance.now() < this.#nextFillAt) return;
-    this.#nextFillAt = performance.now() + DISK_FULL_RETRY_MS;
+    if (realTime.now() < this.#nextFillAt) return;
+    this.#nextFillAt = realTime.now() + DISK_FULL_RETRY_MS;
     try {
       using file = this.#open();
       resizeReserve(file, RESERVE_BYTES, Infinity, RESERVE_STEP_BYTES);

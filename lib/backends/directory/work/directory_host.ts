@@ -14,6 +14,7 @@
  */
 import type { RawSubscribeOptions, RawSubscription } from "../../../core/bus/bus.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
 import { WriteRetrier } from "../../store/work/job_client.ts";
 import { TableHost } from "../../store/work/table_host.ts";
@@ -115,11 +116,11 @@ export class DirectoryHost extends TableHost implements GroupHost {
 
   override follow(group: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {
     super.follow(group, { onEvents, onError }, signal);
-    const timer = setInterval(
+    const timer = realTime.setInterval(
       () => this.#bus.isStalled() && this.update(signal).then(onEvents, onError),
       STALLED_POLL_INTERVAL_MS,
     );
-    signal.addEventListener("abort", () => clearInterval(timer));
+    signal.addEventListener("abort", () => realTime.clearInterval(timer));
   }
 
   findLastPassedKey(group: GroupCursor): string | undefined {

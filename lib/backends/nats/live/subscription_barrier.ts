@@ -8,7 +8,7 @@
  * @module
  */
 import { waitAtMost } from "../../../platform/async/timers.ts";
-import type { Timer } from "../../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { ServerConnection } from "../server_connection.ts";
 import { createRandomName } from "../subject.ts";
 
@@ -63,9 +63,9 @@ export class SubscriptionBarrier {
     send();
     if (missing.size === 0) return;
     this.#pendingProbes.set(id, { missing, resolve });
-    const timer = setInterval(send, RESEND_INTERVAL_MS);
+    const timer = realTime.setInterval(send, RESEND_INTERVAL_MS);
     await waitAtMost(PROPAGATION_TIMEOUT_MS, promise);
-    clearInterval(timer);
+    realTime.clearInterval(timer);
     this.#pendingProbes.delete(id);
     // These servers are stuck, or do not allow the messages. Do not wait for them again until a message of theirs
     // arrives.
@@ -75,7 +75,7 @@ export class SubscriptionBarrier {
   /** Closes the connections. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#timers.forEach(clearTimeout);
+    this.#timers.forEach(realTime.clearTimeout);
     await Promise.all(Array.from(this.#observers, (connection) => connection.close()));
   }
 
@@ -94,7 +94,7 @@ export class SubscriptionBarrier {
       this.#responsiveObservers.add(observer);
     } catch {
       if (this.#isClosed) return;
-      const timer = setTimeout(() => {
+      const timer = realTime.setTimeout(() => {
         this.#timers.delete(timer);
         this.#connect(open);
       }, RECONNECT_DELAY_MS);

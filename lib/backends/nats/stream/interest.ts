@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Timer } from "../../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import { coversSubject, filterToSubject, topicToSubject, toUnusedSubject } from "../subject.ts";
 import type { Stream } from "./stream.ts";
 
@@ -80,7 +80,7 @@ export class StreamInterest {
     this.#referenceCounts.delete(coarse);
     this.#resolvePending(coarse);
     if (!this.isFollowed) return;
-    this.#lingerTimer ??= setTimeout(() => {
+    this.#lingerTimer ??= realTime.setTimeout(() => {
       this.#lingerTimer = undefined;
       const neededSubjects = this.listSubjects();
       if (this.#subjects.some((subject) => !neededSubjects.includes(subject))) this.#reportChange();
@@ -102,7 +102,7 @@ export class StreamInterest {
   watch(onChange: () => void, signal: AbortSignal): void {
     this.#onChange = onChange;
     signal.addEventListener("abort", () => {
-      clearTimeout(this.#lingerTimer);
+      realTime.clearTimeout(this.#lingerTimer);
       this.#onChange = this.#lingerTimer = undefined;
       this.#stopWaiting();
     });

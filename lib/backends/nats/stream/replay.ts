@@ -6,6 +6,7 @@
 import { GapError } from "../../../core/event/errors.ts";
 import { RawEvent } from "../../../core/event/event.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import { parseEventId } from "../event_id.ts";
 import type { Msg } from "../library.ts";
@@ -277,12 +278,12 @@ export class StreamReplay implements Disposable {
       if (messages.length === requestedCount || parsed.pending === 0) resolve(messages);
     };
     let isSilent = false;
-    const stallTimer = setInterval(() => {
+    const stallTimer = realTime.setInterval(() => {
       if (isSilent) messages.length > 0 ? resolve(messages) : reject(new Error("the server does not answer"));
       isSilent = true;
     }, STALL_TIMEOUT_MS);
     // NATS 2.9 can count too many events for a filter, and then lets the request wait for one that does not exist.
-    const recountTimer = this.#stream.hasMinorVersion(10) ? undefined : setInterval(async () => {
+    const recountTimer = this.#stream.hasMinorVersion(10) ? undefined : realTime.setInterval(async () => {
       const info = await manager.consumers.info(name, consumer.name).catch(() => undefined);
       if (info?.num_pending === 0 && info.delivered.consumer_seq === consumer.delivered) resolve(messages);
     }, RECOUNT_INTERVAL_MS);
@@ -308,8 +309,8 @@ export class StreamReplay implements Disposable {
     if (this.#from === "latest") sendRequest(this.#adaptiveBatchSize, {});
     else sendRequest(batchSize, { max_bytes: MAX_BATCH_BYTES });
     return promise.finally(() => {
-      clearInterval(stallTimer);
-      clearInterval(recountTimer);
+      realTime.clearInterval(stallTimer);
+      realTime.clearInterval(recountTimer);
       inbox.unsubscribe();
       connection.removeListener(listener);
     });

@@ -9,6 +9,7 @@ import type { Page } from "../../../core/bus/subscription/log.ts";
 import type { TailListener } from "../../../core/bus/subscription/tail.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import type { Offset } from "../event_id.ts";
 import { errors, type Msg, type Subscription } from "../library.ts";
@@ -186,7 +187,7 @@ class PushConsumer implements ConnectionListener, Disposable {
     if (this.#failure !== undefined) return;
     this.#hasPending = num_pending > 0;
     this.#initialBacklog = num_pending + delivered.consumer_seq;
-    this.#heartbeatTimer = setInterval(() => {
+    this.#heartbeatTimer = realTime.setInterval(() => {
       if (!this.#hasRecentMessage && stream.connection.isConnected) this.#end();
       this.#hasRecentMessage = false;
     }, 2 * HEARTBEAT_INTERVAL_MS);
@@ -321,7 +322,7 @@ class PushConsumer implements ConnectionListener, Disposable {
   [Symbol.dispose](): void {
     const { connection } = this.#stream;
     this.#end();
-    clearInterval(this.#heartbeatTimer);
+    realTime.clearInterval(this.#heartbeatTimer);
     this.#signal.removeEventListener("abort", this.#end);
     connection.removeListener(this);
     this.#inbox.unsubscribe();

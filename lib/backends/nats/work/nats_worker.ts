@@ -14,7 +14,7 @@ import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts"
 import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { warn } from "../../../platform/runtime/errors.ts";
-import type { Timer } from "../../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
@@ -174,7 +174,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
 
   async leave(): Promise<void> {
     const { connection } = this.#context.consumer.stream;
-    clearInterval(this.#renewalTimer);
+    realTime.clearInterval(this.#renewalTimer);
     connection.removeListener(this);
     this.#statusSubscription.unsubscribe();
     this.wakeup.notify();
@@ -254,7 +254,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     );
     if (!shouldRetry()) return;
     this.#context = { consumer, records };
-    clearInterval(this.#renewalTimer);
+    realTime.clearInterval(this.#renewalTimer);
     this.#renewalTimer = this.#startRenewals();
   }
 
@@ -262,7 +262,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
   #startRenewals(): Timer {
     const renewalMs = (this.#context.consumer.ackWaitMs - (this.options.graceMs ?? 0)) / RENEWALS_PER_ACK_WAIT;
     this.#lastRenewalAt = Date.now();
-    return setInterval(() => {
+    return realTime.setInterval(() => {
       const now = Date.now();
       // The process was stopped for long. The jobs in flight may be another worker's by now.
       if (now - this.#lastRenewalAt > renewalMs * RENEWALS_PER_ACK_WAIT / 2) this.#dropRequests();

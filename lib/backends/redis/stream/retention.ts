@@ -11,6 +11,7 @@ import type { PrunePolicy } from "../../../core/bus/upkeep.ts";
 import { filterCovers } from "../../../core/filter/filter.ts";
 import { unrefTimer } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { listRules } from "../../store/retention/rules.ts";
 import type { RedisConnection, RedisServer } from "../redis_server.ts";
 import type { StreamKeys } from "./keys.ts";
@@ -73,9 +74,12 @@ export class Retention {
 
   /** Removes old events also while this bus publishes none, until the returned function is called. */
   startTimer(server: RedisServer): () => void {
-    const timer = setInterval(() => server.connection && this.recordPublished(0, server.connection), TRIM_INTERVAL_MS);
+    const timer = realTime.setInterval(
+      () => server.connection && this.recordPublished(0, server.connection),
+      TRIM_INTERVAL_MS,
+    );
     unrefTimer(timer);
-    return () => clearInterval(timer);
+    return () => realTime.clearInterval(timer);
   }
 
   /**

@@ -11,6 +11,7 @@ import { sleep } from "../../../platform/async/timers.ts";
 import { throttleLog } from "../../../platform/network/accept.ts";
 import type { Log } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { compileFullQuotas, formatRefusal, formatWarning, type FullQuota } from "./full_rules.ts";
 import type { PruneRun, RunOptions } from "./pruning.ts";
 import { listRules, type Rule } from "./rules.ts";
@@ -99,14 +100,14 @@ export class RetentionLoop {
   readonly #stop = new AbortController();
   /** Resolves after the last run; it does not reject. */
   readonly #running: Promise<void>;
-  /** When each task may run next, on the clock of `performance.now()`. */
+  /** When each task may run next, on the clock of `realTime.now()`. */
   readonly #nextRunAt = { orphans: 0, behindWarning: 0 };
   #lastRun: PruneRun & { readonly startedAt: number } | undefined;
   /** Time from the end of the last run to the next one, in milliseconds. */
   #delayMs = 0;
   /** The version of the bus before the last run. */
   #versionAtLastRun: number | undefined;
-  /** When retention was last behind, on the clock of `performance.now()`. */
+  /** When retention was last behind, on the clock of `realTime.now()`. */
   #behindAt = -Infinity;
   /** The last message in the log, which is not repeated. */
   #warning: string | undefined;
@@ -123,7 +124,7 @@ export class RetentionLoop {
   }
 
   get isBehind(): boolean {
-    return this.#findFullQuota !== undefined || performance.now() < this.#behindAt + BEHIND_REPORT_MS;
+    return this.#findFullQuota !== undefined || realTime.now() < this.#behindAt + BEHIND_REPORT_MS;
   }
 
   findFullRule(topic: string): string | undefined {
@@ -149,7 +150,7 @@ export class RetentionLoop {
         }
       } catch (error) {
         this.#setWarning(errorMessage(error));
-        this.#behindAt = performance.now();
+        this.#behindAt = realTime.now();
         delayMs = FAILURE_RETRY_MS;
         this.#versionAtLastRun = undefined;
       }
@@ -160,28 +161,28 @@ export class RetentionLoop {
 
   /** Removes events if some may be over a limit, and orphans now and then. Returns the next delay in milliseconds. */
   async #runDueTasks(): Promise<number> {
-    const removesOrphans = performance.now() >= this.#nextRunAt.orphans;
+    const removesOrphans = realTime.now() >= this.#nextRunAt.orphans;
     const removedEvents = removesOrphans || this.#mayExceedLimits() ? await this.#prune(removesOrphans) : 0;
-    if (removesOrphans) this.#nextRunAt.orphans = performance.now() + ORPHAN_SWEEP_INTERVAL_MS;
+    if (removesOrphans) this.#nextRunAt.orphans = realTime.now() + ORPHAN_SWEEP_INTERVAL_MS;
     return Math.max(Math.min(MAX_INTERVAL_MS, this.#delayMs), removedEvents < FULL_RUN_EVENTS ? MIN_INTERVAL_MS : 0);
   }
 
   /** Whether events may be over a limit: new ones, or some that are too old by now. */
   #mayExceedLimits(): boolean {
     if (this.#versionAtLastRun === undefined || this.#versionAtLastRun !== this.#target.readVersion()) return true;
-    return performance.now() >= (this.#lastRun?.startedAt ?? 0) + this.#ageCheckIntervalMs;
+    return realTime.now() >= (this.#lastRun?.startedAt ?? 0) + this.#ageCheckIntervalMs;
   }
 
   /** Prunes the events, and plans the next run. Returns the number of removed events. */
   async #prune(removesOrphans: boolean): Promise<number> {
     this.#versionAtLastRun = this.#target.readVersion();
-    const [last, startedAt] = [this.#lastRun, performance.now()];
+    const [last, startedAt] = [this.#lastRun, realTime.now()];
     const { removed, rules, scanMs, hasUnread, fullQuotas } = await this.#target.prune(this.#rules, {
       isQuick: !removesOrphans,
       signal: this.#stop.signal,
       listReaders: this.#listReaders,
       onProgress: ({ phase }) => {
-        if (phase === "removing" && !removesOrphans && performance.now() > startedAt + BEHIND_RUN_MS) {
+        if (phase === "removing" && !removesOrphans && realTime.now() > startedAt + BEHIND_RUN_MS) {
           this.#reportBehind();
         }
       },
@@ -213,7 +214,7 @@ export class RetentionLoop {
       latestMs = Math.min(latestMs, burstAllowance / eventsPerMs);
     }
     // Other programs can make one run slow, which must not delay the next one.
-    const [costMs, elapsedMs] = [Math.min(scanMs, last.scanMs), performance.now() - startedAt];
+    const [costMs, elapsedMs] = [Math.min(scanMs, last.scanMs), realTime.now() - startedAt];
     const restMs = Math.min(costMs * INTERVAL_FACTOR, latestMs - elapsedMs);
     this.#delayMs = Math.max(plannedMs - elapsedMs, restMs, costMs * URGENT_INTERVAL_FACTOR);
     return removed.events;
@@ -235,9 +236,9 @@ export class RetentionLoop {
   }
 
   #reportBehind(): void {
-    this.#behindAt = performance.now();
-    if (performance.now() < this.#nextRunAt.behindWarning) return;
-    this.#nextRunAt.behindWarning = performance.now() + BEHIND_REPORT_MS;
+    this.#behindAt = realTime.now();
+    if (realTime.now() < this.#nextRunAt.behindWarning) return;
+    this.#nextRunAt.behindWarning = realTime.now() + BEHIND_REPORT_MS;
     this.#log(`${this.#target.name}: ${BEHIND_WARNING}`);
   }
 

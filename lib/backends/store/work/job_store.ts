@@ -654,7 +654,7 @@ export class JobStore {
    *
    * @throws {BusError} If the job is not the worker's any more. Then nothing has changed.
    */
-  answer(claimed: JobRow, answer: JobAnswer, options: StoredWorkerOptions): void {
+  answer(claimed: JobRow, answer: JobAnswer, options: StoredWorkerOptions, answeredAt = this.#now): void {
     const state = this.#readOwnedState(claimed);
     if (state === undefined) {
       throw new BusError(
@@ -663,7 +663,8 @@ export class JobStore {
       );
     }
     if (answer.type === "lease") this.#lease(claimed, answer.secret, answer.leaseMs, options);
-    else this.#endAttempt({ ...claimed, state }, answer, options, answer.type === "abandon" ? options.graceMs : 0);
+    else if (answer.type === "abandon") this.#endAttempt({ ...claimed, state }, answer, options, options.graceMs);
+    else this.#endAttempt({ ...claimed, state }, answer, options, 0, Math.max(0, this.#now - answeredAt));
   }
 
   /** Records that the event of a job has expired, so that the job ends once it is released. */
@@ -671,8 +672,11 @@ export class JobStore {
     this.#sql.run("UPDATE jobs SET expires = ? WHERE number = ?", this.#now, number);
   }
 
-  /** @param graceMs time for which the attempt may still run */
-  #endAttempt(job: JobRow, outcome: JobOutcome, options: StoredWorkerOptions, graceMs = 0): void {
+  /**
+   * @param graceMs time for which the attempt may still run
+   * @param elapsedMs time since the attempt ended, which counts as backoff. A test's clock may jump before the commit
+   */
+  #endAttempt(job: JobRow, outcome: JobOutcome, options: StoredWorkerOptions, graceMs = 0, elapsedMs = 0): void {
     const reason = outcome.type === "done" ? "" : replaceNuls(outcome.reason ?? "");
     if (outcome.type === "done") {
       return this.#endJob({ ...job, reason, started: job.at, finisher: options.worker ?? "" }, "done");
@@ -689,7 +693,7 @@ export class JobStore {
     // Reading the group corrects the other due times first, if the clock has been set back.
     this.getGroup(job.name);
     const remainingTtlMs = (job.expires ?? Infinity) - this.#now;
-    const at = this.#computeDeadline(Math.max(Math.min(delayMs || 0, remainingTtlMs), graceMs));
+    const at = this.#computeDeadline(Math.max(Math.min((delayMs || 0) - elapsedMs, remainingTtlMs), graceMs));
     this.#updateJob({ ...ended, state: "retrying", at });
     // An immediate retry must not starve new jobs.
     if (at === this.#now) this.#groupsPreferringRetry.delete(job.name);

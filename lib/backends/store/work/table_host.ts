@@ -16,7 +16,7 @@ import { isDiskFull, tryOrUndefined } from "../../../platform/runtime/errors.ts"
 import { loadNodeFs, system } from "../../../platform/runtime/system.ts";
 import { FileLock, isLockHeld } from "../../../platform/sqlite/file_lock.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
-import { formatTime, systemClock } from "../../../platform/time/clock.ts";
+import { formatTime, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { type EventTable, type IdFormat, type Row, ROWS_PER_PAGE } from "../event_table.ts";
 import type { BacklogEvent, EventPage, GroupCursor, GroupListener, ProcessLock, Search } from "./group_host.ts";
 import { GroupPosition } from "./group_position.ts";
@@ -131,7 +131,7 @@ export abstract class TableHost {
       renew() {
         const { mtime } = lstatIfExists(path) ?? {};
         if (mtime === undefined) return false;
-        const now = new Date();
+        const now = new Date(realTime.dateNow());
         // Unlike Deno's own call, this one neither follows a link nor opens the file.
         if (Math.abs(Number(now) - Number(mtime)) > LOCK_TOUCH_INTERVAL_MS) loadNodeFs().lutimesSync(path, now, now);
         return database?.isRemoved === false;

@@ -16,6 +16,7 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorMessage, isOutOfDescriptors, warn } from "../../../platform/runtime/errors.ts";
 import { isLocked } from "../../../platform/sqlite/sqlite.ts";
+import { programTime } from "../../../platform/time/clock.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
 import { JobClient } from "./job_client.ts";
 import { findGroup, type GroupMember, type JobRow, type JoinRequest } from "./job_store.ts";
@@ -280,7 +281,7 @@ export class Workers {
           if (claimed.length > 0 && isTimeSliceOver()) await yieldToEventLoop();
           const deliver = () => this.#deliverSlice(claimed, client);
           while (!(claimed.length > 1 ? client.sql.withSnapshot(deliver) : deliver())) await yieldToEventLoop();
-          if (until !== undefined) waitMs = Math.min(until - Date.now(), POLL_INTERVAL_MS);
+          if (until !== undefined) waitMs = Math.min(programTime.toRealDelay(until - Date.now()), POLL_INTERVAL_MS);
         }
       } catch (error) {
         this.#fail(group.workers, error);
@@ -350,7 +351,8 @@ export class Workers {
       }
       // The worker may never be able to handle this job. So the other workers come first from now on.
       if (answer.type === "release" && group.workers.delete(worker)) group.workers.add(worker);
-      const recorded = client.change((store) => store.answer(row, answer, member.options), sync);
+      const answeredAt = Date.now();
+      const recorded = client.change((store) => store.answer(row, answer, member.options, answeredAt), sync);
       // The end of a job may let another one begin.
       group.wakeup.notify();
       await recorded.catch(this.#throwGroupError);

@@ -10,7 +10,7 @@
 import { Queue } from "../../../platform/async/queue.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { warn } from "../../../platform/runtime/errors.ts";
-import { MAX_TIMER_MS, parseEpochMs, type Timer } from "../../../platform/time/clock.ts";
+import { parseEpochMs, programTime, realTime, type Timer } from "../../../platform/time/clock.ts";
 import { GapError, OversizedEventError, UnreadableEventError } from "../../event/errors.ts";
 import { type EventKey, RawEvent } from "../../event/event.ts";
 import type { RawSubscribeOptions, RawSubscription } from "../bus.ts";
@@ -277,13 +277,13 @@ export class DurableSubscription implements RawSubscription {
    */
   async #closeIfAllHandled(): Promise<void> {
     this.#hasEnded = true;
-    clearTimeout(this.#endTimer);
+    realTime.clearTimeout(this.#endTimer);
     if (this.#unacknowledged.size === 0) await this.#closeCursor();
   }
 
   /** Closes the cursor once it is saved, so that another subscription can open it. */
   async #closeCursor(): Promise<void> {
-    clearTimeout(this.#endTimer);
+    realTime.clearTimeout(this.#endTimer);
     const cursor = this.#cursor;
     this.#cursor = undefined;
     // The caller of ack() receives the error.
@@ -300,7 +300,10 @@ export class DurableSubscription implements RawSubscription {
   #scheduleEnd(subscribeToRest: () => RawSubscription): void {
     if (this.#isCancelled) return;
     if (this.#remainingMs > 0) {
-      this.#endTimer = setTimeout(() => this.#scheduleEnd(subscribeToRest), Math.min(this.#remainingMs, MAX_TIMER_MS));
+      this.#endTimer = realTime.setTimeout(
+        () => this.#scheduleEnd(subscribeToRest),
+        programTime.toRealDelay(this.#remainingMs),
+      );
     } else {
       this.#subscribeToRest = subscribeToRest;
       this.#subscription?.return();

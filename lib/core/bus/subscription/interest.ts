@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Timer } from "../../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../../platform/time/clock.ts";
 
 /**
  * How long the bus keeps a name after its last reader has left, in milliseconds. Clients that reconnect want the same
@@ -75,7 +75,7 @@ export abstract class Interest<Entry extends InterestEntry> {
 
   /** Stops the expiry timer. */
   end(): void {
-    clearTimeout(this.#timer);
+    realTime.clearTimeout(this.#timer);
   }
 
   /** Subscribes to a name. */
@@ -92,8 +92,8 @@ export abstract class Interest<Entry extends InterestEntry> {
   /** Starts or restarts the expiry time of an unused name. */
   protected scheduleDrop(name: string): void {
     this.#unused.delete(name);
-    this.#unused.set(name, performance.now() + this.#unusedTtlMs);
-    this.#timer ??= setTimeout(this.#dropExpired, this.#unusedTtlMs);
+    this.#unused.set(name, realTime.now() + this.#unusedTtlMs);
+    this.#timer ??= realTime.setTimeout(this.#dropExpired, this.#unusedTtlMs);
   }
 
   /** Removes and returns the entry of a name. */
@@ -113,9 +113,9 @@ export abstract class Interest<Entry extends InterestEntry> {
 
   readonly #dropExpired = () => {
     for (const [name, expiresAt] of this.#unused) {
-      const remainingMs = this.isBusy ? BUSY_RETRY_DELAY_MS : expiresAt - performance.now();
+      const remainingMs = this.isBusy ? BUSY_RETRY_DELAY_MS : expiresAt - realTime.now();
       if (remainingMs > 0) {
-        this.#timer = setTimeout(this.#dropExpired, remainingMs);
+        this.#timer = realTime.setTimeout(this.#dropExpired, remainingMs);
         return;
       }
       this.dropUnused(name);

@@ -7,6 +7,7 @@
 import { Queue } from "../../../platform/async/queue.ts";
 import { SlowConsumerError } from "../../../platform/errors/bus_error.ts";
 import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../../platform/runtime/memory_budget.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { RawEvent } from "../../event/event.ts";
 import {
   estimateQueuedBytes,
@@ -80,7 +81,7 @@ export class Backlog extends QueueBudget {
     super.add(event);
     const max = TOTAL_BUDGET_FACTOR * this.maxQueueBytes;
     // Defer the eviction: the bus may be delivering the event to other queues at this moment.
-    if (before <= max && this.bytes > max) queueMicrotask(() => this.shrink(this.#queues, max));
+    if (before <= max && this.bytes > max) realTime.queueMicrotask(() => this.shrink(this.#queues, max));
   }
 }
 

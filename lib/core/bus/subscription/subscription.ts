@@ -7,7 +7,14 @@
  */
 import type { BusError } from "../../../platform/errors/bus_error.ts";
 import { warn } from "../../../platform/runtime/errors.ts";
-import { formatTime, MAX_TIMER_MS, parseEpochMs, systemClock, type Timer } from "../../../platform/time/clock.ts";
+import {
+  formatTime,
+  parseEpochMs,
+  programTime,
+  realTime,
+  systemClock,
+  type Timer,
+} from "../../../platform/time/clock.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import type { EventKey, RawEvent } from "../../event/event.ts";
 import { isExpired } from "../../event/headers.ts";
@@ -162,7 +169,7 @@ export abstract class PullSubscription<Event extends EventKey = RawEvent> {
     if (this.isPastEndTime) return this.wake();
     // `Date.now()` can be a little ahead of the clock of `isPastEndTime`.
     const remainingMs = Math.max(1, parseEpochMs(this.#until.before) + 1 - Date.now());
-    this.#untilTimer = setTimeout(() => this.#scheduleEnd(), Math.min(remainingMs, MAX_TIMER_MS));
+    this.#untilTimer = realTime.setTimeout(() => this.#scheduleEnd(), programTime.toRealDelay(remainingMs));
   }
 
   /** Releases the subscription's resources in its backend. Called once, when it ends. */
@@ -254,7 +261,7 @@ export abstract class PullSubscription<Event extends EventKey = RawEvent> {
     this.#startResult ??= "begun";
     this.#settleReady();
     if (this.#onAbort !== undefined) this.#signal?.removeEventListener("abort", this.#onAbort);
-    clearTimeout(this.#untilTimer);
+    realTime.clearTimeout(this.#untilTimer);
     this.release();
     this.wake();
   }

@@ -9,6 +9,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { Client, runFor } from "../../../platform/async/fair_share.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { createSizedResponse, isBelowPrefix } from "../app.ts";
 import {
   MAX_PIPELINED_REQUESTS,
@@ -130,10 +131,10 @@ function refuseOtherPath(): Response {
  * each other, and `node:http` has no timeout for it any more.
  */
 function closeUnlessTaken(stream: Duplex, socket: HostSocket): void {
-  const timer = setTimeout(() => {
+  const timer = realTime.setTimeout(() => {
     // Bun reads a WebSocket natively. Elsewhere, written bytes prove nothing: they may be an earlier response.
     const isTaken = stream.readableFlowing !== null || ("Bun" in globalThis && socket.bytesWritten > 0);
     if (!isTaken) socket.destroy();
   }, socket.server?.headersTimeout || DEFAULT_TAKEOVER_TIMEOUT_MS);
-  socket.once("close", () => clearTimeout(timer));
+  socket.once("close", () => realTime.clearTimeout(timer));
 }

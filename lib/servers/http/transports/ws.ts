@@ -12,8 +12,10 @@ import { closeStream, type DuplexStream } from "../../../platform/network/byte_s
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
 import { type Listener, ServerListener } from "../../../platform/network/listener.ts";
 import { adaptNodeSocket, NodeStream } from "../../../platform/network/node_stream.ts";
+import { loadWsPackage } from "../../../platform/network/ws.ts";
 import { errorStack, hasCode } from "../../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../../platform/runtime/memory_budget.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import {
   createUpgradeRefusal,
   MAX_PIPELINED_REQUESTS,
@@ -96,7 +98,7 @@ class HttpConnection extends NodeStream {
   /** The request that is being answered. */
   request: IncomingMessage | undefined;
   /** When the current request began, or the last one ended, and the bytes that had been received by then. */
-  phaseStartedAt = performance.now();
+  phaseStartedAt = realTime.now();
   bytesReadAtPhaseStart = 0;
   socket: WsSocket | undefined;
   /** When a check last found that the client had read something, or had nothing to read. */
@@ -111,7 +113,7 @@ class HttpConnection extends NodeStream {
   /** Whether the server waits for the client: to send a request or its body, to read a response, or to close. */
   get isWaitingForClient(): boolean {
     return this.#hasSentAll || this.request?.complete !== true ||
-      performance.now() - this.#lastSendProgressAt > EVICTABLE_STALL_MS;
+      realTime.now() - this.#lastSendProgressAt > EVICTABLE_STALL_MS;
   }
 
   /** Whether the last response has been sent. Requests that were pipelined behind it are never answered. */
@@ -121,7 +123,7 @@ class HttpConnection extends NodeStream {
 
   startPhase(request: IncomingMessage | undefined): void {
     this.request = request;
-    this.phaseStartedAt = performance.now();
+    this.phaseStartedAt = realTime.now();
     this.bytesReadAtPhaseStart = this.bytesRead;
   }
 
@@ -161,7 +163,7 @@ export class WsConnections {
    * new connection.
    */
   readonly #strangers = new Account(0.5);
-  readonly #upgrader: WsUpgrader;
+  #upgrader: WsUpgrader | undefined;
   readonly #logDrop: DropLog;
   readonly #server = createServer({
     maxHeaderSize: MAX_HEADER_BYTES,
@@ -172,8 +174,8 @@ export class WsConnections {
     // The HTTP client of Java offers h2c with each first request. That request is an ordinary one.
     ...{ shouldUpgradeCallback: ({ headers }: IncomingMessage) => isWebSocketUpgrade(headers.upgrade) },
   });
-  readonly #checkTimer = setInterval(() => {
-    const now = performance.now();
+  readonly #checkTimer = realTime.setInterval(() => {
+    const now = realTime.now();
     for (const connection of this.#connections) connection.checkTimeouts(now);
   }, TIMEOUT_CHECK_INTERVAL_MS);
   #closing: PromiseWithResolvers<void> | undefined;
@@ -181,9 +183,6 @@ export class WsConnections {
   constructor(options: WsOptions) {
     this.#options = options;
     this.#logDrop = createDropLog(options.log);
-    const { maxMessageBytes } = options;
-    const memory = new MemoryBudget(Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * maxMessageBytes));
-    this.#upgrader = new WsUpgrader(maxMessageBytes, memory);
     this.#server.on("request", (request, response) => this.#enqueue(asConnection(request.socket), request, response));
     this.#server.on("upgrade", (request, stream, head) => {
       // From here on, `node:http` leaves the stream alone.
@@ -253,7 +252,7 @@ export class WsConnections {
     this.#closing ??= Promise.withResolvers();
     for (const connection of this.#httpConnections) if (connection.pendingRequests === 0) connection.destroy();
     if (this.#connections.size > 0) await this.#closing.promise;
-    clearInterval(this.#checkTimer);
+    realTime.clearInterval(this.#checkTimer);
     this.#server.close();
   }
 
@@ -271,6 +270,13 @@ export class WsConnections {
     }
     if (connection.pendingRequests > 1) connection.suspendReads(connection.responsesSent);
     connection.responsesSent = connection.responsesSent.then(respond);
+  }
+
+  async #loadUpgrader(): Promise<void> {
+    const ws = await loadWsPackage();
+    const { maxMessageBytes } = this.#options;
+    const budgetBytes = Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * maxMessageBytes);
+    this.#upgrader ??= new WsUpgrader(ws, maxMessageBytes, new MemoryBudget(budgetBytes));
   }
 
   /** Responds to a request. A request for a WebSocket has no `outgoing`. */
@@ -291,7 +297,7 @@ export class WsConnections {
     const peer: Peer<WsSocket> = {
       address: connection.connection.remoteAddr?.hostname,
       upgrade: (protocol, onSocket) => {
-        if (outgoing !== undefined) return refuseUpgrade();
+        if (outgoing !== undefined || this.#upgrader === undefined) return refuseUpgrade();
         isUpgraded = true;
         this.#httpConnections.delete(connection);
         connection.socket = this.#upgrader.accept(incoming, connection, protocol);
@@ -301,6 +307,7 @@ export class WsConnections {
       },
     };
     try {
+      if (outgoing === undefined && this.#upgrader === undefined) await this.#loadUpgrader();
       // `node:http` reads no body after it has emitted `upgrade`, so the handler would get an empty one.
       const request =
         outgoing === undefined && incoming.method !== "GET" && !isWebSocketUpgrade(incoming.headers.upgrade)

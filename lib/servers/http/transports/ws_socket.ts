@@ -8,8 +8,9 @@
 import { Buffer } from "node:buffer";
 import type { IncomingMessage } from "node:http";
 import type { NodeStream } from "../../../platform/network/node_stream.ts";
-import { type Ws, ws } from "../../../platform/network/ws.ts";
+import type { Ws, WsPackage } from "../../../platform/network/ws.ts";
 import type { MemoryBudget, MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { IDLE_TIMEOUT_MS, PING_TIMEOUT_REASON } from "./transport.ts";
 
 /** Time for a client to send a short request or message, or to answer a close frame, in milliseconds. */
@@ -40,14 +41,15 @@ export interface TextMessage {
 export class WsUpgrader {
   readonly #server: Ws.WebSocketServer;
   readonly #memory: MemoryBudget;
-  readonly #frames = new WebSocketFrameCache();
+  readonly #frames: WebSocketFrameCache;
   #protocol: string | undefined;
 
   /**
    * @param maxMessageBytes maximum bytes of a message that the server accepts
    * @param memory the memory budget that incomplete messages share
    */
-  constructor(maxMessageBytes: number, memory: MemoryBudget) {
+  constructor(ws: WsPackage, maxMessageBytes: number, memory: MemoryBudget) {
+    this.#frames = new WebSocketFrameCache(ws.Sender);
     this.#memory = memory;
     this.#server = new ws.WebSocketServer({
       noServer: true,
@@ -82,7 +84,7 @@ export class WsSocket implements MemoryOwner {
   readonly #memory: MemoryBudget;
   readonly #frames: WebSocketFrameCache;
   /** When a check last found that the client had sent something, and how much it had sent by then. */
-  #lastActivityAt = performance.now();
+  #lastActivityAt = realTime.now();
   #bytesReadAtLastCheck = 0;
   #hasPinged = false;
   /** Bytes of the incomplete message, without those that came in one read with the message before. */
@@ -161,7 +163,7 @@ export class WsSocket implements MemoryOwner {
     this.socket.terminate();
   }
 
-  /** Pings a silent client, and closes the connection if it exceeds a time limit. `now` is of `performance.now()`. */
+  /** Pings a silent client, and closes the connection if it exceeds a time limit. `now` is of `realTime.now()`. */
   checkTimeouts(now: number): void {
     const { bytesRead, isReadSuspended, connection: { idleMs = IDLE_TIMEOUT_MS } } = this.stream;
     // The timeouts do not run while the server has paused reading.
@@ -200,10 +202,15 @@ export class WsSocket implements MemoryOwner {
 
 /** Encodes messages as frames. The sockets of a server share the results, so none may change them. */
 class WebSocketFrameCache {
+  readonly #sender: WsPackage["Sender"];
   readonly #frames = new WeakMap<TextMessage, Buffer>();
   /** The last list of several messages, and its frames. */
   #lastMessages: readonly TextMessage[] = [];
   #lastBatch = Buffer.alloc(0);
+
+  constructor(sender: WsPackage["Sender"]) {
+    this.#sender = sender;
+  }
 
   encode(messages: readonly TextMessage[]): Buffer {
     if (messages.length === 1) return this.#encodeFrame(messages[0]);
@@ -222,7 +229,7 @@ class WebSocketFrameCache {
     let frame = this.#frames.get(message);
     if (frame === undefined) {
       const texts = message.fragments ?? [message.text];
-      frame = Buffer.concat(texts.flatMap((text) => ws.Sender.frame(Buffer.from(text), { opcode: 1, fin: true })));
+      frame = Buffer.concat(texts.flatMap((text) => this.#sender.frame(Buffer.from(text), { opcode: 1, fin: true })));
       this.#frames.set(message, frame);
     }
     return frame;

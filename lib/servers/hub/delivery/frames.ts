@@ -10,6 +10,7 @@ import { computeRemainingMs, findExpiry, hasPassed, isRetained, RETAIN_HEADER } 
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { QUOTE, stringifyJson } from "../../../platform/encoding/json.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { appendMembers, EXPIRY_NOTICE, formatEnvelope, formatJsonEnvelope } from "../../../protocols/hub/envelope.ts";
 
 /** Milliseconds by which the remaining time in a frame may be too long. Until then, the clients share one text. */
@@ -68,8 +69,8 @@ function addRefresh(frame: Frame, expires: number | undefined, event: RawEvent, 
   let [current, createdAt] = [frame, -Infinity];
   const refresh = () => {
     if (hasPassed(expires)) return createFrame(appendMembers(JSON.stringify(notice), members));
-    if (performance.now() - createdAt <= REMAINING_TIME_TOLERANCE_MS) return current;
-    [current, createdAt] = [createFrame(addRemainingTime(frame.text, expires)), performance.now()];
+    if (realTime.now() - createdAt <= REMAINING_TIME_TOLERANCE_MS) return current;
+    [current, createdAt] = [createFrame(addRemainingTime(frame.text, expires)), realTime.now()];
     return current;
   };
   return { ...frame, refresh };

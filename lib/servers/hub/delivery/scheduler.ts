@@ -13,7 +13,7 @@
  */
 import { isTimeSliceOver, queueMacrotask } from "../../../platform/async/event_loop.ts";
 import { MAX_SOCKET_BYTES } from "../../../platform/runtime/memory_budget.ts";
-import type { Timer } from "../../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { BacklogBudget, SendQueue } from "./send_queue.ts";
 
 /** How long to wait for the next event, as a fraction of the duration of the last flush. */
@@ -130,7 +130,7 @@ export class Scheduler {
   /** Resolves in the next time slice. */
   async yieldTimeSlice(): Promise<void> {
     await new Promise<void>((resolve) => queueMacrotask(resolve));
-    this.#resumedAt = performance.now();
+    this.#resumedAt = realTime.now();
     this.#eventsSinceResume = 0;
   }
 
@@ -145,7 +145,7 @@ export class Scheduler {
   throttle(bytes: number): Promise<void> | undefined {
     this.#sliceBytes += bytes;
     if (this.#sliceBytes >= MAX_BYTES_PER_SLICE) return this.#waitForSlowClients(this.#sliceBytes);
-    if (++this.#eventsSinceResume < MIN_LIVE_EVENTS_PER_SLICE && performance.now() - this.#resumedAt < LIVE_BUDGET_MS) {
+    if (++this.#eventsSinceResume < MIN_LIVE_EVENTS_PER_SLICE && realTime.now() - this.#resumedAt < LIVE_BUDGET_MS) {
       return undefined;
     }
     // This does not wait for `yieldToEventLoop`, since all clients wait for these events, and `yieldToEventLoop` comes
@@ -157,19 +157,19 @@ export class Scheduler {
   async #waitForSlowClients(bytes: number): Promise<void> {
     // Enough is buffered: flush from the next time slice on.
     this.#lastFlushEvents = 0;
-    const startedAt = performance.now();
+    const startedAt = realTime.now();
     for (;;) {
       do await this.yieldTimeSlice(); while (this.#hasWork && !this.#isClosed);
       this.#pollBlockedQueues();
       const maxWaitMs = this.#countLaggingClients() * bytes / MIN_READ_BYTES_PER_MS;
-      if (performance.now() - startedAt >= Math.min(MAX_PAUSE_MS, maxWaitMs)) break;
+      if (realTime.now() - startedAt >= Math.min(MAX_PAUSE_MS, maxWaitMs)) break;
     }
     this.#sliceBytes = 0;
   }
 
   /** Counts the clients that are far behind, but have read something recently. */
   #countLaggingClients(): number {
-    const progressCutoff = performance.now() - PROGRESS_TIMEOUT_MS;
+    const progressCutoff = realTime.now() - PROGRESS_TIMEOUT_MS;
     let count = 0;
     for (const [queue, { since }] of this.#blockedQueues) {
       if (queue.bytes > this.#options.highWaterBytes && since > progressCutoff) count++;
@@ -180,7 +180,7 @@ export class Scheduler {
   /** Cancels polling and all scheduled flushes. */
   close(): void {
     this.#isClosed = true;
-    clearTimeout(this.#pollTimer);
+    realTime.clearTimeout(this.#pollTimer);
     this.#blockedQueues.clear();
   }
 
@@ -191,14 +191,14 @@ export class Scheduler {
   #scheduleTick(): void {
     if (this.#isTickScheduled) return;
     this.#isTickScheduled = true;
-    this.#firstEventAt = this.#newestEventAt = performance.now();
+    this.#firstEventAt = this.#newestEventAt = realTime.now();
     queueMacrotask(this.#tick);
   }
 
   /** Runs one step of the scheduler. It is bound once, since it is called in nearly every time slice. */
   readonly #tick = () => {
     if (this.#isClosed) return;
-    const now = performance.now();
+    const now = realTime.now();
     if (this.#flushing.length === 0 && this.#flushStartedAt > 0) {
       this.#lastFlushMs = now - this.#flushStartedAt;
       this.#flushStartedAt = 0;
@@ -227,7 +227,7 @@ export class Scheduler {
       this.#hasSharedEvent = false;
       this.#bufferedEvents = this.#bufferedAtLastTick = 0;
       // Only a wait for further events needs the duration of this flush, which takes one more tick to measure.
-      this.#flushStartedAt = this.#lastFlushEvents > 1 ? performance.now() : 0;
+      this.#flushStartedAt = this.#lastFlushEvents > 1 ? realTime.now() : 0;
     }
     for (let sent = 0; this.#flushedCount < this.#flushing.length && sent < writes; this.#flushedCount++) {
       const queue = this.#flushing[this.#flushedCount];
@@ -245,13 +245,13 @@ export class Scheduler {
 
   #markBlocked(queue: SendQueue): void {
     if (this.#blockedQueues.has(queue)) return;
-    this.#blockedQueues.set(queue, { sentBytes: queue.sentBytes, since: performance.now() });
+    this.#blockedQueues.set(queue, { sentBytes: queue.sentBytes, since: realTime.now() });
     this.#pollIntervalMs = MIN_POLL_INTERVAL_MS;
     this.#schedulePoll();
   }
 
   #schedulePoll(): void {
-    this.#pollTimer ??= setTimeout(() => {
+    this.#pollTimer ??= realTime.setTimeout(() => {
       this.#pollTimer = undefined;
       this.#pollBlockedQueues();
     }, this.#pollIntervalMs);
@@ -259,7 +259,7 @@ export class Scheduler {
 
   /** Flushes the queues of full sockets, as far as these have capacity again. */
   #pollBlockedQueues(): void {
-    const now = performance.now();
+    const now = realTime.now();
     this.#pollIntervalMs = Math.min(MAX_POLL_INTERVAL_MS, this.#pollIntervalMs * 2);
     for (const [queue, progress] of this.#blockedQueues) {
       const { oldestEventTime } = queue;

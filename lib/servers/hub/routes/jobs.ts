@@ -14,6 +14,7 @@ import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { createOverloadError, HttpError } from "../../../platform/network/http_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { formatLeaseToken, parseLeaseToken } from "../../../protocols/hub/lease_token.ts";
 import { createUncachedResponse } from "../../http/app.ts";
 import { encodeHeader } from "../../http/event_message.ts";
@@ -141,16 +142,16 @@ export class HttpJobs {
       await bus.groups?.settle(group, lease, release).catch((error) => this.#logFailure(group, error));
     });
     const end = () => {
-      clearTimeout(timer);
+      realTime.clearTimeout(timer);
       stop();
       this.#leaseWatches.delete(lease.secret);
     };
     const extend = (newMs = leaseMs) => {
       leaseMs = newMs;
-      clearTimeout(timer);
-      timer = setTimeout(end, leaseMs);
+      realTime.clearTimeout(timer);
+      timer = realTime.setTimeout(end, leaseMs);
     };
-    let timer = setTimeout(end, leaseMs);
+    let timer = realTime.setTimeout(end, leaseMs);
     this.#leaseWatches.set(lease.secret, { extend, end });
   }
 

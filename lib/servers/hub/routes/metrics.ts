@@ -9,7 +9,7 @@ import { runForAll } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
-import { parseEpochMs } from "../../../platform/time/clock.ts";
+import { parseEpochMs, realTime } from "../../../platform/time/clock.ts";
 import type { ResponseCounters } from "../../http/active_responses.ts";
 import type { ConnectionKind } from "../../shared/connection_status.ts";
 import type { LatencyStats } from "../../shared/latency_histogram.ts";
@@ -157,7 +157,7 @@ export class GroupMetrics {
    * @param maySee whether the client may see a group
    */
   async list(maySee: (group: string) => boolean): Promise<readonly Metric[]> {
-    if (performance.now() >= this.#nextRefreshAt) this.#pendingRefresh ??= runForAll(() => this.#refresh());
+    if (realTime.now() >= this.#nextRefreshAt) this.#pendingRefresh ??= runForAll(() => this.#refresh());
     if (this.#pendingRefresh !== undefined) await waitAtMost(REFRESH_TIMEOUT_MS, this.#pendingRefresh);
     const groups = this.#groups.filter(({ name }) => maySee(name)).slice(0, MAX_GROUPS);
     if (groups.length === 0) return [];
@@ -194,7 +194,7 @@ export class GroupMetrics {
   }
 
   async #refresh(): Promise<void> {
-    const startedAt = performance.now();
+    const startedAt = realTime.now();
     try {
       this.#groups = await this.#bus.groups?.list() ?? [];
       this.#hasFailed = false;
@@ -202,7 +202,7 @@ export class GroupMetrics {
       if (!this.#hasFailed) this.#log(`cannot count the jobs of the work groups: ${errorMessage(error)}`);
       this.#hasFailed = true;
     }
-    const endedAt = performance.now();
+    const endedAt = realTime.now();
     this.#nextRefreshAt = endedAt + MIN_REFRESH_INTERVAL_FACTOR * (endedAt - startedAt);
     this.#pendingRefresh = undefined;
   }

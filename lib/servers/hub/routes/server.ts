@@ -16,8 +16,8 @@ import { createOverloadError, HttpError } from "../../../platform/network/http_e
 import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
-import { formatEpochMs } from "../../../platform/time/clock.ts";
 import { pickOptions } from "../../../platform/runtime/options.ts";
+import { formatEpochMs, realTime } from "../../../platform/time/clock.ts";
 import {
   createLoginResponse,
   readHeaderToken,
@@ -196,9 +196,9 @@ export class HubServer {
       ...Array.from(this.#sockets, (socket) => () => this.hub.disconnect(socket)),
       ...Array.from(this.#responses.all, (response) => () => response.end()),
     ];
-    const startedAt = performance.now();
+    const startedAt = realTime.now();
     for (let closed = 0; closed < closeActions.length;) {
-      const elapsedFraction = Math.min(1, (performance.now() - startedAt) / milliseconds);
+      const elapsedFraction = Math.min(1, (realTime.now() - startedAt) / milliseconds);
       const due = closeActions.slice(closed, Math.ceil(elapsedFraction * closeActions.length));
       await Promise.all(due.map((close) => close()));
       closed += due.length;
@@ -376,10 +376,10 @@ export class HubServer {
     const removeConnection = visitor.addConnection();
     this.#sockets.add(socket);
     // If a client has left while its token was checked, a socket of Deno gets no event at all.
-    const openTimer = socket.readyState === OPEN ? undefined : setTimeout(() => untrack(), OPEN_TIMEOUT_MS);
-    socket.addEventListener?.("open", () => clearTimeout(openTimer), { once: true });
+    const openTimer = socket.readyState === OPEN ? undefined : realTime.setTimeout(() => untrack(), OPEN_TIMEOUT_MS);
+    socket.addEventListener?.("open", () => realTime.clearTimeout(openTimer), { once: true });
     const untrack = () => {
-      clearTimeout(openTimer);
+      realTime.clearTimeout(openTimer);
       removeConnection();
       this.#sockets.delete(socket);
       if (this.#sockets.size === 0) this.#onAllClosed?.();

@@ -21,7 +21,7 @@ import { fitToWindow } from "../../../platform/async/semaphore.ts";
 import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
-import type { Timer } from "../../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
 import { scopeKey } from "../../auth/access.ts";
 import type { HubContext } from "../context.ts";
@@ -152,9 +152,9 @@ export class ClientPublisher {
   /** The client's pings wait behind its events, which its rate may delay for longer than its heartbeat allows. */
   #sendPongs(): void {
     if (this.#pongTimer !== undefined) return;
-    this.#pongTimer = setInterval(() => this.#session.sendHeartbeat(), PONG_INTERVAL_MS);
+    this.#pongTimer = realTime.setInterval(() => this.#session.sendHeartbeat(), PONG_INTERVAL_MS);
     this.waitUntilSettled().then(() => {
-      clearInterval(this.#pongTimer);
+      realTime.clearInterval(this.#pongTimer);
       this.#pongTimer = undefined;
     });
   }

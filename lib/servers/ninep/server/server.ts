@@ -10,7 +10,7 @@ import { EVICTION_REASON, throttleLog } from "../../../platform/network/accept.t
 import type { ByteStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
 import { MemoryBudget, Quota } from "../../../platform/runtime/memory_budget.ts";
-import type { Timer } from "../../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import { ServerEndingError } from "../../../protocols/ninep/error.ts";
 import type { Message } from "../../../protocols/ninep/message.ts";
 import type { Directory } from "../tree/file.ts";
@@ -136,7 +136,7 @@ export class NinepServer {
       },
     });
     this.#sessions.add(session);
-    const timer = setTimeout(() => session.abort("the client sent no Tversion in time"), VERSION_TIMEOUT_MS);
+    const timer = realTime.setTimeout(() => session.abort("the client sent no Tversion in time"), VERSION_TIMEOUT_MS);
     this.#versionTimers.set(session, timer);
     try {
       await runFor(new Client(), () => session.run());
@@ -161,7 +161,7 @@ export class NinepServer {
   }
 
   #clearVersionTimer(session: NinepSession): void {
-    clearTimeout(this.#versionTimers.get(session));
+    realTime.clearTimeout(this.#versionTimers.get(session));
     this.#versionTimers.delete(session);
   }
 

@@ -10,7 +10,7 @@ import { type EventHead, isNewer, type RawEvent } from "../../../core/event/even
 import { findExpiry, hasPassed } from "../../../core/event/headers.ts";
 import { encodeTopic } from "../../../core/event/topic.ts";
 import { runForAll } from "../../../platform/async/fair_share.ts";
-import type { Timer } from "../../../platform/time/clock.ts";
+import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import { createStandardError } from "../../../protocols/ninep/error.ts";
 import type { Stat } from "../../../protocols/ninep/message.ts";
 import { createEventFile, toEventStat } from "./event_file.ts";
@@ -95,7 +95,7 @@ export class LatestEvents {
 
   /** Invalidates the cache, and cancels its subscription. */
   invalidate(): void {
-    clearTimeout(this.#cacheTimer);
+    realTime.clearTimeout(this.#cacheTimer);
     this.#liveSubscription?.return();
     this.#liveSubscription = this.#loading = this.#cacheTimer = undefined;
   }
@@ -109,7 +109,9 @@ export class LatestEvents {
       await live.ready;
       this.#follow(live);
       for await (const event of this.#stored.replayEvents({ from: "latest", until: "now" })) this.#recordEvent(event);
-      if (live === this.#liveSubscription) this.#cacheTimer = setTimeout(() => this.invalidate(), CACHE_TTL_MS);
+      if (live === this.#liveSubscription) {
+        this.#cacheTimer = realTime.setTimeout(() => this.invalidate(), CACHE_TTL_MS);
+      }
     } catch (error) {
       if (live === this.#liveSubscription) this.invalidate();
       throw error;

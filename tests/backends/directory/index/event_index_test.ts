@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { EventIndex } from "../../../../lib/backends/directory/index/event_index.ts";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { captureConsole } from "../../../support/console.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { AS_OTHERS, ollie } from "../../../support/ollie.ts";
@@ -37,7 +38,7 @@ Deno.test("a reader lists a directory whose time stamp is too recent to show a c
   const { lstatSync } = Deno;
   const events = lstatSync(`${path}/events`);
   using _stamp = replace("lstatSync", (file) => file === `${path}/events` ? events : lstatSync(file));
-  using _clock = replaceMethod(Date, "now", () => Number(events.mtime));
+  using _clock = replaceMethod(realTime, "dateNow", () => Number(events.mtime));
   assert.deepEqual(await readStored(path, { from: "start" }), [A]);
   make(path, [B]);
   assert.deepEqual(await readStored(path, { from: "start" }), [A, B]);

@@ -1,6 +1,7 @@
 /** Retention: a server prunes its directory while it runs. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { until } from "../../../support/deadline.ts";
 import { startListening } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -8,14 +9,14 @@ import { countListings, listNames, make, nameAt } from "../bus_files.ts";
 
 /** Records the delays of all timers but those of the scheduler, and replaces those of a second and more by 5 ms. */
 function hurry(): Disposable & { readonly waits: number[] } {
-  const { setTimeout } = globalThis;
+  const { setTimeout } = realTime;
   const waits: number[] = [];
-  globalThis.setTimeout = ((run: () => void, wait = 0) => {
+  realTime.setTimeout = (run, wait = 0) => {
     if (new Error().stack?.includes("#runScheduler")) return setTimeout(run, wait);
     waits.push(wait);
     return setTimeout(run, wait >= 1000 ? 5 : wait);
-  }) as typeof setTimeout;
-  return { waits, [Symbol.dispose]: () => void (globalThis.setTimeout = setTimeout) };
+  };
+  return { waits, [Symbol.dispose]: () => void (realTime.setTimeout = setTimeout) };
 }
 
 Deno.test("retention keeps a directory within its limits until it is disposed of", async () => {
@@ -38,7 +39,7 @@ Deno.test("retention keeps a directory within its limits until it is disposed of
   const count = hurried.waits.length;
   await new Promise((resolve) => setTimeout(resolve, 50));
   assert.equal(listNames(path).length, 3);
-  assert.equal(hurried.waits.length, count + 1, "only this test still waits");
+  assert.equal(hurried.waits.length, count, "retention no longer waits");
   assert.deepEqual(said, []);
 });
 

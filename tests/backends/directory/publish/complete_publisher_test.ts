@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { generateIdentity } from "../../../../lib/core/bus/identity.ts";
+import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { RefusedEventError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
@@ -90,8 +91,8 @@ Deno.test("a copy waits for another process that writes the same event", async (
   for (const part of ["tmp", "events"]) Deno.mkdirSync(`${path}/${part}`);
   Deno.writeTextFileSync(`${path}/tmp/${id}`, "1");
   // The file never gets so old that the publisher regards its process as killed.
-  const { now } = Date;
-  Date.now = () => Deno.lstatSync(path).mtime?.getTime() ?? now();
+  const now = realTime.dateNow;
+  realTime.dateNow = () => Deno.lstatSync(path).mtime?.getTime() ?? now();
   try {
     await using bus = new DirectoryBus(path);
     const copying = bus.publish("n", "1", { time, via });
@@ -100,7 +101,7 @@ Deno.test("a copy waits for another process that writes the same event", async (
     Deno.renameSync(`${path}/tmp/${id}`, `${path}/events/${id}`);
     assert.deepEqual(await copying, { id, time });
   } finally {
-    Date.now = now;
+    realTime.dateNow = now;
   }
   assert.deepEqual(readPayloads(path), ["1"]);
 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { isTimeSliceOver } from "../../../../lib/platform/async/event_loop.ts";
 import { WriteBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
+import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { createFrame } from "../../../../lib/servers/hub/delivery/frames.ts";
 import { Scheduler } from "../../../../lib/servers/hub/delivery/scheduler.ts";
 import { BacklogBudget, SendQueue } from "../../../../lib/servers/hub/delivery/send_queue.ts";
@@ -9,7 +10,7 @@ import { until } from "../../../support/deadline.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
 let now = 1000;
-performance.now = () => now;
+realTime.now = () => now;
 
 /** A scheduler that sends all queued events to one socket. */
 class Scene implements AsyncDisposable {

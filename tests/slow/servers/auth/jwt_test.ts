@@ -1,6 +1,7 @@
 /** A hub that accepts the tokens of an identity provider. */
 import assert from "node:assert/strict";
 import { base64url, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
+import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { parseKeySet, parseSecret } from "../../../../lib/servers/auth/jwt_keys.ts";
 import { type JwtOptions, JwtTokens } from "../../../../lib/servers/auth/jwt_tokens.ts";
 import { RemoteKeys } from "../../../../lib/servers/auth/remote_keys.ts";
@@ -251,14 +252,14 @@ Deno.test("if a provider has no keys, a hub asks it again only after a pause, ev
   const keys = new RemoteKeys(`http://127.0.0.1:${server.addr.port}/keys`);
   const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys });
   const invented = await (await Provider.make("1")).token();
-  const { now } = performance;
+  const { now } = realTime;
   try {
     for (const time of [0, 1000]) {
-      performance.now = () => time;
+      realTime.now = () => time;
       for (let i = 0; i < 10; i++) await assert.rejects(tokens.authenticate(invented), { name: "BusError" });
     }
   } finally {
-    performance.now = now;
+    realTime.now = now;
   }
   assert.equal(requests, 2);
 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { SignJWT } from "jose";
 import { HubBus } from "../../../../lib/backends/mod.ts";
+import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { Spoke, type SpokeStatus, type TokenProvider } from "../../../../lib/spoke/mod.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
@@ -20,11 +21,11 @@ function sign({ sub = "ann", ollie = "pub=> sub=> work=*", lifetimeMs = 24 * HOU
 /** Holds back the timers that wait for hours, so that a test decides when a renewal is due. */
 class RenewalTimers implements Disposable {
   readonly held: { readonly run: () => void; readonly delayMs: number }[] = [];
-  readonly #original = setTimeout;
+  readonly #original = realTime.setTimeout;
 
   constructor() {
     const original = this.#original;
-    Object.assign(globalThis, {
+    Object.assign(realTime, {
       setTimeout: (run: () => void, delayMs = 0) => {
         if (delayMs > HOUR_MS) this.held.push({ run, delayMs });
         return original(run, delayMs);
@@ -43,7 +44,7 @@ class RenewalTimers implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    globalThis.setTimeout = this.#original;
+    realTime.setTimeout = this.#original;
   }
 }
 

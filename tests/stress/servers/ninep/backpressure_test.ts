@@ -4,6 +4,7 @@ import type { ByteStream } from "../../../../lib/platform/network/byte_stream.ts
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import type { Message } from "../../../../lib/protocols/ninep/message.ts";
 import { NinepBus } from "../../../../lib/backends/mod.ts";
+import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { NinepServer } from "../../../../lib/servers/ninep/server/server.ts";
 import { NinepSession } from "../../../../lib/servers/ninep/server/session.ts";
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";
@@ -313,10 +314,10 @@ Deno.test("a NinepBus limits the events that it holds for a subscriber that does
 Deno.test("requests that arrive together are answered in one write", async () => {
   // On a busy machine, the requests could take longer than one turn of the event loop.
   using clock = new DisposableStack();
-  const { now } = performance;
-  clock.defer(() => performance.now = now);
-  const time = performance.now();
-  performance.now = () => time;
+  const { now } = realTime;
+  clock.defer(() => realTime.now = now);
+  const time = realTime.now();
+  realTime.now = () => time;
   const server = new NinepServer(new EventTree(new ScriptedBus()).root);
   const messages = [
     ...opening('"event"', 2),
