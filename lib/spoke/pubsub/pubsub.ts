@@ -80,7 +80,9 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
  * }
  * ```
  */
-export function createPubSub<Events extends EventMap<Events> = AnyEvents>(bus: Bus<Events> | Bus): PubSub<Events>;
+export function createPubSub<Events extends EventMap<Events> = AnyEvents>(bus: Bus<Events>): PubSub<Events>;
+/** Creates a typed {@linkcode PubSub} over a bus without declared events. */
+export function createPubSub<Events extends EventMap<Events> = AnyEvents>(bus: Bus): PubSub<Events>;
 export function createPubSub(bus: Bus): Record<keyof PubSub, unknown> {
   return {
     publish(type: string, ...args: EventArguments): Promise<Published> {
