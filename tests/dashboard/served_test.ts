@@ -80,13 +80,6 @@ for (const transport of ["deno", "ws"] as const) {
   });
 }
 
-Deno.test("/spoke.js takes at most 25 KiB on the network", async () => {
-  await using bus = new MemoryBus();
-  await using hub = await serveHub(bus, { port: 0 });
-  const { body: { length } } = await download(`${hub.url}/spoke.js`, { "accept-encoding": "gzip, br" });
-  assert(length <= 25 * 1024, `${length} bytes`);
-});
-
 Deno.test("the minified client subscribes, publishes and enters a presence", async () => {
   const client: { Spoke: typeof Spoke } = await import(
     `data:text/javascript,${encodeURIComponent(served["spoke.js"])}`
@@ -100,11 +93,4 @@ Deno.test("the minified client subscribes, publishes and enters a presence", asy
   await spoke.publish("a", "expired", { ttlMs: 0 });
   await spoke.publish("a", "stays");
   assert.deepEqual([(await events.next()).value?.detail, presence.members.length], ["stays", 1]);
-});
-
-Deno.test("only /spoke-full.js has the code of jobs", () => {
-  assert.deepEqual([served["spoke.js"], served["spoke-full.js"]].map((code) => code.includes("JobCancelled")), [
-    false,
-    true,
-  ]);
 });

@@ -9,9 +9,10 @@ import type { RawBus } from "../../lib/core/bus/bus.ts";
 import { link } from "../../lib/core/link/link.ts";
 import { serveHub } from "../../lib/servers/hub/mod.ts";
 import { serveNinep } from "../../lib/servers/ninep/mod.ts";
-import { Spoke, type SpokeEvent, type SpokeState } from "../../lib/spoke/mod.ts";
+import { Spoke, type SpokeEvent, type State } from "../../lib/spoke/mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { skipTime } from "../support/turns.ts";
+import { RawWebSocket } from "./hub/raw_websocket.ts";
 import { secondsLater } from "./mqtt/packet_client.ts";
 
 const ttlMs = 600_000;
@@ -20,7 +21,7 @@ function openBus(stack: AsyncDisposableStack): SqliteBus {
   return stack.use(new SqliteBus(`${stack.use(temporaryDirectory()).path}/bus`, { sync: false }));
 }
 
-function waitForDelete(state: SpokeState): Promise<SpokeEvent> {
+function waitForDelete(state: State): Promise<SpokeEvent> {
   return within(new Promise((resolve) => state.addEventListener("delete", resolve, { once: true })), "a delete");
 }
 
@@ -87,12 +88,13 @@ Deno.test("a hub reports the time that remains with a job, and with a page of hi
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await bus.publish("a", "", { ttlMs });
   using _ = secondsLater(500);
-  await using spoke = new Spoke(hub.url);
   await using client = new HubBus(hub.url);
   await using jobs = client.work("g", "a");
-  for (const { deadline = Infinity } of [await takeJob(jobs), (await spoke.history("a")).events[0]]) {
-    assert(deadline - performance.now() <= 100_000);
-  }
+  const { deadline = Infinity } = await takeJob(jobs);
+  assert(deadline - performance.now() <= 100_000);
+  using socket = await RawWebSocket.connect(Number(new URL(hub.url).port));
+  await socket.say({ type: "__history", payload: { topic: "a" }, ref: 1 });
+  assert(JSON.parse(await socket.text()).payload.events[0].expires_in_ms <= 100_000);
 });
 
 Deno.test("a state drops a topic when its last event expires", async () => {

@@ -24,22 +24,22 @@ Deno.test("a Spoke finds the job of its own event without its error or output, a
   job?.log("password=1");
   await job?.fail("password=2\npassword=3");
 
-  const own = await ana.findJob("print", id);
+  const own = await ana.jobs.job("print", id);
   assert.deepEqual([own?.state, own?.reason, own?.attempts[0].status], ["dead", undefined, "failed"]);
   assert.doesNotMatch(JSON.stringify(own), /password/);
-  assert.equal((await root.findJob("print", id))?.attempts[0].output, "password=1");
-  assert.equal(await root.findJob("print", "99"), undefined);
+  assert.equal((await root.jobs.job("print", id))?.attempts[0].output, "password=1");
+  assert.equal(await root.jobs.job("print", "99"), undefined);
   for (const [group, jobId] of [["print", id], ["print", "99"], ["missing", id]]) {
-    await assert.rejects(bob.findJob(group, jobId), { code: "forbidden", message: /bob may not work in the group/ });
+    await assert.rejects(bob.jobs.job(group, jobId), { code: "forbidden", message: /bob may not work in the group/ });
   }
 });
 
 Deno.test("a Spoke cancels its own reminder, and not that of another user", async () => {
   await using stack = new AsyncDisposableStack();
   const { bus, ana, bob } = await startHub(stack);
-  const { id } = await ana.publish("invoice.due:1", null, { due: new Date(Date.now() + 3_600_000).toISOString() });
-  assert.equal(await bob.cancelDelayed(id), false);
-  assert.deepEqual([await ana.cancelDelayed(id), await ana.cancelDelayed(id)], [true, false]);
+  const { id } = await ana.publish("invoice.due:1", null, { delayMs: 3_600_000 });
+  assert.equal(await bob.later.cancel(id), false);
+  assert.deepEqual([await ana.later.cancel(id), await ana.later.cancel(id)], [true, false]);
   assert.deepEqual(await bus.later.list(), []);
 });
 
@@ -48,8 +48,8 @@ Deno.test("a Spoke on a port refuses to find a job or cancel a reminder", async 
   await using spoke = new Spoke(port1);
   await using _ = new Spoke(port2);
   const refusal = { code: "unsupported", message: /use the hub's URL$/ };
-  await assert.rejects(spoke.findJob("print", "1"), refusal);
-  await assert.rejects(spoke.cancelDelayed("1"), refusal);
+  await assert.rejects(spoke.jobs.job("print", "1"), refusal);
+  await assert.rejects(spoke.later.cancel("1"), refusal);
 });
 
 Deno.test("a request with a typed answer has its name and payload checked", async () => {

@@ -25,7 +25,7 @@ Deno.test("a Spoke refuses the features of a hub when the other end is a Spoke",
   await assert.rejects(spoke.subscribe("color", { from: "start" }).next(), refusal);
   await assert.rejects(spoke.presence("color").ready, refusal);
   await assert.rejects(spoke.publish("color", "red", { key: "1" }), refusal);
-  await assert.rejects(spoke.work("group").next(), refusal);
+  await assert.rejects(spoke.work("group", "color", () => {}).ready, refusal);
 });
 
 Deno.test("a Spoke fails with the reason when its peer is closed at once", async () => {

@@ -136,11 +136,12 @@ Deno.test("a Spoke rejects invalid topics, filters and details with a reason", a
   const publish = (topic: string, detail?: unknown) => spoke.dispatchEvent(new CustomEvent(topic, { detail }));
   assert.throws(() => publish("a..b"), TopicError);
   assert.throws(() => publish("__connected"), TopicError);
-  assert.throws(() => publish("n", () => {}), /^TypeError: cannot publish "n": its payload \(Function\) is not JSON/);
+  assert.throws(() => publish("n", () => {}), /^TypeError: cannot publish "n": its value \(Function\) is not JSON/);
   assert.throws(() => publish("n", 5n), TypeError);
-  const bytes = [new ArrayBuffer(2), Uint8Array.of(1, 2), new DataView(new ArrayBuffer(2)), new Blob(["x"])];
+  const bytes = [new ArrayBuffer(2), Uint16Array.of(1, 2), new DataView(new ArrayBuffer(2)), new Blob(["x"])];
   for (const detail of [...bytes, new Map([[1, 2]]), new Set([1]), Promise.resolve(1), new Error("x")]) {
-    const message = `cannot publish "n": its payload (${detail.constructor.name}) is not JSON; convert it first`;
+    const reason = `its value (${detail.constructor.name}) is not JSON, a string or a Uint8Array`;
+    const message = `cannot publish "n": ${reason}; convert it first`;
     assert.throws(() => publish("n", detail), { name: "TypeError", message });
   }
   for (const filter of ["*", "a.>", "a.*"]) assert.throws(() => publish(filter), TopicError);

@@ -2,14 +2,14 @@
 /** The last event of each topic, as programs and pages follow it. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/mod.ts";
-import { Spoke, type SpokeState } from "../../lib/spoke/mod.ts";
+import { Spoke, type State } from "../../lib/spoke/mod.ts";
 import { BusError, FilterError } from "../../mod.ts";
 import { LocalHub } from "../servers/hub/local_hub.ts";
 import { until, within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Returns the topics and payloads of a state. */
-function readContent(state: SpokeState): Record<string, unknown> {
+function readContent(state: State): Record<string, unknown> {
   return Object.fromEntries(Array.from(state, ([topic, { detail }]) => [topic, detail]));
 }
 
@@ -21,7 +21,7 @@ Deno.test("a state holds the last event of each topic that matches, and follows 
   }
   await using hub = await LocalHub.start(directory.path);
   await using spoke = new Spoke(hub.wsUrl);
-  const state = spoke.state<string>("light.*");
+  const state = spoke.state("light.*");
   const changes: string[] = [];
   state.addEventListener("change", ({ topic, detail }) => changes.push(`${topic} ${detail}`));
   await within(state.ready, "the state");
@@ -66,7 +66,7 @@ Deno.test("a state reports that a hub stores no events, and closes with its Spok
 Deno.test("a state has the published value when strict parsers would refuse it", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  await bus.publishJson("a", { text: "\ud83d" });
+  await bus.publish("a", JSON.stringify({ text: "\ud83d" }));
   await using hub = await LocalHub.start(directory.path);
   await using spoke = new Spoke(hub.wsUrl);
   const state = spoke.state(">");

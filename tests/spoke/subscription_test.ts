@@ -196,7 +196,7 @@ for (const from of ["now", "start"] as const) {
 Deno.test("a Spoke has one socket, however many subscriptions and states begin with stored events", async () => {
   let sockets = 0;
   await using hub = await ServedDirectory.start();
-  for (const n of [1, 2, 3]) await hub.bus.publishJson("n", n);
+  for (const n of [1, 2, 3]) await hub.bus.publish("n", `${n}`);
   const transport = createUrlTransport({ url: toSocketUrl(hub), token: undefined });
   await using spoke = new Spoke({ ...transport, connect: () => (sockets++, transport.connect()) });
   await catchUp(spoke);
@@ -217,7 +217,7 @@ Deno.test("a Spoke has one socket, however many subscriptions and states begin w
 
 Deno.test("a Spoke receives the stored events of a hub over a port", async () => {
   await using served = await ServedDirectory.start();
-  await served.bus.publishJson("n", 1);
+  await served.bus.publish("n", "1");
   const hub = new Hub(served.bus);
   const { port1, port2 } = new MessageChannel();
   hub.addConnection(port1);

@@ -22,7 +22,7 @@ Deno.test("a job has the typed value, the type and the id of its event", async (
   await using hub = await startHub();
   await using spoke = new Spoke<Events>(hub.url, { token: "ana" });
   await spoke.work("g", "inv.*", (job) => {
-    if (job.type === "inv.created") return [job.name.id, job.detail.total + job.value().total];
+    if (job.type === "inv.created") return [job.name.id, 2 * job.detail.total];
     return job.detail.method;
   }, { reply: true }).ready;
   assert.deepEqual((await spoke.request("inv.created:Ann Lee", { total: 2 })).detail, ["Ann Lee", 4]);
@@ -32,25 +32,26 @@ Deno.test("a job has the typed value, the type and the id of its event", async (
 Deno.test("the filters of a worker take names, and select the types of its jobs", async () => {
   await using hub = await startHub();
   await using spoke = new Spoke<Events>(hub.url, { token: "ana" });
-  await using jobs = spoke.work("g", [{ type: "inv.created", id: "Ann Lee" }, "inv.created:Eve Lin"]);
-  await jobs.ready;
+  const totals: number[] = [];
+  const filters = [{ type: "inv.created", id: "Ann Lee" }, "inv.created:Eve Lin"] as const;
+  await using worker = spoke.work("g", filters, ({ detail }) => totals.push(detail.total));
+  await worker.ready;
   await spoke.publish("inv.created:Bob", { total: 1 });
   await spoke.publish("inv.created:Ann Lee", { total: 2 });
-  assert.equal((await jobs.next()).value?.detail.total, 2);
+  await worker.drain();
+  assert.deepEqual(totals, [2]);
 
   const _checkTypes = () => {
     spoke.work("g", ["inv.paid:*", "reset"], ({ type }) => type satisfies "inv.paid" | "reset");
     spoke.work("g", "inv.>", (job) => job.type === "inv.mail.sent" && job.detail satisfies boolean);
     spoke.work("g", "*.paid:*", ({ detail }) => detail.method);
     spoke.work("g", "inv.*.sent", ({ detail }) => detail satisfies boolean);
-    spoke.work("g", undefined, (job) => job.type === "reset" && job.detail satisfies null);
+    spoke.work("g", ">", (job) => job.type === "reset" && job.detail satisfies null);
     spoke.work("g", "*", (job) => job.type === "inv.mail.sent");
     spoke.work("g", "ollie.job.g.*", (job) => job.type === "ollie.job.g.done");
     // @ts-expect-error -- the type is not declared
     spoke.work("g", "inv.craeted:*", () => {});
-    // @ts-expect-error -- nor is it in a loop
-    spoke.work("g", "inv.craeted:*");
-    // @ts-expect-error -- nor among others
+    // @ts-expect-error -- nor is it among others
     spoke.work("g", ["inv.paid:*", "inv.craeted:*"], () => {});
     // @ts-expect-error -- nor for a subscriber
     spoke.subscribe("inv.craeted:*");
@@ -60,8 +61,6 @@ Deno.test("the filters of a worker take names, and select the types of its jobs"
     spoke.history("inv.craeted:*");
     // @ts-expect-error -- only one of the two types has a total
     spoke.work("g", "inv.*", ({ detail }) => detail.total);
-    // @ts-expect-error -- the value has the same type as the detail
-    spoke.work("g", "inv.paid:*", (job) => job.value().total);
     // @ts-expect-error -- the wildcard is one segment
     spoke.work("g", "inv.*", ({ type }) => type === "inv.mail.sent");
   };
@@ -94,16 +93,6 @@ Deno.test("a Spoke that closes waits for its running job, and answers its reques
   assert.equal((await hub.bus.request("n", "1")).text(), "[1]");
   await worker.closed;
   assert.equal((await hub.bus.groups?.list())?.[0].done, 1);
-});
-
-Deno.test("a job that a loop still has when its Spoke closes has failed an attempt", async () => {
-  await using hub = await startHub();
-  const spoke = hub.connect("ana");
-  const jobs = spoke.work("g", "n");
-  await jobs.ready;
-  await Promise.all([jobs.next(), spoke.publish("n")]);
-  await spoke.close();
-  assert.equal((await hub.bus.groups?.jobs("g"))?.[0].reason, "the worker's loop ended without an answer to the job");
 });
 
 Deno.test("a worker whose token is revoked rejects closed", async () => {

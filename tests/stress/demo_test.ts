@@ -1,6 +1,6 @@
 /** `deno task demo`: the commands that it suggests work, and it leaves no process or file, however it ends. */
 import assert from "node:assert/strict";
-import { MemoryBus, openRawBus } from "../../lib/backends/mod.ts";
+import { openBus } from "../../mod.ts";
 import { startInvoices } from "../../tools/demo/invoices.ts";
 import { until } from "../support/deadline.ts";
 import { shell } from "../support/ollie.ts";
@@ -16,7 +16,7 @@ Deno.test("each command that the demo suggests works from any directory", async 
   assert.match(JSON.parse(orders).topic, /^(order\.(created|shipped))$/);
   assert.match(groups, /^invoices\t4\t.*\t4 at once\n$/);
   assert.equal(said, "");
-  await using bus = await openRawBus(`${demo.directory}/bus`);
+  await using bus = await openBus(`${demo.directory}/bus`);
   for await (const { payload } of bus.subscribe("message.sent:conv-123", { from: "start" })) {
     if (new TextDecoder().decode(payload) === "hello\n") break;
   }
@@ -24,12 +24,12 @@ Deno.test("each command that the demo suggests works from any directory", async 
 });
 
 Deno.test("the first jobs of the demo's group are done, retried and dead, each with its output", async () => {
-  await using bus = new MemoryBus();
+  await using bus = await openBus("mem:");
   await startInvoices(bus, 0);
   const ids: string[] = [];
   for (const order of ["o-1", "o-2", "o-3"]) ids.push((await bus.publish("payment.settled", order)).id);
-  await until("the end of the jobs", async () => (await bus.groups.jobs("invoices", ["done", "dead"])).length === 3);
-  const jobs = await Promise.all(ids.map((id) => bus.groups.job("invoices", id)));
+  await until("the end of the jobs", async () => (await bus.jobs.jobs("invoices", ["done", "dead"])).length === 3);
+  const jobs = await Promise.all(ids.map((id) => bus.jobs.job("invoices", id)));
   const replies = jobs.map((job) => job?.attempts.map(({ status, output }) => `${status} ${/^\d+/m.exec(output)}`));
   assert.deepEqual(replies, [["done 250"], ["failed 421", "done 250"], ["failed 550"]]);
 });

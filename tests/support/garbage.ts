@@ -3,8 +3,7 @@ import assert from "node:assert/strict";
 import { within } from "./deadline.ts";
 
 const PRELUDE = `
-  import { MemoryBus } from ${JSON.stringify(import.meta.resolve("../../mod.ts"))};
-  import { DirectoryBus } from ${JSON.stringify(import.meta.resolve("../../lib/backends/mod.ts"))};
+  import { DirectoryBus, MemoryBus } from ${JSON.stringify(import.meta.resolve("../../lib/backends/mod.ts"))};
   import { Hub } from ${JSON.stringify(import.meta.resolve("../../lib/servers/hub/mod.ts"))};
 
   // One collection is not enough. V8 frees its buffers on another thread, and only the next collection waits for

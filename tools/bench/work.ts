@@ -5,7 +5,7 @@
  */
 import { DirectoryBus } from "../../lib/backends/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
-import type { JobWorker, JobWorkerOptions } from "../../mod.ts";
+import { type Bus, openBus } from "../../mod.ts";
 import { installLibrary } from "../../tests/integration/packages/npm_project.ts";
 import { node } from "../../tests/integration/runtimes.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
@@ -37,7 +37,7 @@ async function compareWithQueues(scratch: string): Promise<Row[]> {
   const env = { PYTHONPATH: await installPythonPackage(HUEY) };
   await using redis = await startRedis(scratch);
   await fillBus(`${scratch}/bus`, JOBS);
-  await using bus = new DirectoryBus(`${scratch}/bus`);
+  await using bus = await openBus(`${scratch}/bus`);
   const database = `sqlite:${scratch}/bus.db`;
   await fillBus(database, JOBS);
   const { tokens, token } = await createToken(scratch);
@@ -76,15 +76,10 @@ async function compareWithQueues(scratch: string): Promise<Row[]> {
   return [...embeddedRows, ...hubRows, ...directoryRows];
 }
 
-/** A bus or a `Spoke`. */
-interface JobSource {
-  work(group: string, filter: string, handler: () => unknown, options: JobWorkerOptions): JobWorker;
-}
-
-async function measureJobRate(source: JobSource, group: string, concurrency: number): Promise<number> {
+async function measureJobRate(bus: Bus, group: string, concurrency: number): Promise<number> {
   const { promise: handled, resolve } = Promise.withResolvers<void>();
   let count = 0;
-  const worker = source.work(group, TOPIC, () => ++count === JOBS && resolve(), { concurrency });
+  const worker = bus.work(group, TOPIC, () => ++count === JOBS && resolve(), { concurrency });
   await worker.ready;
   return await measurePerSecond(JOBS, () => handled.then(worker.close));
 }

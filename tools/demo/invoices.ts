@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { RawBus, RawJob } from "../../lib/backends/mod.ts";
+import type { Bus, Job } from "../../mod.ts";
 
 /** Name of the group. */
 const GROUP = "invoices";
@@ -21,14 +21,15 @@ const MAX_DEAD_JOBS = 20;
  * @returns a promise that resolves once the group exists; `working` resolves when the bus closes, and rejects if a
  *   worker fails
  */
-export async function startInvoices(bus: RawBus, stepMs: number): Promise<{ readonly working: Promise<unknown> }> {
+export async function startInvoices(bus: Bus, stepMs: number): Promise<{ readonly working: Promise<unknown> }> {
   const backoffMs = [5 * stepMs, 20 * stepMs] as const;
-  const options = { retries: 2, backoffMs, limit: CONCURRENCY };
+  // The failures are made up, and the dashboard shows them.
+  const options = { retries: 2, backoffMs, limit: CONCURRENCY, onError() {} };
   let count = 0;
-  const handleJob = async (job: RawJob) => {
+  const handleJob = async (job: Job) => {
     await sendInvoice(job, job.attempt === 1 ? ++count : 0, stepMs);
-    const dead = await bus.groups?.jobs(GROUP, ["dead"]) ?? [];
-    if (dead.length > MAX_DEAD_JOBS) await bus.groups?.drop(GROUP, [dead[0].id]);
+    const dead = await bus.jobs.jobs(GROUP, ["dead"]);
+    if (dead.length > MAX_DEAD_JOBS) await bus.jobs.drop(GROUP, [dead[0].id]);
   };
   const workers = Array.from(
     { length: CONCURRENCY },
@@ -43,7 +44,7 @@ export async function startInvoices(bus: RawBus, stepMs: number): Promise<{ read
  *
  * @param ordinal the number of the job, from 1 on; 0 after its first attempt
  */
-async function sendInvoice(job: RawJob, ordinal: number, stepMs: number): Promise<void> {
+async function sendInvoice(job: Job, ordinal: number, stepMs: number): Promise<void> {
   // A visitor can publish any payload.
   const [order = "o-0"] = /\bo-\d+/.exec(job.text()) ?? [];
   for (const line of [`loading order ${order}`, `rendering invoice-${order}.pdf`, "connecting to mail.example.com"]) {

@@ -8,7 +8,7 @@
  */
 import { printError } from "../../lib/cli/output/failure.ts";
 import { disableDebuggerSignal, exitProcess, onSignal, waitForSignal } from "../../lib/cli/signals.ts";
-import { openRawBus } from "../../lib/backends/mod.ts";
+import { openBus } from "../../mod.ts";
 import { ENTRY, PERMISSIONS, ROOT } from "../release/program.ts";
 import { startInvoices } from "./invoices.ts";
 import { DemoServers, IS_WINDOWS, quoteShellWord } from "./servers.ts";
@@ -54,7 +54,7 @@ async function runDemo(servers: DemoServers): Promise<Deno.Signal> {
   const startHub = (port: string) => servers.start("hub", "--listen", port, "--retention", RETENTION, path);
   const url = await startHub(PORT).catch(() => startHub("0"));
   // Windows could not remove a database that this process has open.
-  await using bus = await openRawBus(IS_WINDOWS ? url.replace("http:", "ws:") : path);
+  await using bus = await openBus(IS_WINDOWS ? url.replace("http:", "ws:") : path);
   const { working } = await startInvoices(bus, JOB_STEP_MS);
   console.log(formatInstructions(servers, path, socket, url));
   return await Promise.race([servers.exited, runServices(bus), working.then(() => servers.exited)]);

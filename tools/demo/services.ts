@@ -4,59 +4,54 @@
  *
  * @module
  */
-import type { RawBus, RawPublishOptions } from "../../lib/backends/mod.ts";
+import type { Bus } from "../../mod.ts";
 
 /** Time after a failed payment until the shop reminds the customer, in milliseconds. */
 const REMINDER_DELAY_MS = 180_000;
-
-/** Publishes an event. A payload that is not a string becomes its JSON. */
-type Publish = (topic: string, payload: unknown, options?: RawPublishOptions) => Promise<unknown>;
 
 /**
  * Runs all services.
  *
  * @returns a promise that never resolves, and rejects if an event cannot be published
  */
-export async function runServices(bus: RawBus): Promise<never> {
-  const publish: Publish = (topic, payload, options) =>
-    bus.publish(topic, typeof payload === "string" ? payload : JSON.stringify(payload), options);
+export async function runServices(bus: Bus): Promise<never> {
   await Promise.all([
-    publish("stock.check", { warehouse: "hall-1" }, { cron: "* * * * *", timeZone: "UTC" }),
-    publish("report.sales", { period: "day" }, { cron: "0 6 * * 1-5", timeZone: "Europe/Berlin" }),
-    scheduleReminder(publish, "o-10000"),
-    ...Array.from({ length: 8 }, () => simulateCustomer(publish)),
-    ...["conv-123", "conv-204", "conv-311"].map((id) => simulateConversation(publish, id)),
-    ...["a81f", "c20e", "77d1"].map((id) => simulateSession(publish, id)),
-    simulateSensor(publish, "hall-1", 19.5),
-    simulateSensor(publish, "hall-2", 22),
-    simulateBuilds(publish),
+    bus.publish("stock.check", { warehouse: "hall-1" }, { cron: "* * * * *", timeZone: "UTC" }),
+    bus.publish("report.sales", { period: "day" }, { cron: "0 6 * * 1-5", timeZone: "Europe/Berlin" }),
+    scheduleReminder(bus, "o-10000"),
+    ...Array.from({ length: 8 }, () => simulateCustomer(bus)),
+    ...["conv-123", "conv-204", "conv-311"].map((id) => simulateConversation(bus, id)),
+    ...["a81f", "c20e", "77d1"].map((id) => simulateSession(bus, id)),
+    simulateSensor(bus, "hall-1", 19.5),
+    simulateSensor(bus, "hall-2", 22),
+    simulateBuilds(bus),
   ]);
   throw new Error("a service has ended, although it should run forever");
 }
 
-async function simulateCustomer(publish: Publish): Promise<never> {
+async function simulateCustomer(bus: Bus): Promise<never> {
   for (;;) {
     await sleepWithJitter(3000);
     const order = `o-${10_000 + randomInt(90_000)}`;
     const total = (500 + randomInt(9000)) / 100;
-    await publish("order.created", { order, items: 1 + randomInt(5), total, currency: "EUR" });
+    await bus.publish("order.created", { order, items: 1 + randomInt(5), total, currency: "EUR" });
     await sleepWithJitter(900);
     if (randomInt(12) === 0) {
-      await publish("payment.failed", { order, reason: pickRandom("card expired", "limit reached") });
-      await scheduleReminder(publish, order);
+      await bus.publish("payment.failed", { order, reason: pickRandom("card expired", "limit reached") });
+      await scheduleReminder(bus, order);
       continue;
     }
-    await publish("payment.settled", { order, provider: pickRandom("card", "transfer"), ms: 80 + randomInt(200) });
+    await bus.publish("payment.settled", { order, provider: pickRandom("card", "transfer"), ms: 80 + randomInt(200) });
     await sleepWithJitter(2500);
-    await publish("order.shipped", { order, parcels: 1 + randomInt(2) });
+    await bus.publish("order.shipped", { order, parcels: 1 + randomInt(2) });
   }
 }
 
-function scheduleReminder(publish: Publish, order: string): Promise<unknown> {
-  return publish("payment.reminder", { order }, { due: new Date(Date.now() + REMINDER_DELAY_MS).toISOString() });
+function scheduleReminder(bus: Bus, order: string): Promise<unknown> {
+  return bus.publish("payment.reminder", { order }, { delayMs: REMINDER_DELAY_MS });
 }
 
-async function simulateConversation(publish: Publish, id: string): Promise<never> {
+async function simulateConversation(bus: Bus, id: string): Promise<never> {
   for (;;) {
     for (
       const [from, text] of [
@@ -70,41 +65,44 @@ async function simulateConversation(publish: Publish, id: string): Promise<never
       ]
     ) {
       await sleepWithJitter(2200);
-      await publish(`message.sent:${id}`, { from, text });
+      await bus.publish(`message.sent:${id}`, { from, text });
     }
   }
 }
 
-async function simulateSession(publish: Publish, id: string): Promise<never> {
+async function simulateSession(bus: Bus, id: string): Promise<never> {
   for (let step = 1;; step++) {
-    await publish(`session.${id}.state`, "planning");
+    await bus.publish(`session.${id}.state`, "planning");
     await sleepWithJitter(1500);
-    await publish(`session.${id}.state`, "working");
+    await bus.publish(`session.${id}.state`, "working");
     for (let agent = 0; agent < 3; agent++) {
-      await publish(`session.${id}.agent.${agent}.state`, { state: pickRandom("reading", "writing", "testing"), step });
+      await bus.publish(`session.${id}.agent.${agent}.state`, {
+        state: pickRandom("reading", "writing", "testing"),
+        step,
+      });
       await sleepWithJitter(900);
     }
-    await publish(`session.${id}.state`, "idle");
+    await bus.publish(`session.${id}.state`, "idle");
     await sleepWithJitter(3000);
   }
 }
 
-async function simulateSensor(publish: Publish, location: string, celsius: number): Promise<never> {
+async function simulateSensor(bus: Bus, location: string, celsius: number): Promise<never> {
   for (let temperature = celsius;;) {
     await sleepWithJitter(1100);
     // The temperature changes at random, but not far.
     temperature += (Math.random() - 0.5) / 2 + (celsius - temperature) / 20;
-    await publish(`sensor.${location}.temperature`, temperature.toFixed(1));
+    await bus.publish(`sensor.${location}.temperature`, Number(temperature.toFixed(1)));
   }
 }
 
-async function simulateBuilds(publish: Publish): Promise<never> {
+async function simulateBuilds(bus: Bus): Promise<never> {
   for (;;) {
     for (const line of ["compiling 118 files", "running 94 tests", "ok | 94 passed | 0 failed (12s)", "uploading"]) {
-      await publish("build.main.log", line);
+      await bus.publish("build.main.log", line);
       await sleepWithJitter(1600);
     }
-    await publish("deploy.staging", { version: `2.${randomInt(40)}.0`, ok: true });
+    await bus.publish("deploy.staging", { version: `2.${randomInt(40)}.0`, ok: true });
     await sleepWithJitter(6000);
   }
 }

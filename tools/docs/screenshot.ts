@@ -3,7 +3,7 @@
  * takes two minutes, so that the chart is full of recent events. What is kept as `dashboard.png` has been through
  * `pngquant`, which takes three quarters off it.
  */
-import { openRawBus } from "../../lib/backends/mod.ts";
+import { openBus } from "../../mod.ts";
 import { connected, startBrowser, startHub } from "../../tests/integration/browser/browser.ts";
 import { temporaryDirectory } from "../../tests/support/temporary.ts";
 import { startInvoices } from "../demo/invoices.ts";
@@ -28,7 +28,7 @@ const page = await browser.newPage({
 await page.goto(url);
 await connected(page);
 
-const bus = await openRawBus(directory.path);
+const bus = await openBus(directory.path);
 await startInvoices(bus, 300);
 const publishing = runServices(bus);
 await Promise.race([publishing, new Promise((resolve) => setTimeout(resolve, Number(seconds) * 1000))]);

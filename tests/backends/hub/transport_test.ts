@@ -37,9 +37,10 @@ Deno.test("a Spoke uses a Worker with a hub, and does not terminate it", async (
     JSON.stringify(import.meta.resolve(path))
   );
   const program = `import { Hub } from ${urls[0]};
-    import { MemoryBus } from ${urls[1]};
+    import { openBus } from ${urls[1]};
+    const bus = await openBus("mem:");
     self.postMessage("loaded");
-    new Hub(new MemoryBus()).addConnection(self);`;
+    new Hub(bus).addConnection(self);`;
   const worker = new Worker(`data:text/javascript,${encodeURIComponent(program)}`, { type: "module" });
   // On a busy machine, it takes longer to load the modules than a client waits for an answer.
   await within(new Promise((resolve) => worker.addEventListener("message", resolve, { once: true })), "the worker");

@@ -1,10 +1,10 @@
 /** `HubBus` and `Spoke` behind one interface, so that one suite runs on both. Payloads are texts. */
 import { HubBus, type RawEvent, type RawPublishOptions, type Transport } from "../../../lib/backends/mod.ts";
-import { Spoke, type SpokeEvent, type SpokeSubscribeOptions } from "../../../lib/spoke/mod.ts";
-import type { Published, RequestOptions } from "../../../mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
+import type { BusEvent, Published, RequestOptions, SubscribeOptions } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 
-type ViewEvent = RawEvent | SpokeEvent;
+type ViewEvent = RawEvent | BusEvent;
 
 export interface ViewSubscription extends AsyncIterableIterator<ViewEvent, undefined>, AsyncDisposable {
   readonly ready: Promise<void>;
@@ -12,7 +12,7 @@ export interface ViewSubscription extends AsyncIterableIterator<ViewEvent, undef
 
 export interface View extends AsyncDisposable {
   publish(topic: string, text: string, options?: Pick<RawPublishOptions, "due" | "headers">): Promise<Published>;
-  subscribe(filter: string, options?: SpokeSubscribeOptions): ViewSubscription;
+  subscribe(filter: string, options?: SubscribeOptions): ViewSubscription;
   request(topic: string, text: string, options?: RequestOptions): Promise<ViewEvent>;
 }
 

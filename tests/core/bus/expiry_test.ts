@@ -154,7 +154,7 @@ for (const { name, open } of [...STORES, { name: "memory", open: () => new Memor
     await bus.publish("n", "", { ttlMs });
     await (await takeJob(jobs)).retry({ delayMs: 100 * ttlMs, reason: "busy" });
     using _ = secondsLater(1000);
-    const { state, failures, reason } = (await take(ends, 1))[0].json<JobStatus>();
+    const { state, failures, reason }: JobStatus = JSON.parse((await take(ends, 1))[0].text());
     assert.deepEqual([state, failures, reason], ["expired", 1, "busy"]);
   });
 

@@ -7,7 +7,7 @@ import { toPayloadBytes } from "../../../lib/core/event/payload.ts";
 import { decodeEnvelopePayload, formatEnvelope, parseEnvelope } from "../../../lib/protocols/hub/envelope.ts";
 import { createPubSub } from "../../../lib/spoke/pubsub/pubsub.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { MemoryBus } from "../../../lib/backends/mod.ts";
+import { MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";
 
 const CASES: readonly [type: string | undefined, payload: string | Uint8Array, value: unknown][] = [
@@ -54,18 +54,18 @@ Deno.test("a Spoke and a PubSub over a bus return the declared type of a payload
   await using served = await ServedDirectory.start();
   await using spoke = new Spoke(served.url);
   for (const [type, payload] of CASES) await served.bus.publish("a", payload, declareType(type));
-  for (const source of [spoke, served.bus]) {
+  for (const source of [spoke, wrapBus(served.bus)]) {
     const values = createPubSub(source).subscribe("a", { from: "start" });
     for (const [, , value] of CASES) assert.deepEqual((await values.next()).value, value);
     await values.return();
   }
 });
 
-Deno.test("a Spoke stores a string in the type that it declares", async () => {
+Deno.test("a Spoke stores a string as its text when it declares a type", async () => {
   await using served = await ServedDirectory.start();
   await using spoke = new Spoke(served.url);
   await spoke.publish({ type: "a", id: "" }, "1.10", declareType("text/plain"));
-  await spoke.publish({ type: "a", id: "" }, "red", declareType("application/json"));
+  await spoke.publish({ type: "a", id: "" }, '"red"', declareType("application/json"));
   const events = served.bus.subscribe("a", { from: "start", until: "now" });
   assert.deepEqual(await Array.fromAsync(events, (event) => event.text()), ["1.10", '"red"']);
 });

@@ -2,12 +2,15 @@
 import assert from "node:assert/strict";
 import { on, once } from "node:events";
 import { NO_CAPABILITIES } from "../../../lib/core/bus/capabilities.ts";
+import { decodeValue } from "../../../lib/core/typed/values.ts";
 import { serveHub } from "../../../lib/servers/hub/serve.ts";
 import { serveNinep } from "../../../lib/servers/ninep/serve.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/serve.ts";
 import { createPubSub } from "../../../lib/spoke/pubsub/pubsub.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { MemoryBus, openRawBus, type RawBus, type RawEvent, type RawSubscription } from "../../../lib/backends/mod.ts";
+import type { RawBus, RawEvent, RawSubscription } from "../../../lib/backends/mod.ts";
+import { MemoryBus, openRawBus, wrapBus } from "../../../lib/backends/mod.ts";
+import { type Bus, openBus } from "../../../mod.ts";
 import { BareServer } from "../../servers/hub/bare_server.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";
 import { until } from "../../support/deadline.ts";
@@ -41,7 +44,7 @@ async function readEvent(events: RawSubscription): Promise<RawEvent> {
   return (await events.next()).value ?? assert.fail("no event");
 }
 
-async function publishTexts(source: RawBus | Spoke): Promise<void> {
+async function publishTexts(source: Bus): Promise<void> {
   await Promise.all(TEXTS.map((text) => createPubSub(source).publish("a", text)));
 }
 
@@ -60,9 +63,9 @@ const PUBLISHERS: Record<string, (url: string, bus: RawBus) => Promise<unknown>>
     await using served = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
     await pipeLines(["9p", "-a", served.addresses[0], "write", "pub.json"]);
   },
-  "a PubSub on the bus": (_url, bus) => publishTexts(bus),
+  "a PubSub on the bus": (_url, bus) => publishTexts(wrapBus(bus)),
   "a PubSub on a HubBus": async (url) => {
-    await using remote = await openRawBus(url.replace("http", "ws"));
+    await using remote = await openBus(url.replace("http", "ws"));
     await publishTexts(remote);
   },
 };
@@ -82,7 +85,7 @@ for (const [kind, Backend] of [["with", MemoryBus], ["without", HeaderlessBus]] 
         const marked = kind === "with" ? [text, MARK] : [JSON.stringify(text), undefined];
         assert.deepEqual([event.text(), event.headers], JSON_TEXTS.includes(text) ? marked : [text, undefined]);
         assert.equal((await details.next()).value, text);
-        assert.equal(event.value(), text);
+        assert.equal(decodeValue(event), text);
       }
       await details.return();
     });
@@ -121,7 +124,7 @@ Deno.test("a HubBus and the lines of ollie events copy bytes and headers exactly
 Deno.test("a basic server receives a string from a Spoke or a HubBus without the mark", async () => {
   await using server = new BareServer();
   await using spoke = new Spoke(server.url);
-  await using remote = await openRawBus(server.url);
+  await using remote = await openBus(server.url);
   for (const source of [spoke, remote]) {
     await publishTexts(source);
     await until("the events", () => server.received.length === TEXTS.length);
@@ -135,7 +138,7 @@ Deno.test("a POST keeps its JSON value when it has the type of JSON, or that of 
   await using events = bus.subscribe("a");
   for (const type of ["application/json", "application/x-www-form-urlencoded"]) {
     await post(`${hub.url}/pub/a`, '{"a":1}', { "content-type": type });
-    assert.deepEqual((await readEvent(events)).value(), { a: 1 });
+    assert.deepEqual(decodeValue(await readEvent(events)), { a: 1 });
   }
 });
 
@@ -144,7 +147,7 @@ Deno.test("a message of ntfy is a string when it looks like a number", async () 
   await using ntfy = serveNtfy(bus, { port: 0 });
   await using events = bus.subscribe("a");
   assert.equal(JSON.parse(await post(`${ntfy.url}/a`, "2.50")).message, "2.50");
-  assert.equal((await readEvent(events)).value(), "2.50");
+  assert.equal(decodeValue(await readEvent(events)), "2.50");
 });
 
 Deno.test("a job has the value that was published, over WebSocket and HTTP", async () => {
@@ -156,7 +159,7 @@ Deno.test("a job has the value that was published, over WebSocket and HTTP", asy
   for (const value of ["A1234", "12345", 12345, { a: "1" }, null]) {
     await spoke.publish("a", value);
     const job = (await jobs.next()).value ?? assert.fail("no job");
-    assert.deepEqual(job.value(), value);
+    assert.deepEqual(decodeValue(job), value);
     await job.ack();
     const line = await post(`${served.url}/work/lines?filter=a&from=start&wait=30&format=ndjson`);
     assert.deepEqual(JSON.parse(line).payload, value);

@@ -88,7 +88,7 @@ for (const fault of ["is closing", "is full", "has lost its bus"]) {
   Deno.test(`an EventSource resumes after it has reached a hub that ${fault}`, async () => {
     using directory = temporaryDirectory();
     await using site = serveSite();
-    const options = { anonymous: true, allowedOrigins: [site.origin] };
+    const options = { anonymous: true, allowedOrigins: [site.origin] } as const;
     await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
     await using upstream = await serveHub(bus, { port: 0 });
     await using remoteBus = await openRawBus(upstream.url.replace("http", "ws"));

@@ -6,7 +6,7 @@ import { type Identifier, Node, Project, SyntaxKind, ts } from "ts-morph";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { bundle, bundleDashboard } from "../../../tools/release/browser_bundle.ts";
-import { CLIENT_SCRIPTS, OLDEST_BROWSERS } from "../../../tools/release/browsers.ts";
+import { CLIENT_ENTRY, OLDEST_BROWSERS } from "../../../tools/release/browsers.ts";
 import { CLIENT } from "../../../tools/release/npm_module.ts";
 import { ROOT } from "../../../tools/release/program.ts";
 import { connected, startBrowser, Tabs } from "./browser.ts";
@@ -85,7 +85,7 @@ Deno.test("the search for recent APIs finds globals, static members and methods"
 
 Deno.test("no bundle for browsers uses a recent API without a polyfill or a guard", async () => {
   let bundles = await bundleDashboard("page.tsx");
-  for (const entry of new Set(Object.values({ ...CLIENT_SCRIPTS, ...CLIENT.exports }))) {
+  for (const entry of new Set([CLIENT_ENTRY, ...Object.values(CLIENT.exports)])) {
     bundles += await bundle(entry, "--external:npm:*");
   }
   // esbuild writes the path of each module before its code.

@@ -1,4 +1,4 @@
-/** `SpokeState` in a browser. */
+/** The state of a `Spoke` in a browser. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { BATCH_PROTOCOL, Hub } from "../../../lib/servers/hub/mod.ts";

@@ -22,7 +22,7 @@ async function addChat(server) {
 async function mountInExpress(bus, { chat, ...options }) {
   const { default: express } = await import("express");
   const { default: compression } = await import("compression");
-  const hub = await createHubHandler(bus, { ...options, prefix: "/bus" });
+  const hub = await createHubHandler(bus, { ...options, prefix: "/bus", dashboard: true });
   const app = express().use(compression()).use("/bus/pub/parsed", express.json()).use("/bus", hub.handleRequest);
   const server = app.listen(0, "127.0.0.1").on("upgrade", hub.handleUpgrade);
   await once(server, "listening");

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { posix } from "node:path";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { openRawBus } from "../../../lib/backends/mod.ts";
+import { openBus } from "../../../mod.ts";
 import { LIBRARY } from "../../../tools/release/npm_module.ts";
 import { EventStream, parseStreamedEnvelope } from "../../servers/hub/event_stream.ts";
 import { handshakeText, OPCODE, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
@@ -72,7 +72,7 @@ async function sendAndReset(port: number, text: string): Promise<void> {
 async function checkRoutes(t: Deno.TestContext, url: string): Promise<void> {
   const { host, port, pathname } = new URL(`${url}/`);
   const headers = { authorization: "Bearer s3cret" };
-  await using bus = await openRawBus(`ws://:s3cret@${host}${pathname}`);
+  await using bus = await openBus(`ws://:s3cret@${host}${pathname}`);
 
   await t.step("it refuses a client without a token", async () => {
     assert.match(await fetchText(`${url}/metrics`), /^401 /);
@@ -231,7 +231,7 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
     const [first, second] = [await create("first"), await create("second")];
     await using hub = await startService(executable, "alone", { tls: first });
     const port = Number(new URL(hub.url).port);
-    await using bus = await openRawBus(`wss://localhost:${port}`, { ca: first.cert });
+    await using bus = await openBus(`wss://localhost:${port}`, { ca: first.cert });
     await bus.publish("color", "red");
     await hub.service.write(`${JSON.stringify(second)}\n`);
     assert.equal(await hub.service.stdout.next(), "changed");

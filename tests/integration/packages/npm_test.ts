@@ -79,8 +79,8 @@ Deno.test("npm installs the executable for this machine without scripts, and npx
   });
 
   await t.step("the same package is a module", async () => {
-    const program = 'const { MemoryBus } = require("@ollie/ollie"); console.log(MemoryBus.name)';
-    assert.equal((await run(project, node, "-e", program)).stdout, "MemoryBus\n");
+    const program = 'const { openBus } = require("@ollie/ollie"); console.log(openBus.name)';
+    assert.equal((await run(project, node, "-e", program)).stdout, "openBus\n");
   });
 
   await t.step("without a project, npx installs and runs it", async () => {

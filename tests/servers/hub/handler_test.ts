@@ -77,6 +77,7 @@ Deno.test("a hub reports that it cannot open a WebSocket for the copy of a reque
 Deno.test("a hub's handler needs tokens or anonymous", async () => {
   await using bus = new MemoryBus();
   for (const options of [undefined, { anonymous: false }]) {
+    // @ts-expect-error -- the types refuse it, too
     await assert.rejects(createHubHandler(bus, options), {
       code: "invalid",
       message: /pass tokens, or anonymous: true$/,
@@ -96,7 +97,7 @@ Deno.test("an anonymous hub serves other machines and proxies, but only under th
 
 Deno.test("the dashboard names its files correctly with and without the last slash", async () => {
   await using bus = new MemoryBus();
-  await using hub = await createHubHandler(bus, { prefix: "/api/bus", anonymous: true });
+  await using hub = await createHubHandler(bus, { prefix: "/api/bus", anonymous: true, dashboard: true });
   for (const url of ["http://localhost/api/bus", "http://localhost/api/bus/"]) {
     const page = await hub(new Request(url));
     assert.equal(page.status, 200);

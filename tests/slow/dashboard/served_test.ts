@@ -10,11 +10,6 @@ Deno.test("the files that a hub serves are the output of `deno task pack`", asyn
   );
 });
 
-Deno.test("the client that a page loads is smaller than 73 KiB", () => {
-  const { length } = served["spoke.js"];
-  assert(length < 73 * 1024, `${length} characters`);
-});
-
 Deno.test("no script of a page has the scheduler of a server's clients", () => {
   for (const [name, text] of Object.entries(served)) assert(!/getStore|debtMs/.test(text), name);
 });

@@ -1,9 +1,10 @@
 /** `createPubSub` over a bus and over a Spoke. */
 import assert from "node:assert/strict";
-import { HubBus, MemoryBus } from "../../../lib/backends/mod.ts";
+import { MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { createPubSub, filter, map, pipe, Repeater } from "../../../lib/spoke/pubsub/mod.ts";
+import { openBus } from "../../../mod.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";
 import { until, within } from "../../support/deadline.ts";
 import { pruneDirectory } from "../../support/prune.ts";
@@ -15,7 +16,7 @@ interface Events {
 }
 
 const SOURCES = {
-  "a bus": (hub: { readonly url: string }, token?: string) => new HubBus(hub.url.replace("http", "ws"), { token }),
+  "a bus": (hub: { readonly url: string }, token?: string) => openBus(hub.url.replace("http", "ws"), { token }),
   "a Spoke": (hub: { readonly url: string }, token?: string) => new Spoke(hub.url.replace("http", "ws"), { token }),
 };
 
@@ -28,7 +29,7 @@ async function take<Value>(values: AsyncIterator<Value>, count: number): Promise
 for (const [name, open] of Object.entries(SOURCES)) {
   Deno.test(`an id matches only itself in a PubSub over ${name}`, async () => {
     await using hub = await ServedDirectory.start();
-    await using source = open(hub);
+    await using source = await open(hub);
     const pubSub = createPubSub<Events>(source);
     const ids = ["alice@example.com", "Living Room", "a..b", "*", ""];
     const rooms = ids.map((id) => pubSub.subscribe("said", id));
@@ -40,7 +41,7 @@ for (const [name, open] of Object.entries(SOURCES)) {
   Deno.test(`a PubSub over ${name} keeps more pending events than a Repeater's 1,024`, async () => {
     await using bus = new MemoryBus();
     await using served = await serveHub(bus, { port: 0 });
-    await using source = open(served);
+    await using source = await open(served);
     const pubSub = createPubSub<Events>(source);
     const [slow, fast] = [pubSub.subscribe("value"), pubSub.subscribe("value")];
     await Promise.all([slow.ready, fast.ready]);
@@ -53,8 +54,8 @@ for (const [name, open] of Object.entries(SOURCES)) {
 
   Deno.test(`payloads pass unchanged between a PubSub over ${name} and one over the directory`, async () => {
     await using hub = await ServedDirectory.start();
-    await using source = open(hub);
-    const [near, far] = [createPubSub<Events>(hub.bus), createPubSub<Events>(source)];
+    await using source = await open(hub);
+    const [near, far] = [createPubSub<Events>(wrapBus(hub.bus)), createPubSub<Events>(source)];
     const values = ["red", "12", 12, "", "null", null, false, [], { text: "é\n" }];
     for (const pubSub of [near, far]) for (const value of values) await pubSub.publish("value", value);
     for (const pubSub of [near, far]) {
@@ -64,7 +65,7 @@ for (const [name, open] of Object.entries(SOURCES)) {
 
   Deno.test(`a PubSub over ${name} reports refusals, also through operators`, async () => {
     await using hub = await ServedDirectory.start({ tokens: await Tokens.parse("secret ann sub=reset") });
-    await using source = open(hub, "secret");
+    await using source = await open(hub, "secret");
     const pubSub = createPubSub<Events>(source);
     await assert.rejects(pubSub.publish("reset"), /may not publish/);
     await assert.rejects(pubSub.subscribe("value").ready, /may not subscribe/);
@@ -73,7 +74,7 @@ for (const [name, open] of Object.entries(SOURCES)) {
 
   Deno.test(`a PubSub over ${name} reports a gap`, async () => {
     await using hub = await ServedDirectory.start();
-    await using source = open(hub);
+    await using source = await open(hub);
     const pubSub = createPubSub<Events>(source);
     const { id } = await pubSub.publish("value", 1);
     for (const value of [2, 3]) await pubSub.publish("value", value);
@@ -86,7 +87,7 @@ for (const [name, open] of Object.entries(SOURCES)) {
 
   Deno.test(`a subscription of a PubSub over ${name} is cancelled while it waits, and before it is read`, async () => {
     await using hub = await ServedDirectory.start();
-    await using source = open(hub);
+    await using source = await open(hub);
     const pubSub = createPubSub<Events>(source);
     const [waiting, unread] = [pubSub.subscribe("value"), pubSub.subscribe("reset")];
     const next = waiting.next();
@@ -100,7 +101,7 @@ for (const [name, open] of Object.entries(SOURCES)) {
 }
 
 Deno.test("a PubSub returns a typed Repeater for Yoga's operators", async () => {
-  await using bus = new MemoryBus();
+  await using bus = await openBus("mem:");
   const pubSub = createPubSub<Events>(bus);
   const said = pubSub.subscribe("said", "kitchen");
   assert(said instanceof Repeater);

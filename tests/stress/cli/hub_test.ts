@@ -22,7 +22,7 @@ Deno.test("the hub publishes each event that it received before SIGTERM, acknowl
   assert.equal((await hub.running.status).code, 0);
   await using bus = new DirectoryBus(directory.path);
   await using events = bus.subscribe("n", { from: "start" });
-  for (const payload of payloads) assert.equal((await events.next()).value?.value(), payload);
+  for (const payload of payloads) assert.equal((await events.next()).value?.text(), payload);
 });
 
 Deno.test("a hub on a slow disk exits after SIGTERM only when it has stored each event that it received", async () => {

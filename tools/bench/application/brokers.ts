@@ -53,7 +53,12 @@ export function connectSpokes(server: Server, token: string): Broker {
       spoke.addEventListener<Message>(`app.${shard}.*`, ({ detail }) => onMessage(detail));
       await spoke.ready;
     },
-    connectWorker: (onAcknowledged) => handleJobs(open().work(GROUP, `app.${WORKER_SHARD}.*`), onAcknowledged),
+    connectWorker: (onAcknowledged) =>
+      open().work(GROUP, `app.${WORKER_SHARD}.*`, async (job) => {
+        await job.ack();
+        // The workload publishes only messages.
+        onAcknowledged(job.detail as Message);
+      }, { concurrency: JOBS_AT_A_TIME, onError: reportError }).ready,
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
   };
 }
@@ -68,7 +73,7 @@ export function connectHubBuses(server: Server, token: string): Broker {
     async connectPublisher() {
       const bus = open();
       await bus.ping();
-      return (shard, topic, message) => bus.publishJson(`app.${shard}.${topic}`, message);
+      return (shard, topic, message) => bus.publish(`app.${shard}.${topic}`, JSON.stringify(message));
     },
     async connectSubscriber(shard, onMessage) {
       const events = open().subscribe(`app.${shard}.*`);

@@ -3,7 +3,7 @@
  * arguments are the interface, the address and the topic:
  *
  * ```
- * bus ADDRESS TOPIC    by openBus
+ * bus ADDRESS TOPIC    by openRawBus
  * post URL TOPIC       by POST /pub/TOPIC
  * plain DIR TOPIC      by create and rename, from DIR/tmp/, as a shell script does
  * copy DIR TOPIC       by create and rename within DIR/events/, as rsync does. The name has an earlier time: each line

@@ -15,10 +15,12 @@ Deno.test("an urgent job waits only for its own id, with the command line, HTTP 
   assert.equal(stdout, "cab");
 
   await using spoke = new Spoke(served.url.replace("http", "ws"));
-  await using jobs = spoke.work("spoke", "inv.>", { order: "id" });
+  const texts: string[] = [];
+  await spoke.work("spoke", "inv.>", (job) => texts.push(job.text()), { order: "id" }).drain();
+  assert.deepEqual(texts, ["c", "a", "b"]);
+
   for (const payload of ["c", "a"]) {
     const response = await fetch(`${served.url}/work/http?order=id&wait=30`, { method: "POST" });
     assert.equal(await response.text(), payload);
-    assert.equal((await jobs.next()).value?.text(), payload);
   }
 });

@@ -140,17 +140,6 @@ Deno.test("a callback receives an error in place of an event that cannot be read
   assert.deepEqual(seen, ["2026-05-08T12:34:56,123456789+00:00_n", "1"]);
 });
 
-Deno.test("a value is published as JSON, and refused if JSON cannot express it", async () => {
-  await using bus = new MemoryBus();
-  await using events = bus.subscribe(">");
-  await bus.publishJson("n", { a: [1, null] });
-  assert.deepEqual((await events.next()).value?.json(), { a: [1, null] });
-  await assert.rejects(
-    bus.publishJson("n", undefined),
-    /^TypeError: cannot publish "n": a value of type undefined has no JSON/,
-  );
-});
-
 Deno.test("several calls of next() with a cursor return the events in order and acknowledge one each", async () => {
   await using scene_ = await scene("1", "2", "3");
   const { bus, cursors: { store } } = scene_;

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { createRedisEventTarget } from "@graphql-yoga/redis-event-target";
 import { Redis } from "ioredis";
+import { wrapBus } from "../../../../lib/backends/mod.ts";
 import { decodeChannelMessage } from "../../../../lib/backends/redis/channels/message.ts";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
 import { createPubSub } from "../../../../lib/spoke/pubsub/pubsub.ts";
@@ -27,7 +28,7 @@ Deno.test("GraphQL Yoga receives the events of a stream, and channels deliver th
   await using stream = new RedisBus(server.url(), { channels: true });
   const payloads = ['{"text":"hi"}', "plain", "", Uint8Array.of(255)];
   for (const payload of payloads) await stream.publish("message.sent:conv-1", payload);
-  await createPubSub(stream).publish("message.sent", "conv-1", "12");
+  await createPubSub(wrapBus(stream)).publish("message.sent", "conv-1", "12");
   await within(whole, "the events");
   assert.deepEqual(details, [{ text: "hi" }, "plain", "", "/w==", "12"]);
 

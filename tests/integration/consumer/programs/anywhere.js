@@ -1,12 +1,12 @@
 // A program for Deno, Node, Bun and browsers: it runs a hub on a bus of its own, and connects a spoke to the hub whose
 // address it receives.
-import { BusError, MemoryBus, openBus } from "@ollie/ollie";
+import { BusError, openBus } from "@ollie/ollie";
 import { Hub } from "@ollie/ollie/hub";
 import { BusError as SameError, Spoke } from "@ollie/ollie/spoke";
 
 const url = globalThis.Deno?.args[0] ?? globalThis.process?.argv[2] ?? location.hash.slice(1);
 
-const bus = new MemoryBus();
+const bus = await openBus("mem:");
 const hub = new Hub(bus);
 await hub.ready;
 const { port1, port2 } = new MessageChannel();
@@ -31,11 +31,11 @@ const there = await openBus(url);
 const events = there.subscribe("number");
 await events.ready;
 await there.publish("number", "one");
-console.log(`bus ${new TextDecoder().decode((await events.next()).value.payload)}`);
+console.log(`bus ${(await events.next()).value.detail}`);
 await events.return();
 await there[Symbol.asyncDispose]();
 
-const directory = await openBus("somewhere").then(({ constructor }) => constructor.name, (error) => {
+const directory = await openBus("somewhere").then(({ raw }) => raw.constructor.name, (error) => {
   if (error instanceof BusError && BusError === SameError) return error.message;
   throw error;
 });

@@ -1,13 +1,11 @@
 // A program that publishes each chunk of its input to a database, and exits without closing the bus.
-import { SqliteBus } from "@ollie/ollie/unstable/backend";
+import { openBus } from "@ollie/ollie";
 
-const bus = new SqliteBus(Deno.args[0] ?? "");
+const bus = await openBus(`sqlite:${Deno.args[0]}`);
 await bus.publish("color", "red");
-const jobs = bus.work("painters");
-const { value: job } = await jobs.next();
-await job?.ack();
-await jobs.return();
-console.log(job?.text());
+const worker = bus.work("painters", "color", ({ detail }) => console.log(detail));
+await worker.drain();
+await worker.close();
 for await (const chunk of Deno.stdin.readable) {
   bus.publish("color", chunk);
   console.log("sent");

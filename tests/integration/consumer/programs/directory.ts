@@ -5,7 +5,7 @@ const [path = ""] = Deno.args;
 await using bus: Bus = await openBus(path);
 const published: Published = await bus.publish("color", "red");
 const stop = new AbortController();
-const colors = bus.subscribe(["color", "session.*.state"], { from: "start", signal: stop.signal, resumable: true });
+const colors = bus.subscribe(["color", "session.*.state"], { from: "start", signal: stop.signal });
 await colors.ready;
 const position: Position | undefined = colors.position;
 if (position === undefined) throw new Error("a directory keeps its events");
@@ -29,4 +29,4 @@ for (const attempt of [() => bus.publish("two words", ""), () => openBus("kafka:
 
 // The other backends can be opened as well, though the program may load no more modules.
 const others = await Promise.all(["mem:", "unix:/run/ollie", "ws://localhost:8080"].map((address) => openBus(address)));
-console.log(others.map(({ constructor }) => constructor.name).join(" "));
+console.log(others.map(({ raw }) => raw.constructor.name).join(" "));

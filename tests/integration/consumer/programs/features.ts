@@ -7,7 +7,7 @@ async function useFeatures(bus: Bus, name: string, address: string): Promise<unk
   for (
     const [topic, options] of Object.entries({
       cron: { cron: "* * * * * *", timeZone: "UTC" },
-      due: { due: new Date(Date.now() + 100).toISOString() },
+      due: { delayMs: 100 },
     })
   ) {
     await using events = bus.subscribe(`${name}.${topic}`);
@@ -16,11 +16,10 @@ async function useFeatures(bus: Bus, name: string, address: string): Promise<unk
     results.push((await events.next()).value?.text());
   }
 
-  await using jobs = bus.work(name, `${name}.job`);
-  await jobs.ready;
+  await using worker = bus.work(name, `${name}.job`, ({ detail }) => results.push(detail));
+  await worker.ready;
   await bus.publish(`${name}.job`, "job");
-  const { value: job } = await jobs.next();
-  await job?.ack();
+  await worker.drain();
 
   const cursor = address === "mem:" ? undefined : `${crypto.randomUUID()}.cursor`;
   await using requests = bus.subscribe(`${name}.ask`, { cursor });
@@ -29,7 +28,7 @@ async function useFeatures(bus: Bus, name: string, address: string): Promise<unk
     bus.request(`${name}.ask`, "", { timeoutMs: 60_000 }),
     requests.next().then(({ value }) => value && reply(bus, value, "answer")),
   ]);
-  return [...results, job?.value(), answer.text()];
+  return [...results, answer.detail];
 }
 
 for (const address of Deno.args) {

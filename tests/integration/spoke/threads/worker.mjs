@@ -17,9 +17,11 @@ const commands = {
     for (const count of [1, 2, 3]) spoke.publish("last", count);
     await spoke.close();
   },
-  async hold() {
-    await spoke.work("group", "task", { graceMs: 0 }).next();
-    port.postMessage({ said: "holding" });
+  hold() {
+    spoke.work("group", "task", ({ signal }) => {
+      port.postMessage({ said: "holding" });
+      return new Promise((resolve) => signal.addEventListener("abort", resolve));
+    }, { closeTimeoutMs: 0 }).closed.catch(() => {});
   },
 };
 

@@ -10,7 +10,7 @@ import { handshakeText } from "../../hub/raw_websocket.ts";
 
 /** Starts a server with a hub below `/bus`. It checks at its end that the hub has logged nothing. */
 async function startHost(
-  options: HubHandlerOptions = {},
+  options: Omit<HubHandlerOptions, "anonymous"> = {},
   createListener = (hub: HubHandler): RequestListener => hub.handleRequest,
 ) {
   const bus = new MemoryBus();

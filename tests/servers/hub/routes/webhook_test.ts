@@ -198,7 +198,7 @@ Deno.test("a WebSocket is closed when its token gets a secret", async () => {
 
 Deno.test("a request needs the signature of a secret that its token got while the body arrived", async () => {
   await using bus = new RecordingBus();
-  await using handler = await createHubHandler(bus, { tokens: await Tokens.parse("t0ken a pub=n"), dashboard: false });
+  await using handler = await createHubHandler(bus, { tokens: await Tokens.parse("t0ken a pub=n") });
   const body = new ReadableStream({
     async pull(controller) {
       await handler.changeTokens(await Tokens.parse("t0ken a pub=n secret=s"));
@@ -252,7 +252,7 @@ Deno.test("a webhook is published without the headers that an event cannot have"
 
 Deno.test("a hub without tokens keeps the headers of a webhook, and none of a plain request", async () => {
   await using bus = new RecordingBus();
-  await using hub = await createHubHandler(bus, { anonymous: true, dashboard: false });
+  await using hub = await createHubHandler(bus, { anonymous: true });
   const curl = { "user-agent": "curl/8.5.0", "accept": "*/*" };
   for (const headers of [curl, { ...curl, "x-github-event": "push" }]) {
     await hub(new Request("http://localhost/pub/n", { method: "POST", headers }));

@@ -56,7 +56,7 @@ Deno.test("a hub publishes a frame as one batch with one answer, as far as the c
   assert.deepEqual(published.map(({ headers }) => headers), Array(3).fill({ "published-by": "ann" }));
   const [refusal, answer] = socket.frames.map((frame) => JSON.parse(frame).payload);
   assert.deepEqual([refusal.ref, refusal.code], [2, "forbidden"]);
-  assert.deepEqual(answer.receipts, published.map((event) => [event.json(), event.id, event.time]));
+  assert.deepEqual(answer.receipts, published.map((event) => [Number(event.text()), event.id, event.time]));
   await hub.close();
 });
 

@@ -56,6 +56,7 @@ Deno.test("a server for other machines does not start without tokens or anonymou
   await using bus = new MemoryBus();
   const options = { port: 0, trustedProxies: ["127.0.0.1"], listen: "tcp:0.0.0.0:0" };
   for (const serve of [serveHub, createHubHandler, serveNinep]) {
+    // @ts-expect-error -- the types of createHubHandler refuse it, too
     await assert.rejects(async () => (await serve(bus, options)).close(), /other machines can reach.*anonymous: true/);
     await using _ = await serve(bus, { ...options, anonymous: true });
   }

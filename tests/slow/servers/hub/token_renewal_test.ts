@@ -122,13 +122,14 @@ Deno.test("a client with a token function", async (t) => {
     const statuses = recordStatus(spoke, "__error", "__disconnected");
     const [kept, lost] = [spoke.subscribe("garden"), spoke.subscribe("hr")];
     spoke.addEventListener("hr", () => {});
-    const [room, jobs] = [spoke.presence("hr"), spoke.work("g", "hr")];
+    const [room, worker] = [spoke.presence("hr"), spoke.work("g", "hr", () => {})];
     const roomCode = new Promise((resolve) => room.addEventListener("error", ({ detail }) => resolve(detail.code)));
-    await Promise.all([kept.ready, lost.ready, room.ready, jobs.ready]);
+    await Promise.all([kept.ready, lost.ready, room.ready, worker.ready]);
+    const workerRefused = assert.rejects(worker.closed, { code: "forbidden" });
     ollie = "pub=> sub=garden";
     await timers.fire(2);
     await assert.rejects(lost.next(), { code: "forbidden" });
-    await assert.rejects(jobs.next(), { code: "forbidden" });
+    await workerRefused;
     assert.equal(await roomCode, "forbidden");
     await spoke.publish("garden", "rose");
     assert.equal((await kept.next()).value?.detail, "rose");
@@ -150,8 +151,8 @@ Deno.test("a client with a token function", async (t) => {
     using timers = new RenewalTimers();
     await using spoke = new Spoke(url, { token: chainProviders(sign, () => sign({ sub: "bob" })) });
     await timers.wait();
-    await using jobs = spoke.work("others", "n");
-    await assert.rejects(within(jobs.ready, "the refusal"), { code: "forbidden", message: /another user/ });
+    await using worker = spoke.work("others", "n", () => {});
+    await assert.rejects(within(worker.ready, "the refusal"), { code: "forbidden", message: /another user/ });
   });
 
   await t.step("receives no event of a revoked filter, even if it does not unsubscribe", async () => {

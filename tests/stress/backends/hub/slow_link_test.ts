@@ -18,14 +18,16 @@ async function checkTransfers(transport: HubTransport): Promise<void> {
   const listener = stack.use(Deno.listen({ hostname: "127.0.0.1", port: 0 }));
   const url = `ws://127.0.0.1:${listener.addr.port}/`;
   const connectSpoke = () => stack.use(new Spoke(url));
+  const handled: boolean[] = [];
   const transfers = Promise.all([
     connectSpoke().history("chat").then(({ events }) => assert.equal(events.length, 50)),
     connectSpoke().subscribe("long", { from: "start" }).next().then(({ value }) => assert(value?.detail === long)),
-    connectSpoke().work("group", "long", { from: "start" }).next().then(({ value }) => value?.ack()),
+    connectSpoke().work("group", "long", (job) => handled.push(job.detail === long), { from: "start" }).drain(),
     connectSpoke().publish("upload", long),
     stack.use(new HubBus(url)).publish("upload", long),
   ]);
   await Promise.race([transfers, forwardSlowly(listener, Number(new URL(hub.url).port), BYTES_PER_MS)]);
+  assert.deepEqual(handled, [true]);
   const uploads = bus.subscribe("upload", { from: "start", until: "now" });
   assert.deepEqual(await Array.fromAsync(uploads, (event) => event.text() === long), [true, true]);
 }

@@ -55,12 +55,13 @@ export function testServedJobs(kind: string, open: () => Promise<ServedBus>): vo
     await using hub = await HubProcess.start(...args);
     // The first error leaves a loop. The second one is in a callback, so no code of the worker runs after it.
     const takers = [
-      `for await (const job of spoke.work("g", ">", options)) job.json();`,
-      `spoke.work("g", ">", (job) => new Promise(() => setTimeout(() => job.json())), options);`,
+      `for await (const job of new HubBus(url).work("g", ">", options)) JSON.parse(job.text());`,
+      `new Spoke(url).work("g", ">", (job) => new Promise(() => setTimeout(() => JSON.parse(job.text()))), options);`,
     ];
     for (const taker of takers) {
       const program = `import { Spoke } from "${import.meta.resolve("../../../../../lib/spoke/mod.ts")}";
-        const [spoke, options] = [new Spoke("${hub.url}"), { retries: 1, backoffMs: [1, 1] }];
+        import { HubBus } from "${import.meta.resolve("../../../../../lib/backends/hub/hub_bus.ts")}";
+        const [url, options] = ["${hub.url}", { retries: 1, backoffMs: [1, 1] }];
         ${taker}`;
       await using worker = new Running([Deno.execPath(), "eval", program]);
       assert.equal((await worker.status).code, 1);

@@ -15,8 +15,8 @@ function drainByCommand(...options: string[]): Drain {
 
 /** A loop asks for a job after the last one is recorded, so the start of a job has a commit of its own. */
 function drainByLoop(options: RawWorkOptions): Drain {
-  const program = `import { openBus } from "${import.meta.resolve("../../../../../mod.ts")}";
-    await using bus = await openBus(Deno.args[0]);
+  const program = `import { openRawBus } from "${import.meta.resolve("../../../../../lib/backends/mod.ts")}";
+    await using bus = await openRawBus(Deno.args[0]);
     const jobs = bus.work("g", "a", ${JSON.stringify(options)});
     for (let count = 0; count < ${JOBS}; count++) await (await jobs.next()).value.ack();`;
   return (path) => [Deno.execPath(), "eval", program, path];
