@@ -41,7 +41,6 @@ for (const [module, text] of documentation) {
       // A package documents its own exports.
       location.filename.startsWith(ROOT.href) && (kind === "function" || (kind === "class" && !name.endsWith("Error")))
     );
-    assert(all.length > 0);
     const shown = all.filter(({ jsDoc }) =>
       jsDoc?.tags?.some(({ kind, doc }) => kind === "example" && /^```ts$/m.test(doc ?? ""))
     );

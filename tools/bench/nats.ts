@@ -4,7 +4,7 @@
  */
 import { connect, headers, type NatsConnection } from "@nats-io/transport-node";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
-import { NatsBus } from "../../lib/backends/nats/mod.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
 import { RawWebSocket } from "../../tests/servers/hub/raw_websocket.ts";
 import { Running } from "../../tests/support/ollie.ts";
 import {

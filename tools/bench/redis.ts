@@ -4,7 +4,7 @@
  * one.
  */
 import { createClient } from "@redis/client";
-import { RedisBus } from "../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../lib/backends/redis/redis_bus.ts";
 import { freePort } from "../../tests/support/ports.ts";
 import {
   BATCH_SIZE,

@@ -1,11 +1,12 @@
 /**
- * A bus on NATS: {@linkcode NatsBus}. Importing this module also lets `openBus` open `nats://…`.
- * It brings the NATS client, which no other module of Ollie loads.
+ * Lets `openBus` open a bus on NATS, at `nats://…`. This module brings the NATS client, which no other module of
+ * Ollie loads.
  *
  * ```ts ignore
- * import { NatsBus } from "@ollie/ollie/nats";
+ * import { openBus } from "@ollie/ollie";
+ * import "@ollie/ollie/nats";
  *
- * await using bus = new NatsBus("nats://nats.example/app", { createStream: true });
+ * await using bus = await openBus("nats://nats.example/app", { createStream: true });
  * await bus.publish("color", "red");
  * ```
  *
@@ -13,8 +14,5 @@
  */
 import { driver } from "./backend.ts";
 import { NatsBus } from "./nats_bus.ts";
-
-export { NatsBus };
-export type { NatsOptions } from "./options.ts";
 
 driver.open = (address, options) => NatsBus.open(address, options);

@@ -1,11 +1,12 @@
 /**
- * A bus on Redis or Valkey: {@linkcode RedisBus}. Importing this module also lets `openBus` open `redis://…`.
- * It brings the package `@redis/client`, which no other module of Ollie loads.
+ * Lets `openBus` open a bus on Redis or Valkey, at `redis://…`. This module brings `@redis/client`, which no other module of
+ * Ollie loads.
  *
  * ```ts ignore
- * import { RedisBus } from "@ollie/ollie/redis";
+ * import { openBus } from "@ollie/ollie";
+ * import "@ollie/ollie/redis";
  *
- * await using bus = new RedisBus("redis://redis.example/app", { retention: { keep: 100_000 } });
+ * await using bus = await openBus("redis://redis.example/app", { retention: { keep: 100_000 } });
  * await bus.publish("color", "red");
  * ```
  *
@@ -13,8 +14,5 @@
  */
 import { driver } from "./backend.ts";
 import { RedisBus } from "./redis_bus.ts";
-
-export { RedisBus };
-export type { RedisOptions } from "./options.ts";
 
 driver.open = (address, options) => new RedisBus(address, options);

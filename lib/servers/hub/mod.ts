@@ -24,5 +24,4 @@ export type { HubStats } from "./stats.ts";
 export type { LatencyStats } from "../shared/latency_histogram.ts";
 export type { ConnectionKind, ConnectionStatus } from "../shared/connection_status.ts";
 export type { HubSocket } from "./transports/socket.ts";
-export { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 export type { NodeWorker, Port, WebPort } from "../../platform/network/port.ts";

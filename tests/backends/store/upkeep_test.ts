@@ -1,13 +1,13 @@
 /** A bus publishes its due events and removes its expired ones while it has a subscriber, a server or retention. */
 import assert from "node:assert/strict";
-import { mock } from "node:test";
-import { openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { openRawBus, type RawBus, type RawBusOptions } from "../../../lib/backends/mod.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 import { Hub, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import type { RawBusOptions } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** The reasons for upkeep, apart from retention. */
@@ -25,8 +25,8 @@ const USERS: Record<string, (bus: RawBus) => AsyncDisposable | Promise<AsyncDisp
 
 /** Opens a bus whose first check for expired events is due already. */
 async function openOverdue(address: string, options?: RawBusOptions): Promise<RawBus> {
-  const now = mock.method(performance, "now", () => -60_000);
-  return await openRawBus(address, options).finally(() => now.mock.restore());
+  using _past = replaceMethod(realTime, "now", () => -60_000);
+  return await openRawBus(address, options);
 }
 
 /** Leaves an event that has expired, and one that is due. */

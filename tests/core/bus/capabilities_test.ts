@@ -1,8 +1,8 @@
 /** The table of capabilities in the docs, and the publishers that adapt to a bus. */
 import assert from "node:assert/strict";
 import { DirectoryBus, HubBus, MemoryBus, NinepBus, type RawBus, SqliteBus } from "../../../lib/backends/mod.ts";
-import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
+import { RedisBus } from "../../../lib/backends/redis/redis_bus.ts";
 import { listCapabilities, NO_CAPABILITIES } from "../../../lib/core/bus/capabilities.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,7 +1,7 @@
 /** A bus that is closed with a backlog, which its server takes longer to acknowledge than a silent one is awaited. */
 import assert from "node:assert/strict";
-import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
+import { RedisBus } from "../../../lib/backends/redis/redis_bus.ts";
 import { HubBus, MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { forwardSlowly } from "../../support/slow_link.ts";

@@ -1,7 +1,7 @@
 /** `ollie jobs` in a terminal, and on a bus that keeps no output. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { NatsBus } from "../../../lib/backends/nats/mod.ts";
+import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { jobs, threeJobs } from "../../cli/commands/three_jobs.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { takeJob } from "../../support/reading.ts";

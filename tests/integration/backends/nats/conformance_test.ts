@@ -1,6 +1,6 @@
 /** The conformance suite on NATS, which does not keep the order of jobs. */
 import assert from "node:assert/strict";
-import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { defineStoringBackend, testOn } from "../../../../lib/conformance/backend.ts";
 import { testDelayedEvents } from "../../../../lib/conformance/delayed.ts";
 import { testEvents } from "../../../../lib/conformance/events.ts";

@@ -1,6 +1,6 @@
 /** A bus on a JetStream cluster whose nodes die, pause, or lose their leader. */
 import assert from "node:assert/strict";
-import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 

@@ -1,5 +1,5 @@
 /** Each JSON payload crosses NATS. */
-import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { checkJsonPayloads } from "../../../servers/hub/json_payloads.ts";
 import { testOnNats } from "./test_on_nats.ts";
 

@@ -1,7 +1,7 @@
 /** Delayed events in a JetStream stream, which the server publishes by its message schedules. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { Stream } from "../../../../lib/backends/nats/stream/stream.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { ollie } from "../../../support/ollie.ts";

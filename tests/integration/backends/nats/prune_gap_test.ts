@@ -1,7 +1,7 @@
 /** The gaps that `ollie prune` causes in a stream, also if it leaves older events of other subjects. */
 import assert from "node:assert/strict";
 import type { Socket } from "node:net";
-import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import type { RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
 import { awaitReady, REJECT_ON_LOSS, storedTexts, takeTexts } from "../../../support/reading.ts";
 import { startTcpProxy } from "../../../support/tcp_proxy.ts";

@@ -1,7 +1,7 @@
 /** The order of one publisher's events in a replicated stream, while its cluster fails. */
 import assert from "node:assert/strict";
 import { jetstreamManager } from "../../../../lib/backends/nats/library.ts";
-import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { publishInOrder } from "../../../../lib/core/bus/publish/batch.ts";
 import { sleep } from "../../../../lib/platform/async/timers.ts";
 import { NatsServer } from "./nats_server.ts";

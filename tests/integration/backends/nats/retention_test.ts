@@ -1,6 +1,6 @@
 /** `--retention` as the limits of a stream, and `ollie prune` as its purge. */
 import assert from "node:assert/strict";
-import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import type { PrunePolicy } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../../support/ollie.ts";

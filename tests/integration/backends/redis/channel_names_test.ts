@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createRedisEventTarget } from "@graphql-yoga/redis-event-target";
 import { Redis } from "ioredis";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { typeAndIdToTopic } from "../../../../lib/core/event/topic.ts";
 import { isPortableJson } from "../../../../lib/platform/encoding/json.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { parseRedisAddress } from "../../../../lib/backends/redis/address.ts";
 import { ChannelReader } from "../../../../lib/backends/redis/channels/reader.ts";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { RedisServer } from "../../../../lib/backends/redis/redis_server.ts";
 import { Topology } from "../../../../lib/backends/redis/topology.ts";
 import { LiveSelection } from "../../../../lib/core/bus/subscription/live_source.ts";

@@ -4,7 +4,7 @@ import { createRedisEventTarget } from "@graphql-yoga/redis-event-target";
 import { Redis } from "ioredis";
 import { wrapBus } from "../../../../lib/backends/mod.ts";
 import { decodeChannelMessage } from "../../../../lib/backends/redis/channels/message.ts";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { createPubSub } from "../../../../lib/spoke/pubsub/pubsub.ts";
 import { BusError, RefusedEventError } from "../../../../mod.ts";
 import { writeAll } from "../../../servers/hub/bytes_reader.ts";

@@ -1,6 +1,7 @@
 /** A Redis Cluster of three servers. An address may name any of them. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
 import { until } from "../../../support/deadline.ts";

@@ -1,6 +1,6 @@
 /** The conformance suite on Redis. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { ACCESSES, connectThrough, defineStoringBackend } from "../../../../lib/conformance/backend.ts";
 import { testEvents } from "../../../../lib/conformance/events.ts";
 import { testGaps } from "../../../../lib/conformance/gaps.ts";

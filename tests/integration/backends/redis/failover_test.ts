@@ -1,6 +1,6 @@
 /** A replica replaces a killed primary server at the same address, as docs/reference/redis.md describes. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import type { RawBus } from "../../../../lib/backends/mod.ts";
 import type { Published } from "../../../../mod.ts";
 import { Switchboard } from "../../../servers/hub/switchboard.ts";

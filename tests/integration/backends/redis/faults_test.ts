@@ -1,6 +1,6 @@
 /** Failures of a Redis server: which events are stored afterwards, and which errors a user sees. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import type { RawBus } from "../../../../lib/backends/mod.ts";
 import { BusError } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";

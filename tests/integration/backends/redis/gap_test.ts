@@ -1,6 +1,6 @@
 /** Events that a Redis stream has removed or lost: which subscribers get a gap. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import type { RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
 import type { GapError } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";

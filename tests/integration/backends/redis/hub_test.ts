@@ -1,6 +1,6 @@
 /** Hubs on Redis. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { HubBus } from "../../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { checkPausedName } from "../../../servers/auth/paused_name.ts";

@@ -1,5 +1,5 @@
 /** Each JSON payload crosses Redis. */
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { checkJsonPayloads } from "../../../servers/hub/json_payloads.ts";
 import { TestRedis } from "./redis_server.ts";
 

@@ -1,6 +1,6 @@
 /** Links between streams of Redis. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { link } from "../../../../mod.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";

@@ -1,6 +1,6 @@
 /** The readiness probe on a Redis server that answers PING but refuses events. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { freePort } from "../../../support/ports.ts";
 import { TestRedis } from "./redis_server.ts";
 

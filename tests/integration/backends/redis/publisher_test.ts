@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { parseRedisAddress } from "../../../../lib/backends/redis/address.ts";
 import { ChannelPublisher } from "../../../../lib/backends/redis/channels/publisher.ts";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { RedisServer } from "../../../../lib/backends/redis/redis_server.ts";
 import { StreamKeys } from "../../../../lib/backends/redis/stream/keys.ts";
 import { RedisPublisher } from "../../../../lib/backends/redis/stream/publisher.ts";

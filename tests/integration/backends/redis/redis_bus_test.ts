@@ -1,7 +1,7 @@
 /** Behaviour of a Redis bus that other buses do not have. */
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { HubBus } from "../../../../lib/backends/mod.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { until } from "../../../support/deadline.ts";

@@ -1,6 +1,6 @@
 /** The rights that docs/reference/redis.md lists suffice for every method of a bus, and for nothing else. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 

@@ -1,6 +1,6 @@
 /** Hubs on the channels of a Redis server. Each reads only the events that its connections want, and none is missed. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { ChurnClient, ChurnPublisher } from "../../../servers/hub/churn.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";

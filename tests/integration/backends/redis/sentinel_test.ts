@@ -1,6 +1,7 @@
 /** Redis under Sentinel: a real failover, logins, and the errors for addresses that do not fit. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { startHub } from "../../../servers/hub/running_hub.ts";
 import { until, within } from "../../../support/deadline.ts";

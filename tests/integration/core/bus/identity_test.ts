@@ -1,7 +1,7 @@
 /** The identity of a bus on NATS and on Redis. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { checkVia } from "../../../core/bus/via.ts";
 import { take } from "../../../support/reading.ts";
 import { NatsServer } from "../../backends/nats/nats_server.ts";

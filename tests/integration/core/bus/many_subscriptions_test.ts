@@ -1,7 +1,7 @@
 /** Thousands of subscriptions to a bus on a server. The servers of this test are real. */
 import assert from "node:assert/strict";
-import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
-import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
+import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import type { RawBus } from "../../../../lib/backends/mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { decodePayloads, take } from "../../../support/reading.ts";

@@ -43,10 +43,11 @@ for (const scheme of ["dir", "sqlite"]) {
     await bus.publish("expired", "", { ttlMs: 1 });
     // A silent check has no event to await. On a slow machine, the program may close the bus before it.
     const source = `
-      const { now } = performance;
-      performance.now = () => -60_000;
+      const { realTime } = await import("${import.meta.resolve("../../../../lib/platform/time/clock.ts")}");
+      const { now } = realTime;
+      realTime.now = () => -60_000;
       const bus = await openRawBus("${address}");
-      performance.now = now;
+      realTime.now = now;
       bus.upkeep.addServer();
       await bus.subscribe(">").ready;
       await new Promise((resolve) => setTimeout(resolve, 200));
