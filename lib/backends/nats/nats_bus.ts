@@ -91,7 +91,7 @@ interface CoreSession {
  *
  * @example
  * ```ts
- * import { NatsBus } from "@ollie/ollie/nats";
+ * import { NatsBus } from "./nats_bus.ts";
  *
  * async function printColors(server: string): Promise<void> {
  *   await using bus = new NatsBus(`${server}/app`, { createStream: true });

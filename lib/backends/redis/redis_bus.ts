@@ -67,7 +67,7 @@ interface StreamParts {
  *
  * @example
  * ```ts
- * import { RedisBus } from "@ollie/ollie/redis";
+ * import { RedisBus } from "./redis_bus.ts";
  *
  * async function printColors(server: string): Promise<void> {
  *   await using bus = new RedisBus(`${server}/app`, { retention: { keep: 100_000 } });

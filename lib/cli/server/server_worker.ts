@@ -11,13 +11,15 @@ import type { RawBus } from "../../core/bus/bus.ts";
 import { trySubscribe } from "../../core/bus/subscription/probe.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
+import { pickOptions } from "../../platform/runtime/options.ts";
 import { formatNinepAddress, type NinepAddress } from "../../protocols/ninep/address.ts";
 import { ClientLimiter, type ClientLimiterOptions } from "../../servers/auth/limiter.ts";
 import type { Hub } from "../../servers/hub/hub.ts";
 import type { ServeHubOptions } from "../../servers/hub/serve.ts";
 import { listen, type NinepListener } from "../../servers/ninep/server/listen.ts";
 import type { NinepServerOptions } from "../../servers/ninep/server/server.ts";
-import type { Served } from "../../servers/shared/listening.ts";
+import type { ServeMqttOptions } from "../../servers/mqtt/serve.ts";
+import { SERVE_RULES, type Served, type ServeOptions } from "../../servers/shared/listening.ts";
 import { CommandError } from "../errors.ts";
 import type { TcpAddress } from "../options/network.ts";
 import { logLine, printError } from "../output/failure.ts";
@@ -198,11 +200,18 @@ class Interfaces implements AsyncDisposable {
 
   async #serve({ protocol, hostname, port }: Exclude<Listener, { protocol: "9P" }>) {
     const options = { ...this.#buildOptions(protocol), hostname, port };
-    if (protocol === "MQTT") return (await import("../../servers/mqtt/serve.ts")).serveMqtt(this.#bus, options);
-    if (protocol === "ntfy") return (await import("../../servers/ntfy/serve.ts")).serveNtfy(this.#bus, options);
+    if (protocol === "MQTT") {
+      const { MQTT_RULES, serveMqtt } = await import("../../servers/mqtt/serve.ts");
+      return await serveMqtt(this.#bus, pickOptions<ServeMqttOptions>(options, MQTT_RULES));
+    }
+    if (protocol === "ntfy") {
+      const { serveNtfy } = await import("../../servers/ntfy/serve.ts");
+      return await serveNtfy(this.#bus, pickOptions<ServeOptions>(options, SERVE_RULES));
+    }
     const { verbose, clients } = this.#settings;
-    const { serveHub } = await import("../../servers/hub/serve.ts");
-    const hub = await serveHub(this.#bus, { ...options, ...verbose && createVerboseCallbacks(this.#commandName) });
+    const { SERVE_HUB_RULES, serveHub } = await import("../../servers/hub/serve.ts");
+    const callbacks = verbose ? createVerboseCallbacks(this.#commandName) : {};
+    const hub = await serveHub(this.#bus, { ...pickOptions<ServeHubOptions>(options, SERVE_HUB_RULES), ...callbacks });
     this.hub = hub.hub;
     if (clients !== undefined) {
       clients.onmessage = ({ data, ports: [port] }) => hub.accept(new RemoteStream(port, data));

@@ -11,6 +11,8 @@ import { BusError } from "../errors/bus_error.ts";
 export interface OptionRule {
   /** Describes them for an error, such as `a function`. */
   readonly expected: string;
+  /** Whether an error must not repeat a wrong value. */
+  readonly isSecret?: boolean;
   /** Whether a value other than `undefined` is valid. */
   accepts(value: unknown): boolean;
 }
@@ -83,7 +85,7 @@ export function checkOptions(
   hint?: string,
 ): void {
   const refuse = (problem: string) => new BusError("invalid", `cannot ${action}: ${problem}`);
-  if (!isRecord(options)) throw refuse(`its options are ${describeValue(options)}; ${hint ?? "pass an object"}`);
+  if (!isRecord(options)) throw refuse(`its options are not an object; ${hint ?? "write { name: value }"}`);
   for (const name in options) {
     if (!Object.hasOwn(rules, name)) {
       const names = Object.keys(rules);
@@ -95,7 +97,8 @@ export function checkOptions(
     }
     const value = options[name];
     if (value !== undefined && !rules[name].accepts(value)) {
-      throw refuse(`the option ${name} takes ${rules[name].expected}, not ${describeValue(value)}`);
+      const { expected, isSecret } = rules[name];
+      throw refuse(`the option ${name} takes ${expected}${isSecret ? "" : `, not ${describeValue(value)}`}`);
     }
   }
 }

@@ -76,7 +76,7 @@ export function parseEpochNs(time: string): bigint {
   return BigInt(parseEpochMs(time)) * 1_000_000n + BigInt(belowMilliseconds);
 }
 
-/** Maximum delay in milliseconds: a hundred years, so that each date is valid. */
+/** Maximum delay in milliseconds: a hundred years, so that each date is valid, and fits in the nanoseconds of NATS. */
 export const MAX_DELAY_MS = 36_500 * 86_400_000;
 
 /**

@@ -103,12 +103,13 @@ const ACCESS_RULES: OptionRules<AccessOptions> = {
   work: TEXT_LIST,
   link: BOOLEAN,
   expires: NUMBER,
-  secrets: TEXT_LIST,
+  secrets: { ...TEXT_LIST, isSecret: true },
 };
 
 /** The rule for the option `tokens` of a server. */
 export const TOKENS_RULE: OptionRule = {
   expected: "the result of await Tokens.parse(text), or another object with a method authenticate",
+  isSecret: true,
   accepts: (value) => typeof Object(value).authenticate === "function",
 };
 

@@ -81,10 +81,10 @@ export interface ServeHubOptions extends HubHandlerOptions {
   readonly maxTcpConnections?: number;
 }
 
-const RULES: OptionRules<ServeHubOptions> = {
+export const SERVE_HUB_RULES: OptionRules<ServeHubOptions> = {
   hostname: TEXT,
   port: integerFrom(0),
-  tls: OBJECT,
+  tls: { ...OBJECT, isSecret: true },
   ...HANDLER_RULES,
   transport: oneOf("deno", "ws"),
   reusePort: BOOLEAN,
@@ -156,7 +156,7 @@ const HANDOVER_MS = 3000;
  * ```
  */
 export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): Promise<ServedHub> {
-  checkOptions("serve a hub", options, RULES);
+  checkOptions("serve a hub", options, SERVE_HUB_RULES);
   const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [] } = options;
   const { log } = guardCallbacks(options);
   const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;

@@ -15,7 +15,7 @@ import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
-import { checkOptions, integerFrom } from "../../platform/runtime/options.ts";
+import { checkOptions, integerFrom, type OptionRules } from "../../platform/runtime/options.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { loadCodec } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
@@ -46,6 +46,8 @@ export interface ServeMqttOptions extends ServeOptions {
    */
   readonly maxSubscriptions?: number;
 }
+
+export const MQTT_RULES: OptionRules<ServeMqttOptions> = { ...SERVE_RULES, maxSubscriptions: integerFrom(0) };
 
 /** A server that {@linkcode serveMqtt} has started. */
 export type ServedMqtt = Served;
@@ -95,7 +97,7 @@ const TIMEOUT_CHECK_INTERVAL_MS = 1000;
  */
 export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
   const bus = unwrapBus(served);
-  checkOptions("serve MQTT", options, { ...SERVE_RULES, maxSubscriptions: integerFrom(0) });
+  checkOptions("serve MQTT", options, MQTT_RULES);
   const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false } = options;
   const { log, onReport } = guardCallbacks(options);
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;

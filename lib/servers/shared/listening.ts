@@ -80,7 +80,7 @@ export interface ServeOptions {
 export const SERVE_RULES: OptionRules<ServeOptions> = {
   hostname: TEXT,
   port: integerFrom(0),
-  tls: OBJECT,
+  tls: { ...OBJECT, isSecret: true },
   tokens: TOKENS_RULE,
   anonymous: BOOLEAN,
   allowedOrigins: TEXT_LIST,

@@ -1,6 +1,7 @@
 /** A Spoke over channels that the program has opened. */
 import assert from "node:assert/strict";
-import { BATCH_PROTOCOL, Hub } from "../../../lib/servers/hub/mod.ts";
+import { BATCH_PROTOCOL } from "../../../lib/protocols/hub/subprotocols.ts";
+import { Hub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke, type SpokeTransport } from "../../../lib/spoke/mod.ts";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { BusError } from "../../../mod.ts";

@@ -150,6 +150,21 @@ export function testTypedBus(route: Route): void {
     await assert.rejects(worker.drain(), { code: "closed" });
   });
 
+  test("a worker with a further filter widens its group, and each worker drains its own jobs", async (bus) => {
+    const handled: string[] = [];
+    const old = bus.work("mail", "placed:*", ({ topic }) => handled.push(`old ${topic}`));
+    await bus.publish("placed:1");
+    await old.drain();
+    await using added = bus.work("mail", "shipped:*", ({ topic }) => handled.push(`new ${topic}`));
+    await added.ready;
+    await old.close();
+    await Promise.all(["placed:2", "shipped:1"].map((name) => bus.publish(name)));
+    await added.drain();
+    assert.deepEqual(handled, ["old placed:1", "new shipped:1"]);
+    await bus.jobs.removeFilter("mail", "placed:*");
+    assert.deepEqual((await bus.jobs.list()).map(({ filters, jobs }) => [filters, jobs.waiting]), [[["shipped:*"], 0]]);
+  });
+
   test("an error is printed and recorded with its causes, which a requester does not get", async (bus) => {
     using warnings = captureConsole("warn");
     const cause = new AggregateError([new Error("connect ECONNREFUSED")]);
@@ -214,7 +229,7 @@ export function testTypedBus(route: Route): void {
     const calls: [() => unknown, RegExp][] = [
       [() => publish({ delay: 60_000 }), /the option delay is unknown; did you mean delayMs\?/],
       [() => publish({ jobId: "7" }), /the option jobId is unknown; the options are key, delayMs, /],
-      [() => publish("text"), /its options are "text"; an id belongs in the name/],
+      [() => publish("text"), /its options are not an object; an id belongs in the name/],
       [() => publish({ delayMs: "1h" }), /delayMs takes a number of milliseconds from 0.*, not "1h"/],
       [() => publish({ due: new Date(NaN) }), /due takes a valid Date/],
       [() => publish({ key: 7 }), /key takes a string of 1 to 1000 characters, not 7/],

@@ -1,9 +1,9 @@
 /** The typed API on a database, at a hub's address, and on a `Spoke`. */
 import assert from "node:assert/strict";
 import { AbstractBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
-import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { Access, createHubHandler, Hub, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { type Bus, openBus, type OpenedBus } from "../../../mod.ts";
+import { type Bus, link, openBus, type OpenedBus } from "../../../mod.ts";
 import { captureConsole } from "../../support/console.ts";
 import { testTypedBus } from "./bus_suite.ts";
 
@@ -80,4 +80,31 @@ Deno.test("a client sends a delay and not a time, since its clock may be wrong",
   await using spoke = new Spoke(socket);
   await spoke.publish("tea", null, { delayMs: 86_400_000 });
   assert.match((await sent.promise).due, /^86\d{6}ms$/);
+});
+
+Deno.test("servers and links refuse an unknown option, and a value that is not a bus", async () => {
+  await using bus = await openBus("mem:");
+  const hub = new Hub(bus);
+  const calls: [() => unknown, RegExp][] = [
+    [() => serveHub(bus, Object({ port: 0, token: "s3cret" })), /did you mean tokens\?/],
+    [
+      () => serveHub(bus, Object({ port: 0, tokens: "s3cret ann" })),
+      /takes the result of await Tokens.parse\(text\)[^"]*$/,
+    ],
+    [() => createHubHandler(bus, Object({ anonymous: "false" })), /anonymous takes true or false/],
+    [() => hub.addConnection({ send() {}, close() {} }, Object({ acess: new Access({}) })), /did you mean access\?/],
+    [() => link(bus, bus, Object({ filters: "n" })), /did you mean filter\?/],
+    [() => serveHub(Object(Promise.resolve(bus)), { port: 0 }), /pass the result of await openBus/],
+  ];
+  for (const [call, message] of calls) await assert.rejects(async () => await call(), { code: "invalid", message });
+  await hub.close();
+});
+
+Deno.test("a mounted hub has a dashboard only if it is asked for one", async () => {
+  await using bus = await openBus("mem:");
+  for (const [dashboard, status] of [[undefined, 404], [true, 200]] as const) {
+    await using hub = await createHubHandler(bus, { anonymous: true, dashboard });
+    const responses = await Promise.all(["", "spoke.js"].map((path) => hub(new Request(`http://127.0.0.1/${path}`))));
+    assert.deepEqual(responses.map(({ status }) => status), [status, 200]);
+  }
 });

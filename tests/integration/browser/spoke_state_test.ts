@@ -1,7 +1,8 @@
 /** The state of a `Spoke` in a browser. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { BATCH_PROTOCOL, Hub } from "../../../lib/servers/hub/mod.ts";
+import { BATCH_PROTOCOL } from "../../../lib/protocols/hub/subprotocols.ts";
+import { Hub } from "../../../lib/servers/hub/mod.ts";
 import { bundle } from "../../../tools/release/browser_bundle.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "./browser.ts";

@@ -190,7 +190,7 @@ Deno.test("a name with dots or colons shares its private topic with no other nam
 Deno.test("an Access refuses an option that is unknown or has the wrong type", () => {
   const mistakes: object[] = [{ work: "mail-eu" }, { link: "false" }, { name: 17 }, { expires: null }, { expiry: 1 }];
   for (const options of mistakes) {
-    assert.throws(() => new Access(options), { name: "TypeError", message: new RegExp(Object.keys(options)[0]) });
+    assert.throws(() => new Access(options), { code: "invalid", message: new RegExp(Object.keys(options)[0]) });
   }
 });
 

@@ -55,7 +55,7 @@ function openWebSocket(url: string, token: string): Promise<RawWebSocket> {
 Deno.test("a mounted hub responds with 500 when its verifier fails", async () => {
   const { options, tryEach } = prepareVerifier();
   await using bus = new MemoryBus();
-  await using hub = await createHubHandler(bus, options);
+  await using hub = await createHubHandler(bus, { tokens: options.tokens, log: options.log });
   await using server = createServer(hub.handleRequest).on("upgrade", hub.handleUpgrade).listen(0, "127.0.0.1");
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

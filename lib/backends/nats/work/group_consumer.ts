@@ -42,9 +42,6 @@ const DISCONNECTED_MESSAGE = "the connection has ended";
 /** Describes the consumer to the user of other tools, and holds the filters: subjects cannot express all of them. */
 const DESCRIPTION_PATTERN = /^Ollie's work group on (\S+) for (\[.*\])$/;
 
-/** The longest time until another attempt, in milliseconds. A hundred years fit in JetStream's nanoseconds. */
-export const MAX_DELAY_MS = 100 * 365 * 86_400_000;
-
 /** Runs a change of a group's consumer while no other process does. JetStream would let the last update win. */
 type ConsumerLock = Pick<JobRecords, "withLock">;
 

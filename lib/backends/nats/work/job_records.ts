@@ -16,12 +16,12 @@ import type { OpenJobState, RawWorkOptions } from "../../../core/work/work.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
 import { parseEventId } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
 import { compareAndSwapMessage, SideStream } from "../stream/side_stream.ts";
 import type { Stream } from "../stream/stream.ts";
-import { MAX_DELAY_MS } from "./group_consumer.ts";
 
 /** The end of the subject of a group's count. It has two parts, so a search for the records does not find it. */
 const COUNT_SUBJECT_SUFFIX = "count.unhandled";

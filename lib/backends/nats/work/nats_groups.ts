@@ -21,6 +21,7 @@ import {
 } from "../../../core/work/work.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
+import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
 import { isEventId, parseEventId } from "../event_id.ts";
 import type { ConsumerInfo } from "../library.ts";
 import { fetchStoredEvent } from "../message.ts";
@@ -28,7 +29,7 @@ import { StreamReplay } from "../stream/replay.ts";
 import type { Stream } from "../stream/stream.ts";
 import { filterToSubject, hasExactSubject } from "../subject.ts";
 import { formatNak, type GroupContext } from "./delivered_job.ts";
-import { fetchConsumerInfo, GroupConsumer, MAX_DELAY_MS } from "./group_consumer.ts";
+import { fetchConsumerInfo, GroupConsumer } from "./group_consumer.ts";
 import {
   applyAnswer,
   findLease,

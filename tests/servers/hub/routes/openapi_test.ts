@@ -69,7 +69,7 @@ Deno.test("a hub names a parameter that is missing, repeated or invalid", async 
   await using hub = await serveHub(bus, { port: 0 });
   for (
     const [method, path, message] of [
-      ["DELETE", "/later", "id= is missing; add ?id=ID"],
+      ["GET", "/later/event", "id= is missing; add ?id=ID"],
       ["POST", "/pub/a?due=1m&due=2m", "due= is there more than once; write it once"],
       ["GET", "/work?constructor=1", 'unknown parameter "constructor"; this path has none'],
       ["GET", "/work/g?order=best", 'order= takes oldest or newest, not "best"'],

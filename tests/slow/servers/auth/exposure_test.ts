@@ -54,11 +54,15 @@ Deno.test("ntfy and MQTT serve a proxy only if they expect strangers", async () 
 
 Deno.test("a server for other machines does not start without tokens or anonymous", async () => {
   await using bus = new MemoryBus();
-  const options = { port: 0, trustedProxies: ["127.0.0.1"], listen: "tcp:0.0.0.0:0" };
-  for (const serve of [serveHub, createHubHandler, serveNinep]) {
+  const servers = [
+    (anonymous: boolean) => serveHub(bus, { port: 0, trustedProxies: ["127.0.0.1"], anonymous }),
     // @ts-expect-error -- the types of createHubHandler refuse it, too
-    await assert.rejects(async () => (await serve(bus, options)).close(), /other machines can reach.*anonymous: true/);
-    await using _ = await serve(bus, { ...options, anonymous: true });
+    (anonymous: boolean) => createHubHandler(bus, { anonymous }),
+    (anonymous: boolean) => serveNinep(bus, { listen: "tcp:0.0.0.0:0", anonymous }),
+  ];
+  for (const serve of servers) {
+    await assert.rejects(async () => (await serve(false)).close(), /other machines can reach.*anonymous: true/);
+    await using _ = await serve(true);
   }
 });
 
