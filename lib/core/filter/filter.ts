@@ -50,7 +50,8 @@ const WILDCARD = /(?<=^|\.|[^.]:)\*(?=\.|$)/g;
  *
  * @example
  * ```ts
- * import { checkFilter, FilterError } from "@ollie/ollie/unstable/backend";
+ * import { FilterError } from "@ollie/ollie";
+ * import { checkFilter } from "@ollie/ollie/unstable/backend";
  * import assert from "node:assert/strict";
  *
  * checkFilter("session.*.agent.>");

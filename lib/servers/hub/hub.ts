@@ -23,7 +23,7 @@
  * @module
  */
 import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
-import type { Published, RawBus, RawPublishOptions } from "../../core/bus/bus.ts";
+import type { Published, RawPublishOptions } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import { type BatchEvent, type BatchOptions, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
