@@ -145,7 +145,7 @@ export class DirectoryBus extends AbstractBus {
    *
    * @param path the directory, which may be missing. A later change of a link in the path, or of the working directory,
    * has no effect
-   * @throws {BusError} On Windows.
+   * @throws {BusError} Outside Deno, and on Windows.
    */
   constructor(path: string, options: DirectoryBusOptions = {}) {
     super();

@@ -5,6 +5,7 @@
  * @module
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
+import { checkDenoRuntime } from "../../core/bus/address.ts";
 import type {
   ProducerSequence,
   Published,
@@ -95,10 +96,11 @@ export class NinepBus extends AbstractBus {
    * Creates the bus, without connecting yet.
    *
    * @param address `unix:PATH` or `tcp:HOST:PORT`
-   * @throws {BusError} If the text is another address.
+   * @throws {BusError} If the text is another address, or outside Deno.
    */
   constructor(address: string) {
     super();
+    checkDenoRuntime(address);
     parseNinepAddress(address);
     this.#address = address;
     this.#connections = new ConnectionManager(address, this.#closed.signal);

@@ -71,11 +71,23 @@ export function parseDatabasePath(address: string): string {
 }
 
 /**
+ * Checks that a backend which uses the APIs of Deno runs there.
+ *
+ * @throws {BusError} In Node, Bun or a browser.
+ */
+export function checkDenoRuntime(address: string): void {
+  if (getDenoRuntime() !== undefined) return;
+  const reason = "such a bus needs Deno; use sqlite:FILE, or the URL of a hub";
+  throw new BusError("unsupported", `cannot open ${quoteAddress(address)}: ${reason}`);
+}
+
+/**
  * Checks that this system can keep a bus in a directory.
  *
- * @throws {BusError} On Windows, which allows no colon in the name of an event's file.
+ * @throws {BusError} Outside Deno, and on Windows, which allows no colon in the name of an event's file.
  */
 export function checkDirectorySupport(path: string): void {
+  checkDenoRuntime(path);
   if (getDenoRuntime()?.build.os !== "windows") return;
   throw new BusError(
     "unsupported",

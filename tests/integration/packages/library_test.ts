@@ -163,6 +163,20 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
     assert.match(output, /^error: cannot load @ollie\/ollie\/nats: it needs Deno; /im);
   });
 
+  Deno.test(`${runtime} gets a sentence for a backend that needs Deno`, async () => {
+    const program = `import { DirectoryBus, NinepBus } from "@ollie/ollie/unstable/backend";
+      for (const Backend of [DirectoryBus, NinepBus]) {
+        try {
+          new Backend("unix:bus");
+        } catch ({ code, message }) {
+          console.log(code, message);
+        }
+      }`;
+    Deno.writeTextFileSync(`${project}/backends.js`, program);
+    const output = await succeed(project, `${executable} backends.js 2>/dev/null`);
+    assert.match(output, /^(unsupported cannot open "unix:bus": such a bus needs Deno; .*\n){2}$/);
+  });
+
   for (const [mode, store] of [["alone", "mem:"], ["alone", "sqlite:"], ["express", "mem:"]]) {
     Deno.test(`a hub in ${runtime} serves its routes: ${mode}, on ${store}`, async (t) => {
       const tokens = "s3cret ana\nh00k github pub=hook secret=key\n";
