@@ -134,8 +134,12 @@ function describeFileType({ isSymlink, isDirectory, isFifo, isSocket }: FileInfo
 
 /** Reads a file; returns `undefined` if it was replaced or truncated since the check. */
 function readBlocking(path: string, expected: FileInfo): Uint8Array<ArrayBuffer> | undefined {
-  using file = openIfUnchanged(path, expected, { read: true });
-  return file && readExactly(expected.size, (bytes) => file.readSync(bytes));
+  const file = openIfUnchanged(path, expected, { read: true });
+  try {
+    return file && readExactly(expected.size, (bytes) => file.readSync(bytes));
+  } finally {
+    file?.close();
+  }
 }
 
 /** Reads a number of bytes; returns `undefined` if there are fewer. */

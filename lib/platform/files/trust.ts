@@ -261,10 +261,15 @@ export function confirmPath(userPath: string, file?: OpenFile, use: PathUse = "w
 export async function readTrustedFile(path: string): Promise<string> {
   // To open a planted pipe would block.
   checkPath(path, "read");
-  using file = await Deno.open(resolveParentSegments(path));
-  confirmPath(path, file, "read");
-  // Unlike `Deno.readTextFile`, this drops the byte order mark that some editors on Windows write.
-  return new TextDecoder().decode(await new Response(file.readable).arrayBuffer());
+  const file = await Deno.open(resolveParentSegments(path));
+  try {
+    confirmPath(path, file, "read");
+    // Unlike `Deno.readTextFile`, this drops the byte order mark that some editors on Windows write.
+    return new TextDecoder().decode(await new Response(file.readable).arrayBuffer());
+  } finally {
+    // The stream closes the file at its end, after which `close` would throw.
+    file[Symbol.dispose]();
+  }
 }
 
 /**

@@ -157,19 +157,20 @@ export function writeFileAtomically(
   disposition: "create" | "replace",
 ): OpenFile {
   const temporary = generateTemporaryPath(path);
-  using cleanup = new DisposableStack();
-  const file = cleanup.use(createFile(temporary, content, permissions));
+  const file = createFile(temporary, content, permissions);
   try {
     file.tryLockSync?.(true);
     file.syncSync();
     if (disposition === "replace") system.renameSync(temporary, path);
     else system.linkSync(temporary, path);
-  } finally {
     removeQuietly(temporary);
+    syncParent(path);
+    return file;
+  } catch (error) {
+    removeQuietly(temporary);
+    file.close();
+    throw error;
   }
-  syncParent(path);
-  cleanup.move();
-  return file;
 }
 
 /**
@@ -316,9 +317,13 @@ export function createPrivateDirectory(path: string, userId = probeUserId(getPar
 /** Returns the owner of a file that this process creates in a directory. `Deno.uid` needs another permission. */
 export function probeUserId(directory: string): number {
   const probe = generateTemporaryPath(`${directory}/probe`);
-  using file = createFile(probe, "", PRIVATE_FILE);
-  removeQuietly(probe);
-  return file.statSync().uid ?? 0;
+  const file = createFile(probe, "", PRIVATE_FILE);
+  try {
+    removeQuietly(probe);
+    return file.statSync().uid ?? 0;
+  } finally {
+    file.close();
+  }
 }
 
 // Syncs.
@@ -337,13 +342,15 @@ export function syncPath(path: string): Promise<void> {
   if (last?.isWaiting) return last.done;
   const run = async () => {
     next.isWaiting = false;
+    let file: OpenFile | undefined;
     try {
-      using file = await retryWhileOutOfDescriptors(() => Promise.resolve(openToSync(path)));
-      await file.sync().catch((error) => {
-        if (!file.statSync().isDirectory) throw error;
-        ignoreUnsupported(error);
-      });
+      file = await retryWhileOutOfDescriptors(() => Promise.resolve(openToSync(path)));
+      await file.sync();
+    } catch (error) {
+      if (!file?.statSync().isDirectory) throw error;
+      ignoreUnsupported(error);
     } finally {
+      file?.close();
       if (lastSyncByPath.get(path) === next) lastSyncByPath.delete(path);
     }
   };
@@ -361,11 +368,14 @@ export async function syncIfReadable(path: string): Promise<void> {
 export function syncParent(path: string): void {
   const directory = getParentDirectory(path);
   if (!hasPermission("read", directory)) return;
+  let file: OpenFile | undefined;
   try {
-    using file = openToSync(directory);
+    file = openToSync(directory);
     file.syncSync();
   } catch (error) {
     if (!isSystemError(error, "PermissionDenied")) ignoreUnsupported(error);
+  } finally {
+    file?.close();
   }
 }
 
