@@ -9,6 +9,7 @@
  * that one, and so runs the source.
  */
 import assert from "node:assert/strict";
+import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { OLLIE_IN_SHELL, Running, shell } from "./ollie.ts";
 import { freePort } from "./ports.ts";
@@ -70,14 +71,15 @@ export function writePythonFiles(page: string, home: string, ports: Readonly<Rec
 }
 
 /**
- * Writes each example whose first line is a comment with a file's name into that file.
+ * Writes each example whose first line is a comment with a file's path into that file.
  *
  * @param numbers replacements for numbers in the examples, such as ports
  */
 export function writeNamedExamples(page: string, home: string, numbers: Readonly<Record<string, number>> = {}): void {
   for (const { code } of parseExamples(page)) {
-    const [, name] = /^(?:\/\/|<!--) (\w+\.\w+)\b/.exec(code) ?? [];
+    const [, name] = /^(?:\/\/|<!--) ([\w/.]+\.\w+)\b/.exec(code) ?? [];
     if (name === undefined) continue;
+    Deno.mkdirSync(dirname(`${home}/${name}`), { recursive: true });
     Deno.writeTextFileSync(`${home}/${name}`, code.replace(/\b\d[\d_]*/g, (number) => `${numbers[number] ?? number}`));
   }
 }

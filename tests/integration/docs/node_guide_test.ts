@@ -1,6 +1,6 @@
 /** The service of docs/guides/node.md runs from the npm package in Node and Bun, with its page in a browser. */
 import assert from "node:assert/strict";
-import { SqliteBus } from "../../../lib/backends/mod.ts";
+import { openBus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
@@ -29,7 +29,7 @@ Deno.test("the service of the guide to Node runs", async (t) => {
       }
 
       await using first = await startService(HOUR_MS);
-      await using bus = new SqliteBus(`${home}/bus.db`);
+      await using bus = await openBus(`sqlite:${home}/bus.db`);
       await using tab = await browser.newPage();
       await tab.goto(`http://127.0.0.1:${port}/`);
       await tab.getByRole("button", { name: "Order" }).click();

@@ -29,9 +29,9 @@ const SPECIFIERS = Object.keys(LIBRARY.exports).map((name) => posix.join(LIBRARY
 
 const TYPED_PROGRAM = `
 ${SPECIFIERS.map((specifier, index) => `export * as module${index} from "${specifier}";`).join("\n")}
-import { bus } from "./shop.ts";
-// @ts-expect-error -- a topic is a string
-await bus.publish(1, "red");
+import { bus } from "./bus.ts";
+// @ts-expect-error -- an order has cents
+await bus.publish("order.placed:7", "red");
 `;
 
 Deno.test("the types of the package and the guide's service check without those of Deno", async () => {
