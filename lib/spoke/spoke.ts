@@ -12,8 +12,15 @@ import type { TokenProvider } from "../backends/hub/token_source.ts";
 import { createSocketTransport, toTransport, type Transport } from "../backends/hub/transport.ts";
 import type { Published, RequestOptions } from "../core/bus/bus.ts";
 import { RESERVED_PREFIX } from "../core/event/topic.ts";
-import type { Bus, Later, PublishOptions, SubscribeOptions, Subscription } from "../core/typed/bus.ts";
-import type { Worker, WorkOptions } from "../core/typed/bus.ts";
+import type {
+  Bus,
+  Later,
+  PublishOptions,
+  SubscribeOptions,
+  Subscription,
+  Worker,
+  WorkOptions,
+} from "../core/typed/bus.ts";
 import { type BusEvent, type Job, SpokeEvent, TypedEvent } from "../core/typed/event.ts";
 import type { ListenerOptions, SpokeListener, SpokeStatus } from "../core/typed/event.ts";
 import { type AnyName, nameToFilter, nameToTopic } from "../core/typed/names.ts";

@@ -55,7 +55,7 @@ Only a directory and a database take --no-sync.`,
  * @param address `PATH` or `dir:PATH`
  * @throws {BusError} If the path is empty, or on Windows.
  */
-export function parseDirectoryPath(address: string): string {
+function parseDirectoryPath(address: string): string {
   const path = address.replace(/^dir:/, "");
   if (path === "") throw new BusError("invalid", "the path of the bus is empty: for the current directory, write .");
   checkDirectorySupport(path);

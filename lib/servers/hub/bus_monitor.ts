@@ -7,6 +7,7 @@
  */
 import type { RawBus } from "../../core/bus/bus.ts";
 import type { BatchEvent, BatchOptions, PublishResult } from "../../core/bus/publish/batch.ts";
+import { unrefTimer } from "../../platform/async/timers.ts";
 import { BusError, type ErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
@@ -66,9 +67,8 @@ export class BusMonitor {
   /** Starts to ping, unless it has started before. Resolves once the first ping has ended or timed out. */
   async start(): Promise<void> {
     if (this.#timer !== undefined || this.#isClosed) return;
-    const timer = this.#timer = realTime.setInterval(() => this.#tick(), TICK_INTERVAL_MS);
-    // In a browser, a timer is a number.
-    if (typeof timer === "object") timer.unref();
+    this.#timer = realTime.setInterval(() => this.#tick(), TICK_INTERVAL_MS);
+    unrefTimer(this.#timer);
     this.#ping().then(this.#firstPing.resolve);
     await this.#firstPing.promise;
   }

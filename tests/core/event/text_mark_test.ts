@@ -8,8 +8,14 @@ import { serveNinep } from "../../../lib/servers/ninep/serve.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/serve.ts";
 import { createPubSub } from "../../../lib/spoke/pubsub/pubsub.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import type { RawBus, RawEvent, RawSubscription } from "../../../lib/backends/mod.ts";
-import { MemoryBus, openRawBus, wrapBus } from "../../../lib/backends/mod.ts";
+import {
+  MemoryBus,
+  openRawBus,
+  type RawBus,
+  type RawEvent,
+  type RawSubscription,
+  wrapBus,
+} from "../../../lib/backends/mod.ts";
 import { type Bus, openBus } from "../../../mod.ts";
 import { BareServer } from "../../servers/hub/bare_server.ts";
 import { ServedDirectory } from "../../servers/hub/served_directory.ts";

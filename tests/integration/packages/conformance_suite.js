@@ -1,8 +1,7 @@
 /** The conformance suite of the installed package, on `mem:` and `sqlite:`, for `node --test` and `bun test`. */
 import { mkdtempSync } from "node:fs";
-import { MemoryBus } from "@ollie/ollie/unstable/backend";
+import { MemoryBus, SqliteBus } from "@ollie/ollie/unstable/backend";
 import { testBackend } from "@ollie/ollie/unstable/conformance";
-import { SqliteBus } from "@ollie/ollie/unstable/backend";
 
 testBackend({ name: "memory", open: (stack) => Promise.resolve(stack.use(new MemoryBus())) });
 

@@ -66,7 +66,7 @@ export function parsePeriod(options: PeriodOptions): Period {
  * Returns why a start and an end do not go together; `undefined` if they do. A stream has only the present retained
  * and latest events at hand, so an end time would omit each topic that has changed since.
  */
-export function findPeriodConflict({ from, until }: Period): string | undefined {
+function findPeriodConflict({ from, until }: Period): string | undefined {
   if (typeof until !== "object" || (from !== "latest" && from !== "retained")) return undefined;
   return `the ${from} events are those of now, and do not go with an end time; end now, or replay all events`;
 }
