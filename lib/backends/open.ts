@@ -107,8 +107,8 @@ const RULES: OptionRules<BusOptions> = {
  * @typeParam Events the id and the value of each type, as {@linkcode EventMap} shows
  * @returns the bus, which creates nothing until its first use, unless it has `retention`. Only a bus on NATS may have
  * connected, to search for its stream
- * @throws {BusError} If no backend has such addresses, if it does not run here, if an option is wrong, or if that search
- * fails.
+ * @throws {BusError} If no backend has such addresses, if it does not run here, if an option is wrong, or if that
+ * search fails.
  * @throws {RangeError} If a rule of `retention` can never apply, or mixes shared limits and limits per topic.
  *
  * @example

@@ -360,7 +360,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     return true;
   }
 
-  /** {@linkcode Bus.publish}. It waits until the hub has acknowledged the event, however long the hub is unreachable. */
+  /** {@linkcode Bus.publish}. It waits for the hub's acknowledgement, however long the hub is unreachable. */
   publish<const EventName extends Name<Events>>(
     name: EventName,
     ...rest: ValueArguments<ValueByName<Events, EventName>, PublishOptions>

@@ -33,7 +33,7 @@ export interface ReceivedEnvelope extends Envelope {
   readonly position?: Position;
   /** If the event is a copy with a new date: the time of the original. */
   readonly original_time?: string;
-  /** When the event expires, on the clock of `performance.now()`. */
+  /** When the event expires, on the clock of `programTime.now()`. */
   readonly deadline?: number;
 }
 

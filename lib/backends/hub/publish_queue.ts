@@ -46,8 +46,8 @@ interface PendingEvent {
   /** The producer and sequence that another publisher gave the event, if this client only passes it on. */
   readonly producer: ProducerSequence | undefined;
   /**
-   * When the event's time to live begins or its delay ends, in milliseconds since 1970, if the hub needs the distance to
-   * that time. Unlike `performance.now()`, it counts a suspend.
+   * When the event's time to live begins or its delay ends, in milliseconds since 1970, if the hub needs the distance
+   * to that time. Unlike `performance.now()`, it counts a suspend.
    */
   readonly dueAt: number | undefined;
   /** Whether the envelope lacks its `due`, which is the time that remains until `dueAt`. */

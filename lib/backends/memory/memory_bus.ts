@@ -169,7 +169,7 @@ export class MemoryBus extends AbstractBus {
     }
   }
 
-  /** Passes an event through the ledger. That needs no times of ids, since it gets neither keys of events nor producers. */
+  /** Publishes an event once. The ledger gets only schedules, so it needs no times of ids. */
   #record(event: NewEvent): Published {
     const { topic, key, schedule, replaces } = event;
     // The key of a delayed or a recurring event names its schedule.

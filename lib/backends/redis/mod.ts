@@ -1,6 +1,6 @@
 /**
- * Lets `openBus` open a bus on Redis or Valkey, at `redis://…`. This module brings `@redis/client`, which no other module of
- * Ollie loads.
+ * Lets `openBus` open a bus on Redis or Valkey, at `redis://…`. This module brings `@redis/client`, which no other
+ * module of Ollie loads.
  *
  * ```ts ignore
  * import { openBus } from "@ollie/ollie";

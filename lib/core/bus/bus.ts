@@ -80,8 +80,8 @@ export interface RawBus extends Publisher {
   /**
    * The optional features that this bus has. `publish` refuses an option that needs another one.
    *
-   * Where they depend on a server, await {@linkcode RawBus.ping} or {@linkcode RawBus.identity} first. Until then, the value
-   * has each feature that the server may have.
+   * Where they depend on a server, await {@linkcode RawBus.ping} or {@linkcode RawBus.identity} first. Until then,
+   * the value has each feature that the server may have.
    */
   readonly capabilities: Capabilities;
 
@@ -442,8 +442,8 @@ export interface RawSubscription extends AsyncIterableIterator<RawEvent, undefin
   next(): Promise<IteratorResult<RawEvent, undefined>>;
 
   /**
-   * Records that an event has been handled, where the subscription has a {@linkcode RawSubscribeOptions.cursor}. Without a
-   * cursor there is nothing to record.
+   * Records that an event has been handled, where the subscription has a {@linkcode RawSubscribeOptions.cursor}.
+   * Without a cursor there is nothing to record.
    *
    * @param event an event that the subscription returned or reported
    * @throws {BusError} If the cursor cannot be written, or the subscription has been cancelled.

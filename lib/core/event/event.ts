@@ -29,7 +29,7 @@ export interface EventParts {
   readonly via?: readonly string[];
   /** Metadata of the payload, by names in lower case, such as `content-type`. */
   readonly headers?: EventHeaders;
-  /** If a server has sent the event with a time to live: when it expires, on the clock of `performance.now()`. */
+  /** If a server has sent the event with a time to live: when it expires, on the clock of `programTime.now()`. */
   readonly deadline?: number;
 }
 
@@ -80,8 +80,8 @@ export class RawEvent implements EventParts {
   }
 
   /**
-   * Records that the event has been handled, where its subscription has a {@linkcode RawSubscribeOptions.cursor}. Without
-   * a cursor there is nothing to record.
+   * Records that the event has been handled, where its subscription has a {@linkcode RawSubscribeOptions.cursor}.
+   * Without a cursor there is nothing to record.
    *
    * @returns a promise that resolves once the cursor has stored the position
    * @throws {BusError} If the cursor cannot be written, or the subscription has been cancelled.

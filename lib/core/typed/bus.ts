@@ -99,7 +99,7 @@ export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncD
    * does the death of the worker. A handler may also answer the job itself, as with `job.fail()`.
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
-   * @param filter the events that this worker handles, 100 filters at most. A filter that the group lacks is added to it
+   * @param filter the events that this worker handles, 100 filters at most. A new filter widens the group
    * @throws {FilterError} If a filter is invalid.
    * @throws {BusError} If the name or an option is invalid, or the bus has no work groups.
    */

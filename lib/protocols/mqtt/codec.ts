@@ -3,8 +3,8 @@
  * Parses and encodes packets with `mqtt-packet`, and adds the checks that a server needs for hostile clients.
  *
  * The library accepts texts that are not UTF-8, fields that are cut off, bytes after the last field, and any number of
- * filters and properties. To stop it in time, {@linkcode createStrictParser} overrides some of its private methods. So the
- * version is exact.
+ * filters and properties. To stop it in time, {@linkcode createStrictParser} overrides some of its private methods.
+ * So the version is exact.
  *
  * @see https://docs.oasis-open.org/mqtt/mqtt/v3.1.1/os/mqtt-v3.1.1-os.html
  * @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html

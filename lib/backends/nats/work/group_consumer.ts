@@ -99,8 +99,8 @@ export class GroupConsumer {
   /**
    * Finds a group and widens it, or creates it.
    *
-   * @param filters the worker's events; `undefined` stands for the filters of an existing group, and for all events in a
-   *   new one
+   * @param filters the worker's events; `undefined` stands for the filters of an existing group, and for all events in
+   *   a new one
    * @param options the events that a new group begins with, and the worker's time to stop
    * @throws {BusError} If the group would have too many filters, or JetStream refuses it.
    */

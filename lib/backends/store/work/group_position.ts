@@ -76,7 +76,9 @@ export class GroupPosition {
     return seq <= this.offset.seq || this.excludes(id, seq);
   }
 
-  /** Whether an event predates a group that began with `from: "now"`, or its filter. A later copy has an old date, too. */
+  /**
+   * Whether an event predates its filter, or a group that began with `from: "now"`. A later copy has an old date, too.
+   */
   excludes(id: string, seq: number): boolean {
     const { floor, upTo = 0 } = this.offset.selection ?? {};
     if (seq > upTo) return false;

@@ -198,7 +198,7 @@ export interface JobRow extends EventHead {
   readonly finisher?: string | null;
 }
 
-/** The state of a claim for workers with the same jobs. Each list of jobs is in order, and is read when it is needed. */
+/** The state of a claim for workers with the same jobs. Each list of jobs is in order, and is read on demand. */
 interface ClaimState {
   /** The jobs that the workers may take; `undefined` if they may take all. */
   readonly subset: Subset | undefined;
@@ -606,7 +606,7 @@ export class JobStore {
     return this.#sql.get("SELECT 1 FROM jobs WHERE name = ? AND state = ? || ''", name, state) !== undefined;
   }
 
-  /** Lists the next jobs that a claim may take. Returns `undefined` if it has yet to pass more jobs of other filters. */
+  /** Lists the next jobs that a claim may take. Returns `undefined` if it has yet to pass jobs of other filters. */
   #listDueJobs(name: string, state: QueueState, { subset, pageSize }: ClaimState): JobRow[] | undefined {
     if (subset !== undefined) {
       const numbers = this.#bookmarks.scanQueues(name, subset, state, this.#now, pageSize);

@@ -1,6 +1,6 @@
 /**
- * The jobs of a worker whose filters select only a part of its group: a subset. Any number of other jobs may wait before
- * them. So each subset has bookmarks, which remember how far it has read the log and the queues of jobs.
+ * The jobs of a worker whose filters select only a part of its group: a subset. Any number of other jobs may wait
+ * before them. So each subset has bookmarks, which remember how far it has read the log and the queues of jobs.
  *
  * A bookmark only saves time: without it, a claim reads the same rows again. It is a row of the table `lanes`, since
  * that has a position for a name. No lane begins with two slashes.

@@ -92,8 +92,8 @@ export class Workers {
   /**
    * Adds a worker to a group, which is created if it is missing.
    *
-   * @param filters the worker's events; `undefined` stands for the filters of an existing group, and for all events in a
-   *   new one
+   * @param filters the worker's events; `undefined` stands for the filters of an existing group, and for all events in
+   *   a new one
    */
   work(name: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     const group = this.#groups.get(name) ??

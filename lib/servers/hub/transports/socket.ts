@@ -43,7 +43,10 @@ export interface TextSocket {
   addEventListener?: AddEventListener;
 }
 
-/** Any `WebSocket`, also of `ws` or Bun, or a port. A port does not report unsent bytes, so the hub notices no slow reader there. */
+/**
+ * Any `WebSocket`, also of `ws` or Bun, or a port. A port does not report unsent bytes, so the hub notices no slow
+ * client there.
+ */
 export type HubSocket = TextSocket | Port;
 
 /** The type of `addEventListener` on all platforms. @internal */
