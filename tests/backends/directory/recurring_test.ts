@@ -53,7 +53,7 @@ Deno.test("adding an event again neither doubles it nor drops an occurrence that
   assert.notEqual((await add(path, "02T03:09", "2")).id, first.id);
 });
 
-Deno.test("an event replaces the one with its topic and deduplication id, and counts from then on", async () => {
+Deno.test("an event replaces the one with its topic and idempotency key, and counts from then on", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   const { id } = await add(path, "01T12:00", "old", { cron: "@yearly", key: "k" });

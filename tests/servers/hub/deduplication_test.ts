@@ -6,7 +6,7 @@ import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
-Deno.test("a client of a hub cannot suppress the events of another by their deduplication ids", async () => {
+Deno.test("a client of a hub cannot suppress the events of another by their idempotency keys", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   const tokens = await Tokens.parse("1 alice\n2 bob");
@@ -47,7 +47,7 @@ Deno.test("HTTP, a 9P server and ollie pub report a duplicate", async () => {
   ]);
 });
 
-Deno.test("a hub and a 9P server refuse a deduplication id of more than 1000 characters", async () => {
+Deno.test("a hub and a 9P server refuse an idempotency key of more than 1000 characters", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await using hub = await serveHub(bus, { port: 0, dashboard: false });

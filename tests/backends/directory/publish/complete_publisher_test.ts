@@ -123,7 +123,7 @@ Deno.test("a copy does not wait for ever for a temporary file that another user 
   }
 });
 
-Deno.test("an event with a deduplication id is published once in two minutes", async () => {
+Deno.test("an event with an idempotency key is published once in two minutes", async () => {
   using directory = temporaryDirectory();
   let now = 1_777_777_777_000_000_000n;
   await using bus = new DirectoryBus(directory.path, { clock: () => now });
@@ -137,7 +137,7 @@ Deno.test("an event with a deduplication id is published once in two minutes", a
   assert.deepEqual(readPayloads(directory.path), ["1", "3", "4"]);
 });
 
-Deno.test("concurrent calls with one deduplication id publish one event", async () => {
+Deno.test("concurrent calls with one idempotency key publish one event", async () => {
   using directory = temporaryDirectory();
   const buses = Array.from({ length: 4 }, () => new DirectoryBus(directory.path));
   const calls = Array.from({ length: 40 }, (_, i) => {

@@ -121,7 +121,7 @@ Deno.test("an error of Redis after a lost reply is an unknown outcome", async ()
   assert.deepEqual(await storedTexts(bus), ["1", "2"]);
 });
 
-Deno.test("a stream remembers each deduplication id of a batch for its own window", async () => {
+Deno.test("a stream remembers each idempotency key of a batch for its own window", async () => {
   await using redis = await TestRedis.start();
   await using bus = new RedisBus(redis.url("a"), { channels: true });
   const days = { key: "long", deduplicationWindow: "days" } as const;

@@ -26,7 +26,7 @@ Deno.test("a NATS bus has another identity with another prefix, without a stream
   assert.equal(new Set([first, await fetchIdentity("a", {}), await fetchIdentity("a")]).size, 3);
 });
 
-Deno.test("a NATS stream recognizes a repeated event by its deduplication id, and sets the time of each event", async () => {
+Deno.test("a NATS stream recognizes a repeated event by its idempotency key, and sets the time of each event", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
   const before = new Date().toISOString();

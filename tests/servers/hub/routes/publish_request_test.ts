@@ -49,7 +49,7 @@ Deno.test("an event does not keep a content type that the client has added by it
   assert.deepEqual((await optionsFor(form))?.headers, { "content-type": "application/x-www-form-urlencoded" });
 });
 
-Deno.test("an Idempotency-Key becomes the event's deduplication id", async () => {
+Deno.test("an Idempotency-Key becomes the event's idempotency key", async () => {
   assert.equal((await optionsFor({ "idempotency-key": "order-5" }))?.key, "order-5");
 });
 

@@ -66,7 +66,7 @@ Deno.test("a hub publishes a client's next event before its bus has answered the
   assert.deepEqual(texts, Array.from({ length: COUNT }, (_, i) => `${i}`));
 });
 
-Deno.test("a client's events with and without deduplication ids keep their order in a directory", async () => {
+Deno.test("a client's events with and without idempotency keys keep their order in a directory", async () => {
   await using served = await ServedDirectory.start();
   await using client = new HubBus(served.url.replace("http", "ws"));
   const published = await Promise.all(
