@@ -15,7 +15,7 @@
  *
  * | module | what it has | where it runs |
  * | --- | --- | --- |
- * | `@ollie/ollie` | {@linkcode openBus}, {@linkcode link}, and the types of events, jobs and errors | anywhere |
+ * | `@ollie/ollie` | {@linkcode openBus}, {@linkcode link}, and the types of events, jobs and errors | servers |
  * | `@ollie/ollie/spoke` | `Spoke`: the client of a hub, as a bus and an `EventTarget` | anywhere |
  * | `@ollie/ollie/pubsub` | `createPubSub`: GraphQL Yoga's `PubSub` over a bus | anywhere |
  * | `@ollie/ollie/hub` | `serveHub`, `createHubHandler`, `Hub` and `Tokens`: WebSocket and HTTP | servers; `Hub` anywhere |

@@ -92,10 +92,10 @@ export class RawEvent implements EventParts {
 }
 
 /** An event without its payload and headers. */
-export type EventHead = Pick<EventParts, "id" | "time" | "topic">;
+export type EventHead = EventKey & { readonly topic: string };
 
 /** The order of events: by time, then by id. */
-export type EventKey = Pick<EventParts, "id" | "time">;
+export type EventKey = { readonly id: string; readonly time: string };
 
 /**
  * Whether an event supersedes the last one of its topic: it is dated later, or has the same time and a higher

@@ -163,7 +163,7 @@ interface RawLinkEnd extends LinkEnd {
 }
 
 function toLinkEnd(end: BusHandle | LinkEnd, name: string): RawLinkEnd {
-  return "bus" in end ? { ...end, bus: unwrapBus(end.bus) } : { bus: unwrapBus(end), name };
+  return typeof end === "object" && "bus" in end ? { ...end, bus: unwrapBus(end.bus) } : { bus: unwrapBus(end), name };
 }
 
 /**

@@ -10,6 +10,7 @@ import type { DelayedEvent } from "../bus/delayed.ts";
 import type { CursorStore } from "../bus/position/cursor_store.ts";
 import type { Position, StartPosition } from "../bus/position/position.ts";
 import type { EventHeaders } from "../event/event.ts";
+import type { TypeAndId } from "../event/topic.ts";
 import type { WorkerSettings, WorkGroups } from "../work/work.ts";
 import type { BusEvent, Job } from "./event.ts";
 import type { AnyEvents, EventMap, Filter, Name, Selected } from "./names.ts";
@@ -116,7 +117,10 @@ export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncD
   /** The work groups and their jobs, as `ollie jobs` shows and changes them. */
   readonly jobs: WorkGroups;
 
-  /** Closes the workers, waits for their running jobs, and then cancels the subscriptions. Published events stay. */
+  /**
+   * Closes the workers, waits for their running jobs, and then cancels the subscriptions. Later calls fail with the
+   * code `closed`. Published events stay.
+   */
   close(): Promise<void>;
 }
 
@@ -307,7 +311,7 @@ export interface Worker extends AsyncDisposable {
  */
 export interface Later<Events = AnyEvents> {
   /** Lists the events in the order in which they are due. */
-  list(): Promise<readonly DelayedEvent[]>;
+  list(): Promise<readonly (DelayedEvent & { readonly name: TypeAndId })[]>;
   /**
    * Reads an event with its value. Its `time` is when it is due next.
    *

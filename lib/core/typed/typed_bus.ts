@@ -5,16 +5,18 @@
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { checkOptions } from "../../platform/runtime/options.ts";
+import { checkOptions, TEXT_LIST } from "../../platform/runtime/options.ts";
 import type { Published, RawBus, RawPublishOptions, RawSubscribeOptions, RequestOptions } from "../bus/bus.ts";
 import type { DelayedEvents } from "../bus/delayed.ts";
 import { reply, request } from "../bus/request.ts";
 import { normalizeHeaders } from "../event/headers.ts";
 import { isDrained, listMatchingJobs } from "../work/group_filters.ts";
+import { topicToTypeAndId } from "../event/topic.ts";
 import type { RawJob } from "../work/job.ts";
 import { JobWorker } from "../work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../work/rules.ts";
-import type { Jobs, RawWorkGroups, RawWorkOptions, WorkGroups } from "../work/work.ts";
+import { JOB_STATES } from "../work/work.ts";
+import type { Jobs, JobState, RawWorkGroups, RawWorkOptions, WorkGroups } from "../work/work.ts";
 import type { Bus, Later, PublishOptions, SubscribeOptions, Subscription, Worker, WorkOptions } from "./bus.ts";
 import { type BusEvent, type Job, type SourceEvent, TypedEvent, TypedJob } from "./event.ts";
 import { reportError, runHandler, STOP_TIMEOUT_MS } from "./handler.ts";
@@ -182,7 +184,7 @@ function throwUnsupported(action: string, reason: string): never {
 
 function createLater(getEvents: () => DelayedEvents): Later {
   return {
-    list: async () => await getEvents().list(),
+    list: async () => (await getEvents().list()).map((event) => ({ ...event, name: topicToTypeAndId(event.topic) })),
     async read(id) {
       const event = await getEvents().read(id);
       return event && new TypedEvent(event);
@@ -202,21 +204,27 @@ function createWorkGroups(getGroups: () => RawWorkGroups): WorkGroups {
   return {
     list: async () => await getGroups().list(),
     workers: async (group) => await getGroups().workers(group),
-    jobs: async (group, states) => await getGroups().jobs(group, checkList("states", states)),
+    jobs: async (group, states) => await getGroups().jobs(group, states && checkStates(states)),
     job: async (group, id) => await getGroups().job(group, id),
     payload: async (group, id) => await getGroups().payload(group, id),
-    cancel: async (group, ids) => await getGroups().cancel(group, checkList("ids", ids)),
-    retry: async (group, ids) => await getGroups().retry(group, checkList("ids", ids)),
-    drop: async (group, ids) => await getGroups().drop(group, checkList("ids", ids)),
+    cancel: async (group, ids) => await getGroups().cancel(group, checkIds(ids)),
+    retry: async (group, ids) => await getGroups().retry(group, ids === undefined ? ids : checkIds(ids)),
+    drop: async (group, ids) => await getGroups().drop(group, ids === undefined ? ids : checkIds(ids)),
     pause: async (group) => await getGroups().pause(group),
     resume: async (group) => await getGroups().resume(group),
-    removeFilter: async (group, filter) => await getGroups().removeFilter(group, nameToFilter(filter)),
+    removeFilter: async (group, filter) => await getGroups().removeFilter(group, filter),
     delete: async (group) => await getGroups().delete(group),
   };
 }
 
-/** Refuses one string in the place of a list, whose characters would count as its items. */
-function checkList<List extends readonly string[] | undefined>(name: string, list: List): List {
-  if (list === undefined || Array.isArray(list)) return list;
-  throw new BusError("invalid", `cannot select jobs: their ${name} are not an array; write [${name.slice(0, -1)}]`);
+/** Refuses one id in the place of a list, whose characters would count as ids. */
+function checkIds(ids: readonly string[]): readonly string[] {
+  if (TEXT_LIST.accepts(ids)) return ids;
+  throw new BusError("invalid", "cannot select jobs: their ids are not an array of strings; write [id]");
+}
+
+function checkStates(states: readonly JobState[]): readonly JobState[] {
+  if (Array.isArray(states) && states.every((state) => JOB_STATES.includes(state))) return states;
+  const remedy = `pass an array of ${JOB_STATES.join(", ")}`;
+  throw new BusError("invalid", `cannot list the jobs in the states ${JSON.stringify(states)}: ${remedy}`);
 }

@@ -72,24 +72,34 @@ export function wrapBus(raw: RawBus): Record<keyof OpenedBus, unknown> {
 }
 
 function createSource(raw: RawBus): Source {
+  let isClosed = false;
+  // A store would open again, but without its retention. A hub would refuse the call.
+  const use = (action: string): RawBus => {
+    if (isClosed) throw new BusError("closed", `cannot ${action}: the bus was closed; open another one`);
+    return raw;
+  };
   return {
     publish(topic, value, options) {
+      const bus = use("publish an event");
       const content = toEventContent(value, options?.headers);
-      if (content.headers === undefined) return raw.publish(topic, content.payload, options);
-      const { payload, headers } = adaptTextMark(content, raw.capabilities);
-      return raw.publish(topic, payload, { ...options, headers });
+      if (content.headers === undefined) return bus.publish(topic, content.payload, options);
+      const { payload, headers } = adaptTextMark(content, bus.capabilities);
+      return bus.publish(topic, payload, { ...options, headers });
     },
-    subscribe: (filter, options) => raw.subscribe(filter, options),
-    followLatest: (...args) => followLatest(raw, ...args),
-    work: (group, filters, options) => raw.work(group, filters, options),
+    subscribe: (filter, options) => use("subscribe").subscribe(filter, options),
+    followLatest: (...args) => followLatest(use("follow a state"), ...args),
+    work: (group, filters, options) => use(`work on the group ${group}`).work(group, filters, options),
     inbox: raw.inbox?.bind(raw),
     get groups() {
-      return raw.groups;
+      return use("use jobs").groups;
     },
     get later() {
-      return raw.later;
+      return use("use delayed events").later;
     },
-    close: () => raw.close(),
+    close() {
+      isClosed = true;
+      return raw.close();
+    },
   };
 }
 

@@ -53,7 +53,7 @@ export function isSystemError(thrown: unknown, kind: keyof typeof SYSTEM_ERROR_C
 /** Whether a thrown value, or one of its causes, shows that this process may not write a file. */
 export function isWriteRefused(thrown: unknown): boolean {
   if (isSystemError(thrown, "PermissionDenied") || isSystemError(thrown, "NotCapable")) return true;
-  return hasCode(thrown, "EROFS") || (thrown instanceof Error && isWriteRefused(thrown.cause));
+  return hasCode(thrown, "EROFS") || (isError(thrown) && isWriteRefused(thrown.cause));
 }
 
 /** Returns an error for which {@linkcode isSystemError} is true. */

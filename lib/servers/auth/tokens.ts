@@ -78,6 +78,8 @@ export class Tokens implements TokenVerifier {
 export class TokensError extends Error {
   /** `"TokensError"`. */
   override name = "TokensError";
+  /** The kind of failure, as in a `BusError`. */
+  readonly code = "invalid";
 }
 
 /** The form of a line, for errors. */

@@ -179,7 +179,7 @@ export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): P
   const serverOptions = { ...address, handle, log, maxMessageBytes, maxConnections: maxTcpConnections };
   const listen = async () => {
     if (transport === "deno") return serveOnDeno(serverOptions);
-    const { serveOnWs } = await loadWs();
+    const { serveOnWs } = await loadWsTransport();
     if (isDeno) return serveOnWs(serverOptions);
     const { listenOnNode } = await import("../../platform/network/node_listener.ts");
     return serveOnWs(serverOptions, await listenOnNode(address));
@@ -218,7 +218,7 @@ export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): P
     hub,
     async accept(stream) {
       if (closed !== undefined) return closeStream(stream);
-      externalConnections ??= loadWs().then(({ WsConnections }) =>
+      externalConnections ??= loadWsTransport().then(({ WsConnections }) =>
         new WsConnections({ isSecure: false, maxMessageBytes, log })
       );
       const connections = await externalConnections;
@@ -233,7 +233,7 @@ export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): P
 }
 
 /** Loads the transport `ws`, which takes a tenth of a second. */
-async function loadWs(): Promise<typeof import("../http/transports/ws.ts")> {
+async function loadWsTransport(): Promise<typeof import("../http/transports/ws.ts")> {
   // Otherwise the first WebSocket would wait for the package.
   await loadWsPackage();
   return await import("../http/transports/ws.ts");

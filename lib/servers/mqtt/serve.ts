@@ -49,9 +49,6 @@ export interface ServeMqttOptions extends ServeOptions {
 
 export const MQTT_RULES: OptionRules<ServeMqttOptions> = { ...SERVE_RULES, maxSubscriptions: integerFrom(0) };
 
-/** A server that {@linkcode serveMqtt} has started. */
-export type ServedMqtt = Served;
-
 /**
  * Maximum bytes of all incomplete packets together, and the number of packets of the maximum size that must fit.
  * Clients that have not logged in share a quarter of that, so that they disconnect no others.
@@ -95,7 +92,7 @@ const TIMEOUT_CHECK_INTERVAL_MS = 1000;
  * assert.match(served.url, /^mqtt:\/\/127\.0\.0\.1:\d+$/);
  * ```
  */
-export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
+export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {}): Promise<Served> {
   const bus = unwrapBus(served);
   checkOptions("serve MQTT", options, MQTT_RULES);
   const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false } = options;

@@ -12,7 +12,7 @@
  *
  * @module
  */
-export { type ServedNtfy, serveNtfy, type ServeNtfyOptions } from "./serve.ts";
+export { serveNtfy } from "./serve.ts";
 export * from "../shared/common_exports.ts";
 export type { Served, ServeOptions } from "../shared/listening.ts";
 export type { Access, TokenVerifier } from "../auth/access.ts";

@@ -19,12 +19,6 @@ import {
 } from "../shared/listening.ts";
 import { NtfyServer } from "./server.ts";
 
-/** Options of {@linkcode serveNtfy}. */
-export type ServeNtfyOptions = ServeOptions;
-
-/** A server that {@linkcode serveNtfy} has started. */
-export type ServedNtfy = Served;
-
 /**
  * Serves a bus to ntfy clients, as `ollie hub --ntfy` does: they publish and subscribe to its topics over HTTP.
  *
@@ -49,7 +43,7 @@ export type ServedNtfy = Served;
  * assert.deepEqual([value?.text(), value?.headers], ["done", { title: "Backup" }]);
  * ```
  */
-export function serveNtfy(served: BusHandle, options: ServeNtfyOptions = {}): ServedNtfy {
+export function serveNtfy(served: BusHandle, options: ServeOptions = {}): Served {
   const bus = unwrapBus(served);
   checkOptions("serve ntfy", options, SERVE_RULES);
   const { hostname = "127.0.0.1", port = 2586, tls, tokens, anonymous = false } = options;

@@ -109,6 +109,7 @@ export function testTypedBus(route: Route): void {
     const { id, time } = await bus.publish("overdue:Ann Lee", { cents: 5 }, { delayMs: DAY_MS, key: "reminder" });
     assert(Date.parse(time) >= before + DAY_MS - 1 && Date.parse(time) <= Date.now() + DAY_MS, time);
     const other = await bus.publish("overdue:Bob", 1, { due: new Date("2099-01-01T00:00Z"), key: "reminder" });
+    assert.deepEqual((await bus.later.list())[0].name, { type: "overdue", id: "Ann Lee" });
     assert.deepEqual((await bus.later.read(id))?.detail, { cents: 5 });
     const cancel = () => bus.later.cancel({ name: "overdue:Ann Lee", key: "reminder" });
     assert.deepEqual([await cancel(), await cancel()], [true, false]);
@@ -152,16 +153,16 @@ export function testTypedBus(route: Route): void {
 
   test("a worker with a further filter widens its group, and each worker drains its own jobs", async (bus) => {
     const handled: string[] = [];
-    const old = bus.work("mail", "placed:*", ({ topic }) => handled.push(`old ${topic}`));
-    await bus.publish("placed:1");
+    const old = bus.work("mail", "placed:Ann Lee", ({ topic }) => handled.push(`old ${topic}`));
+    await bus.publish("placed:Ann Lee");
     await old.drain();
     await using added = bus.work("mail", "shipped:*", ({ topic }) => handled.push(`new ${topic}`));
     await added.ready;
     await old.close();
-    await Promise.all(["placed:2", "shipped:1"].map((name) => bus.publish(name)));
+    await Promise.all(["placed:Ann Lee", "shipped:1"].map((name) => bus.publish(name)));
     await added.drain();
-    assert.deepEqual(handled, ["old placed:1", "new shipped:1"]);
-    await bus.jobs.removeFilter("mail", "placed:*");
+    assert.deepEqual(handled, ["old placed:Ann%20Lee", "new shipped:1"]);
+    await bus.jobs.removeFilter("mail", (await bus.jobs.list())[0].filters[0]);
     assert.deepEqual((await bus.jobs.list()).map(({ filters, jobs }) => [filters, jobs.waiting]), [[["shipped:*"], 0]]);
   });
 
@@ -223,6 +224,12 @@ export function testTypedBus(route: Route): void {
     assert.equal((await bus.jobs.job("long", id))?.state, "cancelled");
   });
 
+  test("a bus that is closed takes no event", async (bus) => {
+    await bus.close();
+    await assert.rejects(bus.publish("n"), { code: "closed" });
+    await assert.rejects(async () => await bus.subscribe("n").next(), { code: "closed" });
+  });
+
   test("a wrong call fails at the call, and names the right one", async (bus, store) => {
     const work = (options: object) => bus.work("g", "n", () => {}, options);
     const publish = (options: unknown) => Reflect.apply(bus.publish, bus, ["n", 1, options]);
@@ -244,7 +251,9 @@ export function testTypedBus(route: Route): void {
       [() => bus.subscribe("n", Object({ from: { since: new Date() } })), /an id and a time are strings/],
       [() => bus.request("n", 1, Object({ timeout: 1 })), /did you mean timeoutMs\?/],
       [() => bus.later.cancel(Object({ name: "n" })), /pass the id that publish has returned, or \{ name, key \}/],
-      [() => bus.jobs.retry("g", Object("17").valueOf()), /their ids are not an array; write \[id\]/],
+      [() => bus.jobs.retry("g", Object("17").valueOf()), /their ids are not an array of strings; write \[id\]/],
+      [() => Reflect.apply(bus.jobs.cancel, bus, ["g"]), /their ids are not an array/],
+      [() => bus.jobs.jobs("g", Object(["failed"])), /pass an array of waiting, running, retrying, dead/],
     ];
     for (const [call, message] of calls) await assert.rejects(async () => await call(), { code: "invalid", message });
     const stored = await Array.fromAsync(store.subscribe(">", { from: "start", until: "now" }));

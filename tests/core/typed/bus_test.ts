@@ -94,6 +94,7 @@ Deno.test("servers and links refuse an unknown option, and a value that is not a
     [() => createHubHandler(bus, Object({ anonymous: "false" })), /anonymous takes true or false/],
     [() => hub.addConnection({ send() {}, close() {} }, Object({ acess: new Access({}) })), /did you mean access\?/],
     [() => link(bus, bus, Object({ filters: "n" })), /did you mean filter\?/],
+    [() => link(Object("mem:").valueOf(), bus), /pass the result of await openBus/],
     [() => serveHub(Object(Promise.resolve(bus)), { port: 0 }), /pass the result of await openBus/],
   ];
   for (const [call, message] of calls) await assert.rejects(async () => await call(), { code: "invalid", message });

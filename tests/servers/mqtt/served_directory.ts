@@ -1,9 +1,9 @@
 /** An MQTT server in the process of a test. */
 import { DirectoryBus, MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
-import { type ServedMqtt, serveMqtt, type ServeMqttOptions } from "../../../lib/servers/mqtt/mod.ts";
+import { type Served, serveMqtt, type ServeMqttOptions } from "../../../lib/servers/mqtt/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
-type Served = ServedMqtt & { readonly bus: RawBus; readonly port: string };
+type ServedBus = Served & { readonly bus: RawBus; readonly port: string };
 
 /** Serves a directory on a free port. */
 export async function serveDirectory(options: ServeMqttOptions = {}): Promise<Served & { readonly path: string }> {
@@ -13,11 +13,11 @@ export async function serveDirectory(options: ServeMqttOptions = {}): Promise<Se
 }
 
 /** Serves a bus in memory on a free port. */
-export function serveMemory(options: ServeMqttOptions = {}): Promise<Served> {
+export function serveMemory(options: ServeMqttOptions = {}): Promise<ServedBus> {
   return serve(new MemoryBus(), options, new AsyncDisposableStack());
 }
 
-async function serve(bus: RawBus, options: ServeMqttOptions, held: AsyncDisposableStack): Promise<Served> {
+async function serve(bus: RawBus, options: ServeMqttOptions, held: AsyncDisposableStack): Promise<ServedBus> {
   held.use(bus);
   const served = held.use(await serveMqtt(bus, { port: 0, ...options }));
   return { ...served, bus, port: served.url.replace(/^.*:/, ""), [Symbol.asyncDispose]: () => held.disposeAsync() };

@@ -1,12 +1,12 @@
 /** An ntfy server in the process of a test, and the messages that clients print. */
 import assert from "node:assert/strict";
 import { DirectoryBus, type RawBus } from "../../../lib/backends/mod.ts";
-import { serveNtfy, type ServeNtfyOptions } from "../../../lib/servers/ntfy/mod.ts";
+import { serveNtfy, type ServeOptions } from "../../../lib/servers/ntfy/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Serves a directory on a free port. */
 export function serveDirectory(
-  options: ServeNtfyOptions = {},
+  options: ServeOptions = {},
 ): AsyncDisposable & { readonly bus: RawBus; readonly path: string; readonly url: string } {
   const held = new AsyncDisposableStack();
   const { path } = held.use(temporaryDirectory());

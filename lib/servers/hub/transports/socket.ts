@@ -9,7 +9,7 @@ import { MAX_SOCKET_BYTES } from "../../../platform/runtime/memory_budget.ts";
 import { splitMessage } from "../../../protocols/hub/framing.ts";
 import { formatHubMessage } from "../../../protocols/hub/message.ts";
 
-/** A message to send. Other sockets may get the same object. @internal */
+/** A message to send. Other sockets may get the same object. */
 export interface SocketMessage {
   /** The whole text of the message. */
   readonly text: string;
@@ -25,9 +25,17 @@ export interface SocketMessage {
 export interface TextSocket {
   /** Sends one frame. */
   send(text: string): unknown;
-  /** Sends several frames in one write, where the socket can. Other sockets may get the same list. */
+  /**
+   * Sends several frames in one write, where the socket can. Other sockets may get the same list.
+   *
+   * @ignore
+   */
   sendAll?(messages: readonly SocketMessage[]): unknown;
-  /** Reads no further messages until a promise resolves, where the socket can. */
+  /**
+   * Reads no further messages until a promise resolves, where the socket can.
+   *
+   * @ignore
+   */
   hold?(until: Promise<unknown>): unknown;
   /** Closes the connection. */
   close(code?: number, reason?: string): unknown;
