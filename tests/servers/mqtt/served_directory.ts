@@ -6,7 +6,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 type ServedBus = Served & { readonly bus: RawBus; readonly port: string };
 
 /** Serves a directory on a free port. */
-export async function serveDirectory(options: ServeMqttOptions = {}): Promise<Served & { readonly path: string }> {
+export async function serveDirectory(options: ServeMqttOptions = {}): Promise<ServedBus & { readonly path: string }> {
   const held = new AsyncDisposableStack();
   const { path } = held.use(temporaryDirectory());
   return { ...await serve(new DirectoryBus(path), options, held), path };
