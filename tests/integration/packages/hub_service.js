@@ -33,8 +33,9 @@ async function mountInExpress(bus, { chat, ...options }) {
 const { address = "mem:", tokens, ...options } = JSON.parse(process.argv[3]);
 const bus = await openBus(address);
 try {
-  const start = process.argv[2] === "express" ? mountInExpress : serveHub;
-  const hub = await start(bus, { port: 0, tokens: tokens && await Tokens.parse(tokens), ...options });
+  options.tokens = tokens && await Tokens.parse(tokens);
+  const isMounted = process.argv[2] === "express";
+  const hub = isMounted ? await mountInExpress(bus, options) : await serveHub(bus, { port: 0, ...options });
   console.log(hub.url);
   for await (const line of createInterface({ input: process.stdin })) {
     hub.changeCertificate(JSON.parse(line));
