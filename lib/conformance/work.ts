@@ -335,6 +335,21 @@ export function testGroupFilters(backend: Backend): void {
     assert.deepEqual([filters, counts, done], [["a", "b"], NO_JOBS, 3]);
   });
 
+  test(backend, "an earlier event of a new filter either becomes a job, or does not count as one", async (bus) => {
+    const old = await awaitReady(bus.work("g", "a"));
+    for (const topic of ["a", "b"]) await bus.publish(topic, "before");
+    await (await takeJob(old)).ack();
+    // This request makes NATS skip the second event.
+    old.next();
+    await bus.groups.list();
+    await old.return();
+    await using jobs = await awaitReady(bus.work("g", ["a", "b"]));
+    const { waiting } = (await bus.groups.list())[0].jobs;
+    await bus.publish("b", "after");
+    const expected = waiting === 0 ? ["b after"] : ["b before"];
+    assert.deepEqual(await acknowledgeJobs(jobs, 1), expected);
+  });
+
   for (const [a, b] of [["a", "b"], ["order.placed:*", "order.shipped:*"]]) {
     test(backend, `a job of ${b} waits for a worker that has this filter, and uses no attempt`, async (bus) => {
       const [topicA, topicB] = [a, b].map((filter) => filter.replace("*", "7"));

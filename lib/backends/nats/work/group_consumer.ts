@@ -42,6 +42,9 @@ const DISCONNECTED_MESSAGE = "the connection has ended";
 /** Describes the consumer to the user of other tools, and holds the filters: subjects cannot express all of them. */
 const DESCRIPTION_PATTERN = /^Ollie's work group on (\S+) for (\[.*\])$/;
 
+/** The member of a consumer's metadata with the number of the stream's last event when the filters were changed. */
+const FILTERS_CHANGED_AT = "ollie-filters-changed-at";
+
 /** Runs a change of a group's consumer while no other process does. JetStream would let the last update win. */
 type ConsumerLock = Pick<JobRecords, "withLock">;
 
@@ -153,15 +156,17 @@ export class GroupConsumer {
     return lock.withLock(group, async () => {
       const current = await this.reload();
       const { filters, ackWaitMs } = change(current);
+      const changesFilters = filters.length !== current.filters.length;
       // NATS 2.9 accepts another subject, but then wakes no worker for the events that it adds.
-      if (filters.length !== current.filters.length && !stream.hasMinorVersion(10)) {
+      if (changesFilters && !stream.hasMinorVersion(10)) {
         throw new BusError(
           "unsupported",
           `cannot change the filters of the group ${group}, which has ${current.filters.join(" ")}: ` +
             "this server of NATS cannot change the subjects of a consumer; use NATS 2.10 or later",
         );
       }
-      const config = { ...toFilterConfig(stream, filters), ack_wait: Math.round(ackWaitMs * 1e6) };
+      const metadata = changesFilters && { metadata: { [FILTERS_CHANGED_AT]: `${(await stream.fetchState()).last}` } };
+      const config = { ...toFilterConfig(stream, filters), ack_wait: Math.round(ackWaitMs * 1e6), ...metadata };
       return new GroupConsumer(
         stream,
         group,
@@ -305,6 +310,14 @@ export async function fetchConsumerInfo({ manager, name }: Stream, group: string
     if (error instanceof JetStreamApiError && error.code === CONSUMER_NOT_FOUND) return undefined;
     throw error;
   }
+}
+
+/**
+ * Returns the number of the event after which the jobs begin that no worker has had. JetStream does not report that it
+ * has skipped events of other subjects. It delivers none of them once a new filter matches them.
+ */
+export function findBacklogStart({ delivered, num_pending, config }: ConsumerInfo): number {
+  return Math.max(delivered.stream_seq, num_pending === 0 ? Number(config.metadata?.[FILTERS_CHANGED_AT] ?? 0) : 0);
 }
 
 /** Returns the options of a consumer that its filters decide. An update must clear the form of subjects that it had. */

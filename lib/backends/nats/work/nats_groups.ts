@@ -29,7 +29,7 @@ import { StreamReplay } from "../stream/replay.ts";
 import type { Stream } from "../stream/stream.ts";
 import { filterToSubject, hasExactSubject } from "../subject.ts";
 import { formatNak, type GroupContext } from "./delivered_job.ts";
-import { fetchConsumerInfo, GroupConsumer } from "./group_consumer.ts";
+import { fetchConsumerInfo, findBacklogStart, GroupConsumer } from "./group_consumer.ts";
 import {
   applyAnswer,
   findLease,
@@ -318,14 +318,14 @@ async function findJob(group: Group, id: string): Promise<JobStatus | undefined>
 
 /** Returns a job if no worker has had it yet. */
 async function findWaitingJob(group: Group, id: string): Promise<JobStatus | undefined> {
-  if ((findSequence(group, id) ?? 0) <= group.info.delivered.stream_seq) return undefined;
+  if ((findSequence(group, id) ?? 0) <= findBacklogStart(group.info)) return undefined;
   const event = await readEvent(group, id);
   return event !== undefined && group.consumer.matches(event.topic) ? toWaitingJob(event) : undefined;
 }
 
 /** Reads the jobs that no worker has had yet, in batches. */
 async function* readWaitingJobs({ consumer: { stream, filters, matches }, info }: Group): AsyncGenerator<JobStatus[]> {
-  const after = info.delivered.stream_seq;
+  const after = findBacklogStart(info);
   const { last } = await stream.fetchState();
   if (after >= last) return;
   const replay = new StreamReplay(stream, stream.toFilterSubjects(filters), { after }, { headersOnly: true });
@@ -336,14 +336,14 @@ async function* readWaitingJobs({ consumer: { stream, filters, matches }, info }
 
 /** Counts the jobs that no worker has had yet, and finds the time of the next one. */
 async function measureBacklog(group: Group): Promise<{ count: number; time?: string }> {
-  const { consumer: { stream, filters }, info: { config, delivered, num_pending } } = group;
+  const { consumer: { stream, filters }, info: { config, num_pending } } = group;
   const { prefix } = stream;
   const subjects = config.filter_subjects ?? [config.filter_subject ?? `${prefix}.>`];
   const isExact = (subject: string) =>
     filters.some((filter) => filterToSubject(prefix, filter) === subject && hasExactSubject(prefix, filter));
   // NATS 2.9 can count too few events for a group that began with new ones.
   if (!stream.connection.isVersion29) {
-    const seq = delivered.stream_seq + 1;
+    const seq = findBacklogStart(group.info) + 1;
     const next = await Promise.all(subjects.map((subject) => fetchStoredEvent(stream, { seq, next_by_subj: subject })));
     const times = next.flatMap((event) => event?.time ?? []).sort();
     if (times.length === 0) return { count: 0 };

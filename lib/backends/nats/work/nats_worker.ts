@@ -22,7 +22,7 @@ import { DeliveredJob, type Delivery, formatNak, type GroupContext, type WorkerS
 import { GroupConsumer } from "./group_consumer.ts";
 import { findLease, type JobRecord, toRecord } from "./job_records.ts";
 import type { GroupSource } from "./nats_groups.ts";
-import { recallPassedJobs, toPassedRecord } from "./passed_jobs.ts";
+import { JobPasser, recallPassedJobs } from "./passed_jobs.ts";
 import { serveWorkerStatus } from "./worker_reports.ts";
 
 /** Number of times that a worker renews its jobs within the group's ack-wait, less its grace period. */
@@ -121,8 +121,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
   readonly #jobs: WorkerJobs;
   /** Whether the worker's own filters match a topic; `undefined` if it takes all jobs of its group. */
   readonly #matchesFilters: ((topic: string) => boolean) | undefined;
-  /** Identifies the worker in the records of the jobs that it passes on. */
-  readonly #key = crypto.randomUUID().slice(0, 8);
+  readonly #passer = new JobPasser();
   readonly #statusSubscription: Subscription;
   readonly #requests = new Set<PullRequest>();
   /** Jobs whose records are being read. */
@@ -404,7 +403,8 @@ class NatsWorker implements ConnectionListener, WorkerState {
       }
     }
     if (mayTake) return this.#deliver(context, { ...delivery, record });
-    await new DeliveredJob(context, delivery, this).requeue(toPassedRecord({ ...delivery, record }, this.#key));
+    const passed = await this.#passer.createRecord(context, { ...delivery, record });
+    await new DeliveredJob(context, delivery, this).requeue(passed);
   }
 
   #deliver(context: GroupContext, delivery: Delivery): void {
