@@ -61,6 +61,12 @@ export class BufferedSubscription<Event extends EventKey> extends RemoteSubscrip
     });
     if (client.failure !== undefined) this.fail(client.failure);
     if (signal?.aborted) this.end();
+    // The subscriber reads `isReplaying` in `onIdle`. A failure reaches `onFailure`, too.
+    if (options.onIdle !== undefined) this.#subscription.ready.then(() => this.wake(), () => {});
+  }
+
+  get isReplaying(): boolean {
+    return !this.#subscription.isConfirmed;
   }
 
   #receive(event: ReceivedEvent): void {

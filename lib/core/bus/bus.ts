@@ -434,6 +434,9 @@ export interface RawSubscription extends AsyncIterableIterator<RawEvent, undefin
    */
   readonly caughtUp: boolean | undefined;
 
+  /** Whether a hub has yet to send the stored events. Only a subscription at a hub has this. */
+  readonly isReplaying?: boolean;
+
   /**
    * Returns the next event; `done` once the subscription is cancelled.
    *

@@ -26,7 +26,7 @@ export interface ResumableRequest extends Pick<RawSubscribeOptions, "from" | "un
 
 /** A subscription with positions. */
 export interface ResumableSubscription
-  extends Pick<RawSubscription, "ready" | "position" | "caughtUp" | "next" | "return"> {
+  extends Pick<RawSubscription, "ready" | "position" | "caughtUp" | "isReplaying" | "next" | "return"> {
   /** The end of the stored events, if the client needs it to resume; set once the subscription is ready. */
   readonly end?: Position;
 }
@@ -121,6 +121,10 @@ class SubscriptionWithEnd implements ResumableSubscription {
     return this.#events.caughtUp;
   }
 
+  get isReplaying(): boolean | undefined {
+    return this.#events.isReplaying;
+  }
+
   async next(): Promise<IteratorResult<RawEvent, undefined>> {
     await this.ready;
     for (;;) {
@@ -173,6 +177,10 @@ class ResumedRetainedSubscription implements ResumableSubscription {
 
   get caughtUp(): boolean | undefined {
     return (this.#retained ?? this.#afterEnd).caughtUp;
+  }
+
+  get isReplaying(): boolean | undefined {
+    return (this.#retained ?? this.#afterEnd).isReplaying;
   }
 
   async next(): Promise<IteratorResult<RawEvent, undefined>> {

@@ -5,6 +5,7 @@ import { Access, createHubHandler, Hub, serveHub, Tokens } from "../../../lib/se
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { type Bus, link, openBus, type OpenedBus } from "../../../mod.ts";
 import { captureConsole } from "../../support/console.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { testTypedBus } from "./bus_suite.ts";
 
 const locate = (directory: string) => `sqlite:${directory}/bus.db`;
@@ -108,4 +109,17 @@ Deno.test("a mounted hub has a dashboard only if it is asked for one", async () 
     const responses = await Promise.all(["", "spoke.js"].map((path) => hub(new Request(`http://127.0.0.1/${path}`))));
     assert.deepEqual(responses.map(({ status }) => status), [status, 200]);
   }
+});
+
+Deno.test("a state is complete when it is ready, also at a hub whose bus is another hub", async () => {
+  using directory = temporaryDirectory();
+  await using store = await openBus(locate(directory.path));
+  await Promise.all(Array.from({ length: 300 }, (_, id) => store.publish({ type: "stock", id }, "x".repeat(5000))));
+  await using owner = await serveHub(store, { port: 0, dashboard: false });
+  await using remote = await openBus(owner.url);
+  await using front = await serveHub(remote, { port: 0, dashboard: false });
+  await using spoke = new Spoke(front.url);
+  const stock = spoke.state("stock:*");
+  await stock.ready;
+  assert.equal(stock.size, 300);
 });

@@ -122,7 +122,7 @@ export class Replay {
       },
       onIdle: () => {
         this.#position = subscription.position;
-        if (subscription.caughtUp) this.#confirmSubscription();
+        if (subscription.caughtUp ?? subscription.isReplaying === false) this.#confirmSubscription();
         this.#wake();
       },
     });
@@ -142,8 +142,8 @@ export class Replay {
     if (this.#hasEnded) return;
     this.#position = subscription.position;
     this.#session.sendControl("__position", { ref, position: this.#position, end: subscription.end });
-    // A bus in another process cannot report that it has caught up. The answer then means that no event will be missed.
-    if (subscription.caughtUp === undefined) this.#confirmSubscription();
+    // A 9P server cannot report the end of its stored events. The answer then means that no event will be missed.
+    if ((subscription.caughtUp ?? subscription.isReplaying) === undefined) this.#confirmSubscription();
     let firstRecentIndex = Infinity;
     if (until === undefined) this.#fanOut.findFirstRecentIndex().then((index) => firstRecentIndex = index);
 

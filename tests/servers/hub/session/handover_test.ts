@@ -34,7 +34,7 @@ Deno.test("50 resumed clients of a hub in front of a hub share its one subscript
   for (const [i, peer] of peers.entries()) {
     await peer.say({ type: "__subscribe", payload: { topic: ["n", `user:${i}`], after: id } });
   }
-  for (const peer of peers) assert.deepEqual((await peer.take(2)).map(({ type }) => type), ["__subscribed", "n"]);
+  for (const peer of peers) assert.deepEqual((await peer.take(2)).map(({ type }) => type), ["n", "__subscribed"]);
   await until("one connection with one filter", async () => {
     const connections: { filters: string[] }[] = await (await fetch(`${upstream.url}/connections`)).json();
     return JSON.stringify(connections.map(({ filters }) => filters)) === '[[">"]]';
