@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { runGuarded } from "../../platform/runtime/callbacks.ts";
 import { errorMessage, errorStack, listCauses, warn } from "../../platform/runtime/errors.ts";
@@ -13,8 +12,8 @@ import type { JobResult } from "../work/job_worker.ts";
 import type { WorkOptions } from "./bus.ts";
 import { type Job, TypedJob } from "./event.ts";
 
-/** Time that a handler gets to end once its signal is aborted, in milliseconds. Then another attempt may begin. */
-export const STOP_TIMEOUT_MS = 1000;
+/** Time that a handler gets to end once its worker has aborted it, in milliseconds. */
+const STOP_TIMEOUT_MS = 1000;
 
 /** How a handler has ended. */
 type Outcome = { readonly value: unknown } | { readonly error: unknown };
@@ -38,7 +37,7 @@ export async function runHandler(
   const outcome = await (deadline === undefined ? handled : deadline.race(handled));
   if (outcome instanceof BusError) {
     // A function cannot be killed. It may also return early, with its work unfinished, so its result does not count.
-    await waitAtMost(STOP_TIMEOUT_MS, handled);
+    await waitForStop(handled);
     if (raw.answer !== undefined) return { answer: raw.answer };
     if (outcome.code === "closed") return { answer: { type: "release", reason: outcome.message } };
     reportError(outcome, job, options);
@@ -61,6 +60,14 @@ async function callHandler(handler: (job: Job) => unknown, job: Job): Promise<Ou
   } catch (error) {
     return { error };
   }
+}
+
+/** Waits for a handler that has been aborted. Like its timeout, the wait follows the clock of a test. */
+async function waitForStop(handled: Promise<Outcome>): Promise<void> {
+  const { promise: abandoned, resolve } = Promise.withResolvers<void>();
+  const cancel = programTime.startTimeout(resolve, STOP_TIMEOUT_MS);
+  await Promise.race([handled, abandoned]);
+  cancel();
 }
 
 function toFailedResult(raw: RawJob, { reason, publicReason }: { reason?: string; publicReason: string }): JobResult {

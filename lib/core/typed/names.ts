@@ -56,9 +56,16 @@ export type DeclaredValue<Arguments> = Arguments extends [...unknown[], infer Va
 export type DeclaredName<Events, Type extends keyof Events = keyof Events> = string extends Type ? never
   : Type extends string
     ? (Events[Type] extends [infer Id, unknown]
-      ? `${Type}:${string}` | { readonly type: Type; readonly id: Id & (string | number) }
+      ? `${Type}:${string}` | { readonly type: Type; readonly id: ValidId<Id> }
       : Type)
   : never;
+
+/**
+ * An id as it is declared, or as its text, which a received event has.
+ *
+ * @internal
+ */
+type ValidId<Id> = Id extends string | number ? Id | `${Id}` : never;
 
 /**
  * The names that need no declaration: those of answers, or every name for {@linkcode AnyEvents}.
@@ -68,12 +75,13 @@ export type DeclaredName<Events, Type extends keyof Events = keyof Events> = str
 export type UndeclaredName<Events> = `reply.${string}` | (string extends keyof Events ? AnyName : never);
 
 /**
- * The names that need no declaration, and the filters that match several types.
+ * The names that need no declaration, the topics of Ollie's own events, and the filters that match several types.
  *
  * @internal
  */
 export type UndeclaredFilter<Events> =
   | UndeclaredName<Events>
+  | `ollie.${string}`
   | `${"" | `${string}.`}${"*" | ">"}`
   | `${string}*.${string}`;
 
@@ -120,8 +128,14 @@ export type RequestArguments<Events, Options, Type extends keyof Events = keyof 
  * @internal
  */
 type DeclaredEvent<Events, Selector, Type extends keyof Events = keyof Events> = string extends Type ? never
-  : Type extends (Selector extends "*" | DeclaredName<Events, Type> ? string : never) | TypeMatch<Selector, Type>
-    ? { readonly type: Type; readonly detail: Detail<DeclaredValue<Events[Type]>> }
+  : Type extends (Selector extends "*" | DeclaredName<Events, Type> ? string : never) | TypeMatch<Selector, Type> ? {
+      readonly type: Type;
+      readonly name: {
+        readonly type: Type;
+        readonly id: Events[Type] extends [infer Id, unknown] ? `${ValidId<Id>}` : string;
+      };
+      readonly detail: Detail<DeclaredValue<Events[Type]>>;
+    }
   : never;
 
 /**

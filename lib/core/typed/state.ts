@@ -51,7 +51,7 @@ export interface StateEvents<Detail> {
  */
 export interface State<Detail = unknown> extends Iterable<[topic: string, last: BusEvent<Detail>]>, Disposable {
   /**
-   * Resolves when the last event of each topic has been received. If a hub's bus is in another process, some may
+   * Resolves when the last event of each topic has been received. If a hub's bus is a 9P server, some may
    * follow. Rejects with a {@linkcode BusError} if the bus refuses the filter, or the state is closed before.
    */
   readonly ready: Promise<void>;

@@ -19,7 +19,7 @@ import { JOB_STATES } from "../work/work.ts";
 import type { Jobs, JobState, RawWorkGroups, RawWorkOptions, WorkGroups } from "../work/work.ts";
 import type { Bus, Later, PublishOptions, SubscribeOptions, Subscription, Worker, WorkOptions } from "./bus.ts";
 import { type BusEvent, type Job, type SourceEvent, TypedEvent, TypedJob } from "./event.ts";
-import { reportError, runHandler, STOP_TIMEOUT_MS } from "./handler.ts";
+import { reportError, runHandler } from "./handler.ts";
 import { type AnyName, type EventMap, namesToFilters, nameToFilter, nameToTopic } from "./names.ts";
 import { ID_HINT, KEY_RULE, REQUEST_RULES, SUBSCRIBE_RULES, toRawPublishOptions, WORK_RULES } from "./options.ts";
 import { type FollowLatest, type State, TopicState } from "./state.ts";
@@ -86,7 +86,10 @@ export class TypedBus implements Record<keyof Bus, unknown> {
         throw error;
       });
     const filters = namesToFilters(names);
-    const worker = new JobWorker(this.#source.work(group, filters, { ...settings, graceMs: STOP_TIMEOUT_MS }), {
+    if (filters.length === 0) {
+      throw new BusError("invalid", `cannot ${action}: it has no filter; name one, such as ">"`);
+    }
+    const worker = new JobWorker(this.#source.work(group, filters, settings), {
       retries: settings.retries,
       concurrency,
       signal,
@@ -190,7 +193,7 @@ function createLater(getEvents: () => DelayedEvents): Later {
       return event && new TypedEvent(event);
     },
     async cancel(event) {
-      if (typeof event === "string") return await getEvents().cancel(event);
+      if (typeof event === "string") return await getEvents().cancel(event) || refuseKeyAsId(event);
       if (!KEY_RULE.accepts(event?.key)) {
         const remedy = "pass the id that publish has returned, or { name, key }";
         throw new BusError("invalid", `cannot cancel a delayed event: it has neither an id nor a key; ${remedy}`);
@@ -198,6 +201,13 @@ function createLater(getEvents: () => DelayedEvents): Later {
       return await getEvents().cancelKey(nameToTopic(event.name), event.key);
     },
   };
+}
+
+/** Returns `false` for an id that no event has, and refuses a key in its place. An id begins with a digit or `key-`. */
+function refuseKeyAsId(text: string): false {
+  if (/^(\d|key-[0-9a-f]{20}$)/.test(text)) return false;
+  const reason = "it is not an id that publish has returned; to cancel by a key, pass { name, key }";
+  throw new BusError("invalid", `cannot cancel ${JSON.stringify(text)}: ${reason}`);
 }
 
 function createWorkGroups(getGroups: () => RawWorkGroups): WorkGroups {

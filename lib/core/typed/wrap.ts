@@ -72,10 +72,10 @@ export function wrapBus(raw: RawBus): Record<keyof OpenedBus, unknown> {
 }
 
 function createSource(raw: RawBus): Source {
-  let isClosed = false;
+  const closed = new AbortController();
   // A store would open again, but without its retention. A hub would refuse the call.
   const use = (action: string): RawBus => {
-    if (isClosed) throw new BusError("closed", `cannot ${action}: the bus was closed; open another one`);
+    if (closed.signal.aborted) throw new BusError("closed", `cannot ${action}: the bus was closed; open another one`);
     return raw;
   };
   return {
@@ -87,7 +87,7 @@ function createSource(raw: RawBus): Source {
       return bus.publish(topic, payload, { ...options, headers });
     },
     subscribe: (filter, options) => use("subscribe").subscribe(filter, options),
-    followLatest: (...args) => followLatest(use("follow a state"), ...args),
+    followLatest: (...args) => followLatest(use("follow a state"), closed.signal, ...args),
     work: (group, filters, options) => use(`work on the group ${group}`).work(group, filters, options),
     inbox: raw.inbox?.bind(raw),
     get groups() {
@@ -97,7 +97,7 @@ function createSource(raw: RawBus): Source {
       return use("use delayed events").later;
     },
     close() {
-      isClosed = true;
+      closed.abort();
       return raw.close();
     },
   };
@@ -106,12 +106,15 @@ function createSource(raw: RawBus): Source {
 /** Reads the last events to their end, which makes a state ready, and then follows the bus from there. */
 function followLatest(
   raw: RawBus,
+  busClosed: AbortSignal,
   ...[filter, onEvent, onFailure]: Parameters<FollowLatest>
 ): ReturnType<FollowLatest> {
   const stop = new AbortController();
+  // A read that the bus ends would look complete.
+  busClosed.addEventListener("abort", () => stop.abort(), { signal: stop.signal });
   const read = async (options: RawSubscribeOptions) => {
     const events = raw.subscribe(filter, { ...options, includeExpired: true, resumable: true, signal: stop.signal });
-    for await (const event of events) onEvent(event);
+    for await (const event of events) if (!stop.signal.aborted) onEvent(event);
     return events.position;
   };
   const createClosedError = () => new BusError("closed", "the state was closed");
@@ -119,7 +122,7 @@ function followLatest(
   stored.then((after) => stop.signal.aborted ? undefined : read({ from: after ? { after } : "latest" })).then(
     () => onFailure(createClosedError()),
     (error) => onFailure(error instanceof BusError ? error : wrapError(error, errorMessage(error))),
-  );
+  ).finally(() => stop.abort());
   const ready = stored.then(() => stop.signal.aborted ? Promise.reject(createClosedError()) : undefined);
   // `onFailure` reports the same error.
   ready.catch(() => {});

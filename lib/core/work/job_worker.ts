@@ -153,8 +153,9 @@ export class JobWorker {
       await Promise.race([sent, waitForAbort(job.signal)]);
       return answer;
     } catch (error) {
-      // The bus would refuse the value of another attempt, too, for example because it is too long.
-      const type = error instanceof RefusedEventError && error.code === "refused" ? "fail" : "retry";
+      // The bus would refuse the value of another attempt, too, for example because it is too long or has no JSON.
+      const isRefused = error instanceof TypeError || (error instanceof RefusedEventError && error.code === "refused");
+      const type = isRefused ? "fail" : "retry";
       return isDead ? answer : this.#answerRequest(job, { answer: { type, reason: errorMessage(error) } });
     }
   }

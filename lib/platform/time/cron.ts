@@ -16,7 +16,7 @@ const CRON_MODE = "5-or-6-parts";
 const MAX_EXPRESSION_LENGTH = 500;
 const DAY_MS = 86_400_000;
 
-const SYNTAX_HINT = 'write MINUTE HOUR DAY MONTH WEEKDAY, such as "0 3 * * *" for 3:00 each day';
+const SYNTAX_HINT = 'write MINUTE HOUR DAY MONTH WEEKDAY, such as "0 3 * * *" for 3 a.m. each day';
 
 /** The formats of the zones in use, by their names in lower case. Creating one takes longer than finding a time. */
 const offsetFormats = new Map<string, Intl.DateTimeFormat>();

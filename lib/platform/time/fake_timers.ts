@@ -4,9 +4,15 @@
  * @module
  */
 
-/** Whether a test has replaced `Date` or `Date.now`. */
+const nowAtLoad = Date.now;
+
+/**
+ * Whether a test has replaced `Date` or `Date.now`. A wrapper that was there before Ollie does not count, unless it is
+ * a known fake: each server of Next.js has one.
+ */
 export function isDateFaked(): boolean {
-  return !/^function now\(\) {\s+\[native code]/.test(String(Date.now));
+  if ("clock" in Date || Date.name === "MockDate") return true;
+  return Date.now !== nowAtLoad && !/^function now\(\) {\s+\[native code]/.test(String(Date.now));
 }
 
 /**

@@ -224,8 +224,11 @@ export function testTypedBus(route: Route): void {
     assert.equal((await bus.jobs.job("long", id))?.state, "cancelled");
   });
 
-  test("a bus that is closed takes no event", async (bus) => {
+  test("a bus that is closed ends its states, and takes no event", async (bus) => {
+    await bus.publish("n", 1, { ttlMs: DAY_MS });
+    const state = bus.state("n");
     await bus.close();
+    await assert.rejects(state.ready, { code: "closed" });
     await assert.rejects(bus.publish("n"), { code: "closed" });
     await assert.rejects(async () => await bus.subscribe("n").next(), { code: "closed" });
   });
@@ -250,6 +253,9 @@ export function testTypedBus(route: Route): void {
       [() => bus.subscribe("n", Object({ from: "beginning" })), /from takes "now" or "start"/],
       [() => bus.subscribe("n", Object({ from: { since: new Date() } })), /an id and a time are strings/],
       [() => bus.request("n", 1, Object({ timeout: 1 })), /did you mean timeoutMs\?/],
+      [() => bus.later.cancel("reminder"), /to cancel by a key, pass \{ name, key \}/],
+      [() => bus.work("g", [], () => {}), /it has no filter/],
+      [() => store.prune({ filter: "room:Living Room", keep: 1 }), /with %20 for a space in an id/],
       [() => bus.later.cancel(Object({ name: "n" })), /pass the id that publish has returned, or \{ name, key \}/],
       [() => bus.jobs.retry("g", Object("17").valueOf()), /their ids are not an array of strings; write \[id\]/],
       [() => Reflect.apply(bus.jobs.cancel, bus, ["g"]), /their ids are not an array/],

@@ -31,6 +31,8 @@ export async function useDeclaredEvents(bus: Bus<Events>, customer: string): Pro
   bus.work("g", "progress:*", () => {}, { onError: (_error, job) => job.detail satisfies number });
   bus.work("g", "order.placed:*", (job: Job & Selected<Events, "order.placed:*">) => job.detail.id);
   bus.work("g", "order.placed:*", (job: Job<{ id: number }>) => job.detail.id);
+  bus.work("g", "progress:*", (job) => bus.publish(job.name, job.detail + 1));
+  bus.subscribe("ollie.job.mail.dead");
   await createPubSub(bus).publish("progress", 1, 5);
 }
 

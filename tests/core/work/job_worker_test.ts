@@ -121,7 +121,6 @@ test("a result that cannot be sent fails its job and the request", async (bus) =
   const errors: unknown[] = [];
   await using worker = bus.work("g", "n", () => 1n, {
     reply: true,
-    retries: 0,
     onError: (error) => errors.push(error),
   });
   await worker.ready;

@@ -9,7 +9,6 @@
 import type { PruneLimits, PruneOptions, PrunePolicy, PruneRule } from "../../../core/bus/upkeep.ts";
 import { compileFilters, filterCovers, toFilterList } from "../../../core/filter/filter.ts";
 import {
-  anyOf,
   BOOLEAN,
   checkOptions,
   FUNCTION,
@@ -19,8 +18,6 @@ import {
   type OptionRule,
   type OptionRules,
   SIGNAL,
-  TEXT,
-  TEXT_LIST,
 } from "../../../platform/runtime/options.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { EventTable, Row, RowQuery } from "../event_table.ts";
@@ -48,7 +45,11 @@ const RULE_OPTIONS: OptionRules<PruneRule> = {
   keepPerTopic: integerFrom(0),
   maxBytesPerTopic: BYTES,
   keepLatest: BOOLEAN,
-  filter: anyOf(TEXT, TEXT_LIST),
+  // A rule that matched nothing would leave its events to the next rule.
+  filter: {
+    expected: "a filter or an array of filters, with %20 for a space in an id",
+    accepts: (value) => [value].flat().every((filter) => typeof filter === "string" && !/:.*\s/.test(filter)),
+  },
 };
 
 const POLICY_OPTIONS: OptionRules<PrunePolicy> = {
