@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { realTime, type Timer } from "../time/clock.ts";
+import { realTime } from "../time/clock.ts";
 
 /** Options of a wait. */
 export interface WaitOptions {
@@ -12,7 +12,7 @@ export interface WaitOptions {
 }
 
 /** Lets the process exit before a timer fires. */
-export function unrefTimer(timer: Timer): void {
+export function unrefTimer(timer: number | { unref(): unknown }): void {
   // In a browser, a timer is a number.
   if (typeof timer === "object") timer.unref();
 }

@@ -40,7 +40,7 @@ export function defineTests({ test, load, jumps, restore }) {
       await Promise.all(Array.from({ length: 300 }, (_, n) => bus.publish("n", `${n}`)));
       for (let n = 0; n < 300; n++) assert.equal(await readText(events), `${n}`);
       assert.equal((await bus.request("ask", "red")).text(), "RED");
-      assert.equal((await (bus.jobs ?? bus.groups).list()).length, 1);
+      assert.equal((await bus.jobs.list()).length, 1);
     });
 
     for (const [way, jump] of Object.entries(jumps)) {
@@ -65,7 +65,7 @@ export function defineTests({ test, load, jumps, restore }) {
       }
 
       testBus(`retries a job after ${way}`, async (bus, closers) => {
-        const { retried } = await failOnce(bus, closers, DAY_MS / 2, address === "ws:");
+        const { retried } = await failOnce(bus, closers, DAY_MS / 2);
         await jump(DAY_MS);
         await retried;
       });
@@ -89,19 +89,19 @@ export function defineTests({ test, load, jumps, restore }) {
   }
 
   /** Starts a job whose first attempt fails. */
-  async function failOnce(bus, closers, backoffMs, isRemote) {
+  async function failOnce(bus, closers, backoffMs) {
     const [failed, retried] = [Promise.withResolvers(), Promise.withResolvers()];
     const worker = bus.work("g", "job", (job) => {
       if (job.attempt > 1) return retried.resolve();
       failed.resolve();
       throw new Error("the first attempt fails");
-    }, { retries: 1, backoffMs: [backoffMs, backoffMs] });
+    }, { retries: 1, backoffMs: [backoffMs, backoffMs], onError() {} });
     closers.push(worker);
     await worker.ready;
     await bus.publish("job", "");
     await failed.promise;
-    // A hub counts the backoff from when it learns of the failure.
-    if (isRemote) { while ((await (bus.jobs ?? bus.groups).list())[0].retrying === 0); }
+    // The backoff counts from when the bus learns of the failure.
+    while ((await bus.jobs.list())[0].jobs.retrying === 0);
     return { retried: retried.promise };
   }
 }
