@@ -1,6 +1,8 @@
 /** Events that depend on the ledger of a directory, whose process is interrupted at each step. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import { realTime } from "../../../../lib/platform/time/clock.ts";
+import { replaceMethod } from "../../../support/replace.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { listNames, readPayloads } from "../../../backends/directory/bus_files.ts";
 import { add, listFiles, tick } from "../../../backends/directory/recurring_events.ts";
@@ -30,8 +32,10 @@ async function killAt(step: number, action: () => Promise<unknown>): Promise<boo
 /** Dates the files that a killed process has left so that they count as abandoned. */
 async function afterHours<Result>(action: () => Promise<Result>): Promise<Result> {
   const { now } = Date;
-  Date.now = () => now() + 2 * 3_600_000;
-  return await action().finally(() => Date.now = now);
+  const later = () => now() + 2 * 3_600_000;
+  using _programClock = replaceMethod(Date, "now", later);
+  using _realClock = replaceMethod(realTime, "dateNow", later);
+  return await action();
 }
 
 Deno.test("an occurrence is published once wherever a process is killed, even if its event is removed", async () => {
