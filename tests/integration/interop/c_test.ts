@@ -28,6 +28,6 @@ Deno.test("a worker in C prints each job and acknowledges it", async () => {
   assert.deepEqual(await worker.stdout.take(3), ["image.a 1", `image.b ${long}`, "image.c a\\nb"]);
   await until("the acknowledgements", async () => (await bus.groups.list())[0].done === 3);
 
-  await using refused = new Running([program, socket, "resize", "text"]);
-  assert.match(await refused.stderr.next() ?? "", /^worker: cannot work on the group resize with the filter text: /);
+  await using refused = new Running([program, socket, "resize", "a..b"]);
+  assert.match(await refused.stderr.next() ?? "", /^worker: .*a\.\.b.*empty/);
 });
