@@ -7,7 +7,15 @@ import type { PrunePolicy } from "../core/bus/upkeep.ts";
 import type { AnyEvents, EventMap } from "../core/typed/names.ts";
 import { type OpenedBus, wrapBus } from "../core/typed/wrap.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
-import { anyOf, BOOLEAN, checkOptions, FUNCTION, integerFrom, OBJECT, TEXT } from "../platform/runtime/options.ts";
+import {
+  acceptAny,
+  acceptIntegers,
+  BOOLEAN,
+  checkOptions,
+  FUNCTION,
+  OBJECT,
+  TEXT,
+} from "../platform/runtime/options.ts";
 import type { OptionRules } from "../platform/runtime/options.ts";
 import type { TokenProvider } from "./hub/token_source.ts";
 import { openRawBus } from "./open_raw.ts";
@@ -77,13 +85,13 @@ const RULES: OptionRules<BusOptions> = {
   retention: OBJECT,
   log: FUNCTION,
   sync: BOOLEAN,
-  token: anyOf(TEXT, FUNCTION),
+  token: acceptAny(TEXT, FUNCTION),
   ca: TEXT,
-  maxQueueBytes: integerFrom(1),
+  maxQueueBytes: acceptIntegers(1),
   credentials: TEXT,
   stream: TEXT,
   createStream: BOOLEAN,
-  replicas: integerFrom(1),
+  replicas: acceptIntegers(1),
   channels: BOOLEAN,
 };
 

@@ -9,7 +9,15 @@ import { type BusEvent, TypedEvent } from "../core/typed/event.ts";
 import { type AnyName, nameToFilter } from "../core/typed/names.ts";
 import { ID_HINT } from "../core/typed/options.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
-import { anyOf, checkOptions, NUMBER, OBJECT, type OptionRules, SIGNAL, TEXT } from "../platform/runtime/options.ts";
+import {
+  acceptAny,
+  checkOptions,
+  NUMBER,
+  OBJECT,
+  type OptionRules,
+  SIGNAL,
+  TEXT,
+} from "../platform/runtime/options.ts";
 import { EnvelopeEvent } from "./event.ts";
 
 /** Options of {@linkcode Spoke.history}. */
@@ -45,7 +53,7 @@ export interface SpokeHistoryPage<Event = BusEvent> {
 }
 
 const RULES: OptionRules<SpokeHistoryOptions> = {
-  before: anyOf(TEXT, OBJECT),
+  before: acceptAny(TEXT, OBJECT),
   // The hub checks the range.
   limit: NUMBER,
   signal: SIGNAL,

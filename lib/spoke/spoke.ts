@@ -34,10 +34,10 @@ import type { WorkGroups } from "../core/work/work.ts";
 import type { BusError } from "../platform/errors/bus_error.ts";
 import type { Port } from "../platform/network/port.ts";
 import {
-  anyOf,
+  acceptAny,
+  acceptIntegers,
   checkOptions,
   FUNCTION,
-  integerFrom,
   type OptionRules,
   SIGNAL,
   TEXT,
@@ -79,9 +79,9 @@ export interface SpokeOptions {
 }
 
 const OPTION_RULES: OptionRules<SpokeOptions> = {
-  token: anyOf(TEXT, FUNCTION),
+  token: acceptAny(TEXT, FUNCTION),
   ca: TEXT,
-  maxQueueBytes: integerFrom(1),
+  maxQueueBytes: acceptIntegers(1),
 };
 
 /**

@@ -12,7 +12,7 @@ import { computeBackoffMs, waitAtMost, waitForAbort } from "../../platform/async
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import {
-  anyOf,
+  acceptAny,
   checkOptions,
   FUNCTION,
   OBJECT,
@@ -75,8 +75,8 @@ export interface LinkOptions {
 }
 
 const RULES: OptionRules<LinkOptions> = {
-  filter: anyOf(TEXT, TEXT_LIST),
-  cursor: anyOf(TEXT, OBJECT),
+  filter: acceptAny(TEXT, TEXT_LIST),
+  cursor: acceptAny(TEXT, OBJECT),
   signal: SIGNAL,
   log: FUNCTION,
   onLoss: FUNCTION,

@@ -4,7 +4,15 @@
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { anyOf, BOOLEAN, FUNCTION, integerFrom, MILLISECONDS, OBJECT, oneOf } from "../../platform/runtime/options.ts";
+import {
+  acceptAny,
+  acceptIntegers,
+  acceptWords,
+  BOOLEAN,
+  FUNCTION,
+  MILLISECONDS,
+  OBJECT,
+} from "../../platform/runtime/options.ts";
 import { checkOptions, isRecord, type OptionRules, SIGNAL, TEXT } from "../../platform/runtime/options.ts";
 import { MAX_DELAY_MS } from "../../platform/time/parse.ts";
 import type { RawPublishOptions, RequestOptions } from "../bus/bus.ts";
@@ -38,25 +46,25 @@ const PUBLISH_RULES: OptionRules<PublishOptions> = {
 export const REQUEST_RULES: OptionRules<RequestOptions> = { headers: OBJECT, timeoutMs: MILLISECONDS, signal: SIGNAL };
 
 export const SUBSCRIBE_RULES: OptionRules<SubscribeOptions> = {
-  from: anyOf(oneOf("now", "start", "latest", "retained"), {
+  from: acceptAny(acceptWords("now", "start", "latest", "retained"), {
     expected: "{ after: id }, { last: count } or { since: time }, where an id and a time are strings",
     accepts: (value) =>
       hasMembers(value, { after: TEXT }) || hasMembers(value, { since: TEXT }) ||
-      hasMembers(value, { last: integerFrom(0), before: { accepts: (id) => id === undefined || TEXT.accepts(id) } }),
+      hasMembers(value, { last: acceptIntegers(0), before: { accepts: (id) => id === undefined || TEXT.accepts(id) } }),
   }),
-  until: anyOf(oneOf("now"), {
+  until: acceptAny(acceptWords("now"), {
     expected: "{ before: time }, where the time is a string",
     accepts: (value) => hasMembers(value, { before: TEXT }),
   }),
-  cursor: anyOf(TEXT, OBJECT),
-  ack: oneOf("next", "manual"),
+  cursor: acceptAny(TEXT, OBJECT),
+  ack: acceptWords("next", "manual"),
   signal: SIGNAL,
   onGap: FUNCTION,
 };
 
 export const WORK_RULES: OptionRules<WorkOptions> = {
-  concurrency: { ...integerFrom(1), accepts: (value) => Number.isSafeInteger(value) && Number(value) >= 1 },
-  retries: integerFrom(0),
+  concurrency: { ...acceptIntegers(1), accepts: (value) => Number.isSafeInteger(value) && Number(value) >= 1 },
+  retries: acceptIntegers(0),
   backoffMs: {
     expected: "the first and the longest delay in milliseconds, such as [1000, 300_000]",
     accepts: (value) => Array.isArray(value) && value.length === 2 && value.every(MILLISECONDS.accepts),
@@ -68,15 +76,15 @@ export const WORK_RULES: OptionRules<WorkOptions> = {
   closeTimeoutMs: MILLISECONDS,
   onError: FUNCTION,
   reply: BOOLEAN,
-  from: oneOf("start", "now"),
-  order: oneOf("none", "topic", "id"),
-  rate: anyOf({
+  from: acceptWords("start", "now"),
+  order: acceptWords("none", "topic", "id"),
+  rate: acceptAny({
     expected: "{ jobs, periodMs }",
-    accepts: (value) => hasMembers(value, { jobs: integerFrom(1), periodMs: MILLISECONDS }),
-  }, oneOf(null)),
-  limit: anyOf(integerFrom(1), oneOf(null)),
+    accepts: (value) => hasMembers(value, { jobs: acceptIntegers(1), periodMs: MILLISECONDS }),
+  }, acceptWords(null)),
+  limit: acceptAny(acceptIntegers(1), acceptWords(null)),
   announce: BOOLEAN,
-  history: integerFrom(0),
+  history: acceptIntegers(0),
   worker: TEXT,
   sync: BOOLEAN,
   signal: SIGNAL,

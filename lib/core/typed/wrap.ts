@@ -32,7 +32,7 @@ export interface OpenedBus<Events extends EventMap<Events> = AnyEvents> extends 
    * @throws {BusError} If the server, the stream or the files of the bus are unavailable.
    */
   ping(): Promise<void>;
-  /** The same bus in topics and bytes, with the features that only servers need. It is outside semantic versioning. */
+  /** The backend, which takes topics and bytes, and has what only servers need. It is outside semantic versioning. */
   readonly raw: RawBus;
 }
 

@@ -43,7 +43,7 @@ export const SIGNAL: OptionRule = {
 };
 
 /** Returns the rule of a whole number. `Infinity` counts as one. */
-export function integerFrom(min: number): OptionRule {
+export function acceptIntegers(min: number): OptionRule {
   return {
     expected: `a whole number from ${min}`,
     accepts: (value) => typeof value === "number" && value >= min && Math.floor(value) === value,
@@ -51,7 +51,7 @@ export function integerFrom(min: number): OptionRule {
 }
 
 /** Returns the rule of one of some words, or `null`. */
-export function oneOf(...words: readonly (string | null)[]): OptionRule {
+export function acceptWords(...words: readonly (string | null)[]): OptionRule {
   return {
     expected: words.map((word) => JSON.stringify(word)).join(" or "),
     accepts: (value) => words.some((word) => word === value),
@@ -59,7 +59,7 @@ export function oneOf(...words: readonly (string | null)[]): OptionRule {
 }
 
 /** Returns the rule that accepts what any of some rules does. */
-export function anyOf(...rules: readonly OptionRule[]): OptionRule {
+export function acceptAny(...rules: readonly OptionRule[]): OptionRule {
   return {
     expected: rules.map(({ expected }) => expected).join(", or "),
     accepts: (value) => rules.some((rule) => rule.accepts(value)),

@@ -6,9 +6,9 @@
 import { isLoopback } from "../../platform/network/address.ts";
 import { isDeno } from "../../platform/runtime/system.ts";
 import {
+  acceptIntegers,
   BOOLEAN,
   FUNCTION,
-  integerFrom,
   MILLISECONDS,
   OBJECT,
   type OptionRules,
@@ -103,9 +103,9 @@ export interface HubOptions {
 }
 
 export const HUB_RULES: OptionRules<HubOptions> = {
-  maxQueueBytes: integerFrom(0),
-  maxMessageBytes: integerFrom(0),
-  maxSubscriptions: integerFrom(0),
+  maxQueueBytes: acceptIntegers(0),
+  maxMessageBytes: acceptIntegers(0),
+  maxSubscriptions: acceptIntegers(0),
   stallTimeoutMs: MILLISECONDS,
   publishTimeoutMs: MILLISECONDS,
   limiter: OBJECT,
@@ -167,7 +167,7 @@ export const HANDLER_RULES: OptionRules<HubHandlerOptions> = {
   anonymous: BOOLEAN,
   allowedOrigins: TEXT_LIST,
   trustedProxies: TEXT_LIST,
-  maxConnections: integerFrom(0),
+  maxConnections: acceptIntegers(0),
   dashboard: BOOLEAN,
   onRefused: FUNCTION,
 };

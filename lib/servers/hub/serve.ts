@@ -12,11 +12,11 @@ import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { isDeno } from "../../platform/runtime/system.ts";
 import {
+  acceptIntegers,
+  acceptWords,
   BOOLEAN,
   checkOptions,
-  integerFrom,
   OBJECT,
-  oneOf,
   type OptionRules,
   TEXT,
 } from "../../platform/runtime/options.ts";
@@ -83,12 +83,12 @@ export interface ServeHubOptions extends HubHandlerOptions {
 
 export const SERVE_HUB_RULES: OptionRules<ServeHubOptions> = {
   hostname: TEXT,
-  port: integerFrom(0),
+  port: acceptIntegers(0),
   tls: { ...OBJECT, isSecret: true },
   ...HANDLER_RULES,
-  transport: oneOf("deno", "ws"),
+  transport: acceptWords("deno", "ws"),
   reusePort: BOOLEAN,
-  maxTcpConnections: integerFrom(0),
+  maxTcpConnections: acceptIntegers(0),
 };
 
 /** A hub that {@linkcode serveHub} has started. */

@@ -11,7 +11,7 @@ import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { readTrustedFile, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { hasModeBit } from "../../platform/files/writer.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
-import { checkOptions, integerFrom, type OptionRules, TEXT } from "../../platform/runtime/options.ts";
+import { acceptIntegers, checkOptions, type OptionRules, TEXT } from "../../platform/runtime/options.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import type { ServedHub } from "../hub/serve.ts";
 
@@ -61,7 +61,7 @@ const AUTH_TIMEOUT_MS = 10_000;
 /** Maximum time for the relay to answer, in milliseconds. */
 const RELAY_TIMEOUT_MS = 10_000;
 
-const RULES: OptionRules<ServeIrohOptions> = { hostname: TEXT, port: integerFrom(0), keyFile: TEXT, relay: TEXT };
+const RULES: OptionRules<ServeIrohOptions> = { hostname: TEXT, port: acceptIntegers(0), keyFile: TEXT, relay: TEXT };
 
 const utf8 = new TextEncoder();
 

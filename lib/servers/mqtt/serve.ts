@@ -15,7 +15,7 @@ import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
-import { checkOptions, integerFrom, type OptionRules } from "../../platform/runtime/options.ts";
+import { acceptIntegers, checkOptions, type OptionRules } from "../../platform/runtime/options.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { loadCodec } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
@@ -47,7 +47,7 @@ export interface ServeMqttOptions extends ServeOptions {
   readonly maxSubscriptions?: number;
 }
 
-export const MQTT_RULES: OptionRules<ServeMqttOptions> = { ...SERVE_RULES, maxSubscriptions: integerFrom(0) };
+export const MQTT_RULES: OptionRules<ServeMqttOptions> = { ...SERVE_RULES, maxSubscriptions: acceptIntegers(0) };
 
 /**
  * Maximum bytes of all incomplete packets together, and the number of packets of the maximum size that must fit.

@@ -11,11 +11,11 @@ import { isLoopback } from "../../platform/network/address.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { isDeno } from "../../platform/runtime/system.ts";
 import {
-  anyOf,
+  acceptAny,
+  acceptIntegers,
   BOOLEAN,
   checkOptions,
   FUNCTION,
-  integerFrom,
   type OptionRules,
   TEXT,
   TEXT_LIST,
@@ -62,11 +62,11 @@ export interface ServeNinepOptions {
 }
 
 const RULES: OptionRules<ServeNinepOptions> = {
-  listen: anyOf(TEXT, TEXT_LIST),
+  listen: acceptAny(TEXT, TEXT_LIST),
   anonymous: BOOLEAN,
-  mode: integerFrom(0),
-  maxConnections: integerFrom(0),
-  maxFids: integerFrom(0),
+  mode: acceptIntegers(0),
+  maxConnections: acceptIntegers(0),
+  maxFids: acceptIntegers(0),
   log: FUNCTION,
 };
 

@@ -10,9 +10,9 @@ import { explainOwnCertificateError } from "../../platform/network/certificates.
 import type { Certificate, ListenOptions } from "../../platform/network/listener.ts";
 import { errorReason, hasCode } from "../../platform/runtime/errors.ts";
 import {
+  acceptIntegers,
   BOOLEAN,
   FUNCTION,
-  integerFrom,
   OBJECT,
   type OptionRules,
   TEXT,
@@ -79,13 +79,13 @@ export interface ServeOptions {
 
 export const SERVE_RULES: OptionRules<ServeOptions> = {
   hostname: TEXT,
-  port: integerFrom(0),
+  port: acceptIntegers(0),
   tls: { ...OBJECT, isSecret: true },
   tokens: TOKENS_RULE,
   anonymous: BOOLEAN,
   allowedOrigins: TEXT_LIST,
-  maxConnections: integerFrom(0),
-  maxMessageBytes: integerFrom(0),
+  maxConnections: acceptIntegers(0),
+  maxMessageBytes: acceptIntegers(0),
   limiter: OBJECT,
   log: FUNCTION,
   onReport: FUNCTION,

@@ -9,10 +9,10 @@
 import type { PruneLimits, PruneOptions, PrunePolicy, PruneRule } from "../../../core/bus/upkeep.ts";
 import { compileFilters, filterCovers, toFilterList } from "../../../core/filter/filter.ts";
 import {
+  acceptIntegers,
   BOOLEAN,
   checkOptions,
   FUNCTION,
-  integerFrom,
   isRecord,
   MILLISECONDS,
   type OptionRule,
@@ -40,9 +40,9 @@ const BYTES: OptionRule = { ...MILLISECONDS, expected: "a number of bytes from 0
 
 const RULE_OPTIONS: OptionRules<PruneRule> = {
   olderThanMs: MILLISECONDS,
-  keep: integerFrom(0),
+  keep: acceptIntegers(0),
   maxBytes: BYTES,
-  keepPerTopic: integerFrom(0),
+  keepPerTopic: acceptIntegers(0),
   maxBytesPerTopic: BYTES,
   keepLatest: BOOLEAN,
   // A rule that matched nothing would leave its events to the next rule.

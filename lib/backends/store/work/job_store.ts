@@ -207,7 +207,7 @@ interface ClaimState {
   dueRetries?: JobRow[];
   /** Whether the claim has read a page of the backlog, and if so, whether that was the last. */
   page?: "more" | "last";
-  /** The same for the events of the subset alone. */
+  /** Whether the claim has read a page of only the subset's events, and if so, whether that was the last. */
   subsetPage?: "more" | "last";
   /** The lowest floor for which the claim has completed a search. */
   searchedFloor: number;
