@@ -16,6 +16,8 @@ const GROUP = "workers";
 
 /** Options of a hub and its clients. */
 export interface HubOptions {
+  /** The store. @default {"sqlite"} */
+  readonly store?: "sqlite" | "directory";
   /** The rule of `--retention`. @default {"keep=50000"} */
   readonly retention?: string;
   /** The class of all clients. @default {"Spoke"} */
@@ -24,11 +26,12 @@ export interface HubOptions {
 
 /** Starts a hub with its files in a directory. */
 export async function startHubBroker(directory: string, options: HubOptions = {}): Promise<Broker> {
-  const { retention = `keep=${KEPT_EVENTS}`, client = "Spoke" } = options;
+  const { store = "sqlite", retention = `keep=${KEPT_EVENTS}`, client = "Spoke" } = options;
   const { tokens, token } = await createToken(directory);
   const flags = ["--listen", "127.0.0.1:0", "--tokens", tokens, "--retention", retention];
+  const address = store === "sqlite" ? `sqlite:${directory}/bus.db` : `${directory}/bus`;
   const server = await Server.start(
-    [...OLLIE, "hub", ...flags, `sqlite:${directory}/bus.db`],
+    [...OLLIE, "hub", ...flags, address],
     "stderr",
     {},
     "any core",

@@ -1,4 +1,4 @@
-/** A hub on SQLite as an application uses it, against Redis and JetStream with the same workload. */
+/** A hub as an application uses it, against Redis and JetStream with the same workload. */
 import { execute, median, quantile, type Row, runInterleaved, type Unit } from "../measure.ts";
 import { NATS_SERVER, requirePrograms } from "../peers.ts";
 import { type HubOptions, startHubBroker, startJetStreamBroker, startRedisBroker } from "./brokers.ts";
@@ -6,33 +6,32 @@ import { type Broker, createMessage, type Figures, Workload } from "./workload.t
 
 const ROUNDS = 5;
 
-/** The loads of a round, in their order. */
+/** The loads of a round, in their order. The last one shows the work that a server has put off during a burst. */
 const LOADS = {
   at1000: (workload: Workload) => workload.runAtRate(1000, 4),
-  at5000: (workload: Workload) => workload.runAtRate(5000, 2),
+  at2500: (workload: Workload) => workload.runAtRate(2500, 2),
   full: (workload: Workload) => workload.runAtFullLoad(3),
+  afterBurst: (workload: Workload) => workload.runAtRate(1000, 2),
 };
 
 /** A figure of one load. */
 type Measure = readonly [label: string, Unit, keyof typeof LOADS, (figures: Figures) => number];
 
 const RATE: Measure = ["events at full load", "/s", "full", ({ rate }) => rate];
-const TAIL_LATENCY: Measure = [
-  "latency at 1,000 a second, 99th percentile",
-  "ms",
-  "at1000",
-  ({ latenciesMs }) => quantile(latenciesMs, 0.99),
-];
+const CPU: Measure = ["CPU for an event at full load", "µs", "full", ({ cpuUsPerEvent }) => cpuUsPerEvent];
+const TAIL_LATENCY: Measure = ["latency at 1,000 a second, 99th percentile", "ms", "at1000", findTailLatency];
 
 const MEASURES: readonly Measure[] = [
   RATE,
-  ["CPU for an event at full load", "µs", "full", ({ cpuUsPerEvent }) => cpuUsPerEvent],
+  CPU,
   ["CPU at 1,000 a second", "% of a core", "at1000", ({ cpuPercent }) => cpuPercent],
   ["written for an event at full load", "bytes", "full", ({ bytesPerEvent }) => bytesPerEvent],
   ["written for an event at 1,000 a second", "bytes", "at1000", ({ bytesPerEvent }) => bytesPerEvent],
   ["latency at 1,000 a second, median", "ms", "at1000", ({ latenciesMs }) => median(latenciesMs)],
   TAIL_LATENCY,
-  ["latency at 5,000 a second, median", "ms", "at5000", ({ latenciesMs }) => median(latenciesMs)],
+  ["the same just after full load", "ms", "afterBurst", findTailLatency],
+  ["latency at 2,500 a second, median", "ms", "at2500", ({ latenciesMs }) => median(latenciesMs)],
+  ["latency at full load, 99th percentile", "ms", "full", findTailLatency],
   ["peak memory", "MB", "full", ({ peakMemoryMb }) => peakMemoryMb],
 ];
 
@@ -49,6 +48,10 @@ const SINGLE_PUBLISHER_MS = 1000;
 export async function benchApplication(scratch: string): Promise<Row[]> {
   requirePrograms(NATS_SERVER);
   return [...await compareWorkloads(scratch), ...await compareSinglePublishers(scratch)];
+}
+
+function findTailLatency({ latenciesMs }: Figures): number {
+  return quantile(latenciesMs, 0.99);
 }
 
 async function compareWorkloads(scratch: string): Promise<Row[]> {
@@ -69,7 +72,10 @@ async function compareWorkloads(scratch: string): Promise<Row[]> {
   };
   const hub = await addContender(startHubBroker);
   const peers = { Redis: await addContender(startRedisBroker), JetStream: await addContender(startJetStreamBroker) };
-  const variants: [suffix: string, Measure[], HubOptions][] = [[", from `HubBus`es", [RATE], { client: "HubBus" }]];
+  const variants: [suffix: string, Measure[], HubOptions][] = [
+    [", on a directory", [RATE, CPU], { store: "directory" }],
+    [", from `HubBus`es", [RATE], { client: "HubBus" }],
+  ];
   for (const retention of RETENTION_RULES) {
     variants.push([`, with \`${retention}\``, [RATE, TAIL_LATENCY], { retention }]);
   }
