@@ -22,6 +22,7 @@
  *
  * @module
  */
+import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { TailListener } from "../../core/bus/subscription/tail.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
@@ -53,7 +54,7 @@ import {
   writeWhenUnlocked,
 } from "./index/listing.ts";
 import { checkSubdirectory } from "./layout.ts";
-import { type AddedFile, DirectoryWatcher } from "./watcher.ts";
+import { type AddedFile, DirectoryWatcher, MAX_BATCH_BYTES } from "./watcher.ts";
 
 /** Time between two polls while the watch reports no change, in milliseconds. */
 const POLL_INTERVAL_MS = 250;
@@ -67,6 +68,9 @@ const LISTING_PAUSES = {
   unwatched: { factor: 2, minMs: 50, maxMs: 120_000 },
   stalled: { factor: 2, minMs: 50, maxMs: 2000 },
 };
+
+/** Time for which an event of this process stays in memory, in milliseconds. Its file may change afterwards. */
+const OWN_EVENT_LIFETIME_MS = 250;
 
 /** Usual time to list one event, in milliseconds. */
 const LISTING_MS_PER_EVENT = 0.005;
@@ -105,8 +109,7 @@ export class DirectoryFollower {
   #watcher: DirectoryWatcher | undefined;
   /** Resolves when the two loops of the last watcher have ended. */
   #watcherLoops: Promise<unknown> | undefined;
-  /** The events of the last batch that this process has published, until the next update. */
-  #ownEvents = new Map<string, RawEvent>();
+  readonly #ownEvents = new RecentOwnEvents();
 
   constructor(bus: PinnedPath, options: FollowerOptions) {
     this.#bus = bus;
@@ -131,6 +134,7 @@ export class DirectoryFollower {
     this.#isLive = false;
     this.#stop.abort();
     this.#watcher?.close();
+    this.#ownEvents.evict(Infinity);
   }
 
   /** Stops, and closes the index. */
@@ -237,10 +241,11 @@ export class DirectoryFollower {
   async #runIndexLoop(index: EventIndex, watcher: DirectoryWatcher): Promise<void> {
     for await (const batch of watcher.readBatches()) {
       index.database.verify();
+      const unindexed = new Set(index.filterUnindexed(batch.flatMap(({ name, stored }) => stored ? [] : name)));
       const newFiles: AddedFile[] = [];
       for (const file of batch) {
         // If the index has the name, another process has added it, or the file was moved out.
-        if (file.stored === undefined && index.has(file.name)) watcher.removedNames.push(file.name);
+        if (file.stored === undefined && !unindexed.has(file.name)) watcher.removedNames.push(file.name);
         else newFiles.push(file);
       }
       // A power cut must not erase a file that has a number.
@@ -248,11 +253,12 @@ export class DirectoryFollower {
       const syncNames = () => sharedSync ??= index.files.syncNames();
       // An event is in `events/` even if the sync of its publisher fails.
       await Promise.all(newFiles.map(({ stored }) => stored?.catch(syncNames) ?? syncNames()));
-      this.#ownEvents = new Map(newFiles.flatMap(({ name, event }) => event === undefined ? [] : [[name, event]]));
+      this.#ownEvents.add(batch);
+      const ownEvents = new Map(newFiles.flatMap(({ name, event }) => event === undefined ? [] : [[name, event]]));
       const names = newFiles.map(({ name }) => name);
       do {
         watcher.signal.throwIfAborted();
-        await addToIndex(index, names.splice(0, ROWS_PER_PAGE), watcher.signal, this.#ownEvents);
+        await addToIndex(index, names.splice(0, ROWS_PER_PAGE), watcher.signal, ownEvents);
         await this.#reportNewRows(index);
         if (isTimeSliceOver()) await yieldToEventLoop();
       } while (names.length > 0);
@@ -294,7 +300,7 @@ export class DirectoryFollower {
   }
 
   async #catchUp(signal: AbortSignal): Promise<void> {
-    this.#ownEvents.clear();
+    this.#ownEvents.evict();
     const directory = ignoreNotFound(() => checkSubdirectory(this.#bus.path, "events"));
     if (directory === undefined) return await this.#unwatch();
     const index = this.index ?? await this.#openIndex(directory);
@@ -400,6 +406,43 @@ export class DirectoryFollower {
   #toBusError(error: unknown): BusError {
     const remedy = error instanceof UntrustedFileError ? "; remove it" : "";
     return wrapError(error, `cannot subscribe to ${this.#bus.name}: ${errorReason(error, this.#bus.path)}${remedy}`);
+  }
+}
+
+/** The events that this process has just published, until its subscribers have had the time to take them. */
+class RecentOwnEvents {
+  /** The events by name, the oldest first. */
+  readonly #entries = new Map<string, { readonly event: RawEvent; readonly expiresAt: number }>();
+  #bytes = 0;
+
+  get(name: string): RawEvent | undefined {
+    return this.#entries.get(name)?.event;
+  }
+
+  add(files: readonly AddedFile[]): void {
+    const expiresAt = realTime.now() + OWN_EVENT_LIFETIME_MS;
+    for (const { name, event } of files) {
+      // A new file can have the name of a removed one.
+      this.#delete(name);
+      if (event === undefined) continue;
+      this.#entries.set(name, { event, expiresAt });
+      this.#bytes += estimateQueuedBytes(event);
+    }
+    this.evict();
+  }
+
+  /** Drops the events that have expired at a time, and the oldest ones beyond the limit of bytes. */
+  evict(now = realTime.now()): void {
+    for (const [name, { expiresAt }] of this.#entries) {
+      if (expiresAt > now && this.#bytes <= MAX_BATCH_BYTES) return;
+      this.#delete(name);
+    }
+  }
+
+  #delete(name: string): void {
+    const event = this.get(name);
+    if (event !== undefined) this.#bytes -= estimateQueuedBytes(event);
+    this.#entries.delete(name);
   }
 }
 

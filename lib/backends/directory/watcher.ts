@@ -13,14 +13,14 @@
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { queueMacrotask } from "../../platform/async/event_loop.ts";
-import { sleep, Wakeup } from "../../platform/async/timers.ts";
+import { Wakeup } from "../../platform/async/timers.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
-import { watchDirectory } from "../../platform/files/watch_directory.ts";
+import { watchDirectories } from "../../platform/files/watch_directory.ts";
 import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { realTime } from "../../platform/time/clock.ts";
-import { parseName } from "./name.ts";
+import { isEventName } from "./name.ts";
 
 /** Time after which a barrier counts as dropped, in milliseconds. */
 const BARRIER_TIMEOUT_MS = 1000;
@@ -35,7 +35,7 @@ const SUSPENSION_THRESHOLD_MS = 1250;
 const IDLE_THRESHOLD_MS = 4;
 
 /** Maximum bytes of this process's events that a batch keeps in memory. */
-const MAX_BATCH_BYTES = 4 * 1024 * 1024;
+export const MAX_BATCH_BYTES = 4 * 1024 * 1024;
 
 /** A file that may be new in `events/`. */
 export interface AddedFile {
@@ -66,8 +66,8 @@ export class DirectoryWatcher {
   readonly #ownNames = new Set<string>();
   /** Files that were created in place or linked, and have not been closed. */
   readonly #unclosedNames = new Set<string>();
-  /** The directory of the barriers. All watches of a process share one queue in the kernel. */
-  #barrierPath: string | undefined;
+  /** The directory of the barriers. It shares the watch, since Deno resolves and opens a changed file for each one. */
+  readonly #barrierPath: string | undefined;
   #barrier: { readonly name: string; hasPassed: boolean; readonly ended: Wakeup } | undefined;
   #heartbeatAt = realTime.now();
 
@@ -80,11 +80,13 @@ export class DirectoryWatcher {
    */
   constructor(path: string, directory: FileInfo, indexPath: string | undefined) {
     this.directory = directory;
-    const events = this.#watch(path, (event) => this.#handleWatchEvent(event));
-    // If the disk is full or there are no more watches, there are no barriers.
-    const barriers = indexPath === undefined ? undefined : tryOrUndefined(() => this.#watchBarriers(indexPath));
+    // If the disk is full or there is only one more watch, there are no barriers.
+    const barrierPath = indexPath && tryOrUndefined(() => createBarrierDirectory(indexPath));
+    const watchOfBoth = barrierPath ? tryOrUndefined(() => this.#watch([path, barrierPath])) : undefined;
+    this.#barrierPath = watchOfBoth && barrierPath;
+    const watch = watchOfBoth ?? this.#watch([path]);
     const heartbeat = realTime.setInterval(() => this.#closeIfSuspended(), SUSPENSION_THRESHOLD_MS / 3);
-    this.released = Promise.all([events, barriers]).then(() => realTime.clearInterval(heartbeat));
+    this.released = watch.then(() => realTime.clearInterval(heartbeat));
   }
 
   /** Aborts when the watcher closes. */
@@ -139,8 +141,6 @@ export class DirectoryWatcher {
     const barrier = this.#barrier = { name: crypto.randomUUID(), hasPassed: false, ended: new Wakeup() };
     const hasMarker = this.#touchBarrierFile(barrier.name);
     await barrier.ended.wait(hasMarker ? BARRIER_TIMEOUT_MS : WATCH_LATENCY_MS);
-    // The other watch has a queue of its own in Deno, which may be read later in this iteration of the event loop.
-    await sleep(0);
     if (hasMarker && !barrier.hasPassed) this.close();
     // A file that is linked into the directory is never closed there.
     for (const name of this.#unclosedNames) this.#addFile({ name });
@@ -170,28 +170,22 @@ export class DirectoryWatcher {
   #handleWatchEvent({ kind, paths, flag }: Deno.FsEvent): void {
     if (flag === "rescan") return this.close();
     for (const name of paths.map(copyBasename)) {
-      if (parseName(name) === undefined) continue;
+      if (name === this.#barrier?.name) {
+        this.#barrier.hasPassed = true;
+        this.#barrier.ended.notify();
+      }
+      if (!isEventName(name)) continue;
+      this.changed.notify();
       // Deno reports "access" when a writer closes a file. A file that was copied in place is complete only then.
       if ((kind === "rename" || kind === "access") && !this.#ownNames.delete(name)) this.#addFile({ name });
-      if (kind === "remove") this.removedNames.push(name);
+      if (kind === "remove") {
+        // Deno reports the arrival of a file as a removal, too, if the file is gone by then.
+        this.#ownNames.delete(name);
+        this.removedNames.push(name);
+      }
       if (kind === "create") this.#unclosedNames.add(name);
       else if (kind !== "modify") this.#unclosedNames.delete(name);
     }
-    this.changed.notify();
-  }
-
-  #watchBarriers(indexPath: string): Promise<void> | undefined {
-    // Deno opens each file that changes in a watched directory. That would release the locks on the database.
-    const path = `${indexPath}/barriers`;
-    createDirectory(path, inheritPermissions(Deno.statSync(indexPath), "directory"));
-    if (!Deno.lstatSync(path).isDirectory) return undefined;
-    const released = this.#watch(path, ({ paths }) => {
-      if (this.#barrier === undefined || !paths.map(copyBasename).includes(this.#barrier.name)) return;
-      this.#barrier.hasPassed = true;
-      this.#barrier.ended.notify();
-    });
-    this.#barrierPath = path;
-    return released;
   }
 
   #touchBarrierFile(name: string): boolean {
@@ -205,20 +199,28 @@ export class DirectoryWatcher {
     }
   }
 
-  /** Watches a directory, or throws at once. Resolves when the watch has ended, which closes the watcher. */
-  #watch(directory: string, onEvent: (event: Deno.FsEvent) => void): Promise<void> {
-    const { watcher, path } = watchDirectory(directory);
+  /** Watches some directories, or throws at once. Resolves when the watch has ended, which closes the watcher. */
+  #watch(directories: readonly string[]): Promise<void> {
+    const { watcher, paths } = watchDirectories(directories);
     // A watch may have closed itself.
     this.signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
     const read = async () => {
       for await (const event of watcher) {
         // A new directory with the same name may get the same inode, but this watch does not follow it.
-        if (event.kind === "remove" && event.paths.includes(path)) return;
-        onEvent(event);
+        if (event.kind === "remove" && paths.some((path) => event.paths.includes(path))) return;
+        this.#handleWatchEvent(event);
       }
     };
     return read().catch(() => {}).then(() => this.close());
   }
+}
+
+/** Returns the directory for the barriers, which is in that of the index; `undefined` if another file has its name. */
+function createBarrierDirectory(indexPath: string): string | undefined {
+  // Deno opens each file that changes in a watched directory. That would release the locks on the database.
+  const path = `${indexPath}/barriers`;
+  createDirectory(path, inheritPermissions(Deno.statSync(indexPath), "directory"));
+  return Deno.lstatSync(path).isDirectory ? path : undefined;
 }
 
 /** Returns the name at the end of a path. A sliced string would keep the path's 4 KB buffer alive. */

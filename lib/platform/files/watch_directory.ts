@@ -12,21 +12,25 @@ import { isSharedDirectory } from "./regular_file.ts";
 const MAX_PATH_BYTES = 4095;
 
 /**
- * Watches a directory, but not those in it.
+ * Watches some directories, but not those in them.
  *
  * After each change of a file, Deno opens the file. If it is a named pipe, the thread that watches waits for ever, and
  * so does the whole process when it next begins or ends a watch. As a protection where other users can create pipes,
  * this function begins the path of the directory with thousands of slashes. The paths in the watch events are then too
  * long to be opened. With such paths, a subscriber receives a third fewer events a second.
  *
- * @returns the watch, and the path of the directory in its events
- * @throws {Deno.errors.NotFound} If the directory does not exist.
+ * @returns the watch, and the paths of the directories in its events
+ * @throws {Deno.errors.NotFound} If a directory does not exist.
  * @throws {Error} If the system provides no watch.
  */
-export function watchDirectory(path: string): { readonly watcher: Deno.FsWatcher; readonly path: string } {
-  const info = Deno.build.os === "linux" ? ignoreNotFound(() => Deno.statSync(path)) : undefined;
-  const watched = info !== undefined && isSharedDirectory(info) ? padToMaxLength(path) : path;
-  return { watcher: Deno.watchFs(watched, { recursive: false }), path: watched };
+export function watchDirectories(
+  directories: readonly string[],
+): { readonly watcher: Deno.FsWatcher; readonly paths: readonly string[] } {
+  const paths = directories.map((path) => {
+    const info = Deno.build.os === "linux" ? ignoreNotFound(() => Deno.statSync(path)) : undefined;
+    return info !== undefined && isSharedDirectory(info) ? padToMaxLength(path) : path;
+  });
+  return { watcher: Deno.watchFs(paths, { recursive: false }), paths };
 }
 
 /**
@@ -36,7 +40,7 @@ export function watchDirectory(path: string): { readonly watcher: Deno.FsWatcher
  */
 export function watchForChanges(path: string, onChange: () => void, signal: AbortSignal): void {
   if (!isDeno) return void loadNodeFs().watch(path, { signal }, onChange).on("error", () => {});
-  const { watcher } = watchDirectory(path);
+  const { watcher } = watchDirectories([path]);
   signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
   const read = async () => {
     for await (const _ of watcher) onChange();

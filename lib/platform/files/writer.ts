@@ -128,13 +128,22 @@ function tryChangePermissions(change: () => void): boolean {
 /**
  * Creates a file under its final name, and does not sync it. After a failure, no file is left.
  *
+ * @param defaults collects the permissions that a file in this directory has had without a change. Further files with
+ *   those are not checked, since Linux takes longer to write and sync a file after a `stat`.
  * @returns the file, open for reading and for writing at its end
  * @throws {Deno.errors.AlreadyExists} If the name is taken.
  */
-export function createFile(path: string, content: Uint8Array | string, permissions: Permissions): OpenFile {
+export function createFile(
+  path: string,
+  content: Uint8Array | string,
+  permissions: Permissions,
+  defaults?: Set<Permissions>,
+): OpenFile {
   const file = system.openSync(path, { read: true, write: true, createNew: true, mode: permissions.mode });
   try {
-    applyPermissions(path, file.statSync(), permissions);
+    if (!defaults?.has(permissions) && !applyPermissions(path, file.statSync(), permissions)) {
+      defaults?.add(permissions);
+    }
     if (permissions.isRequired) checkOwner(file.statSync(), permissions);
     writeAllSync(file, content);
     return file;

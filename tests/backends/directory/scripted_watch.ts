@@ -1,6 +1,7 @@
 /** A subscription to a directory whose watch events and listings a test controls. */
 import assert from "node:assert/strict";
 import { DirectoryBus, type RawSubscription } from "../../../lib/backends/mod.ts";
+import { tryOrUndefined } from "../../../lib/platform/runtime/errors.ts";
 import { until } from "../../support/deadline.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -29,17 +30,27 @@ export class ScriptedWatch implements Disposable {
   readonly #directory: string;
   readonly #replaced: Disposable;
   #queue: ReadableStreamDefaultController<Deno.FsEvent> | undefined;
+  #barriers: Deno.FsWatcher | undefined;
 
   /** @param directory the directory that the watch events are about */
   constructor(directory: string) {
     this.#directory = directory;
     const { watchFs } = Deno;
     this.#replaced = replace("watchFs", (paths, options) => {
-      if (`${paths}`.includes("/barriers")) return watchFs(paths, options);
       const stream = new ReadableStream<Deno.FsEvent>({
         start: (controller) => void (this.#queue = controller),
-        cancel: () => this.#queue = undefined,
+        cancel: () => {
+          this.#queue = undefined;
+          this.end();
+        },
       });
+      const queue = this.#queue;
+      // The barriers are real. They are in the second directory.
+      const barriers = this.#barriers = watchFs([paths].flat().slice(1), options);
+      const forwardBarriers = async () => {
+        for await (const event of barriers) if (queue === this.#queue) this.emit(event);
+      };
+      forwardBarriers().catch(() => {});
       const close = () => this.end();
       return Object.assign(stream, { close, [Symbol.dispose]: close });
     });
@@ -69,6 +80,7 @@ export class ScriptedWatch implements Disposable {
   end(): void {
     this.#queue?.close();
     this.#queue = undefined;
+    tryOrUndefined(() => this.#barriers?.close());
   }
 
   [Symbol.dispose](): void {

@@ -1,6 +1,6 @@
 /** Files of other users in a bus's directory: links are not followed, and pipes do not block. */
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { UnreadableEventError } from "../../../mod.ts";
+import { trustPath, UnreadableEventError } from "../../../mod.ts";
 import { assumeConfinement } from "../../support/confinement.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
@@ -83,12 +83,14 @@ for (const part of ["tmp", "events", "via", "headers"] as const) {
   });
 }
 
-Deno.test("prune removes nothing from a directory that replaces another during the run", async () => {
+Deno.test("prune removes nothing from a directory that another user swaps in during the run", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
   const other = `${directory.path}/other`;
   make(path, names);
   make(other, names);
+  Deno.chmodSync(path, 0o775);
+  trustPath(path);
   const pruning = pruneDirectory(path, {
     keep: 1,
     onProgress: ({ phase, done }) => {
@@ -99,6 +101,26 @@ Deno.test("prune removes nothing from a directory that replaces another during t
   });
   await assert.rejects(pruning, /\/events has been replaced by another directory; 2 events were removed before that/);
   assert.deepEqual(listNames(path), names);
+});
+
+Deno.test("prune moves no file through a link that another user puts in the place of its trash", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  const other = `${directory.path}/other`;
+  make(path, names);
+  Deno.mkdirSync(other);
+  Deno.chmodSync(path, 0o775);
+  trustPath(path);
+  await pruneDirectory(path, {
+    keep: 1,
+    onProgress: ({ phase, done }) => {
+      if (phase !== "removing" || done !== 2) return;
+      const [{ name }] = Deno.readDirSync(`${path}/tmp`);
+      Deno.renameSync(`${path}/tmp/${name}`, `${path}/before`);
+      Deno.symlinkSync(other, `${path}/tmp/${name}`);
+    },
+  });
+  assert.deepEqual([listNames(path), [...Deno.readDirSync(other)]], [names.slice(-1), []]);
 });
 
 Deno.test("an event file that is a link, a pipe or a socket is reported, and the next event is delivered", async () => {

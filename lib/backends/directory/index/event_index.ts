@@ -39,7 +39,7 @@ import {
 } from "../name.ts";
 import { isAwaited, readSidecars, type Sidecars } from "../sidecars.ts";
 import type { IndexDatabase } from "./database.ts";
-import { type PrunedName, readPrunedNames } from "./last_pruned.ts";
+import { parsePrunedNames, type PrunedName, readPrunedFile } from "./last_pruned.ts";
 
 /** The tables. `pruned` has the names from `DIR/pruned` that have been checked. */
 export const INDEX_SCHEMA: readonly string[] = [
@@ -72,6 +72,8 @@ export class EventIndex extends EventTable<IndexDatabase> {
   /** When to check the incomplete rows again, on the clock of `realTime.now()`. */
   nextCompletionAt = 0;
   readonly #pendingCacheRows: [stamp: number, payload: Uint8Array, key: string][] = [];
+  /** The text of `DIR/pruned` whose names the last removal has checked. */
+  #checkedPrunedText = "";
 
   constructor(bus: PinnedPath, database: IndexDatabase) {
     super(database, FILE_NAME_ID_FORMAT);
@@ -114,22 +116,26 @@ export class EventIndex extends EventTable<IndexDatabase> {
   /**
    * Assigns sequence numbers, in order, to the events that exist and are not indexed. Their names must be synced.
    *
-   * @param loadedEvents events that are already in memory, whose headers need not be read
+   * @param ownEvents events that this process has just published, whose files need not be read
    * @returns the event at which it has stopped, if readers still wait for the sidecar files of one
    */
-  add(names: readonly string[], loadedEvents?: ReadonlyMap<string, EventParts>): string | undefined {
+  add(names: readonly string[], ownEvents?: ReadonlyMap<string, EventParts>): string | undefined {
     if (names.length === 0) return undefined;
     let awaitedName: string | undefined;
     this.#writeSequenced((last) => {
       const rows: NewRow[] = [];
-      const files = this.filterUnindexed([...new Set(names)]).map((name) => ({
-        name,
-        info: this.#statEventFile(name),
-      }));
-      const unchecked = files.some(({ info }) => info === undefined) ? this.#refreshUncheckedPruned() : undefined;
-      for (const { name, info } of files) {
+      const { maxKey } = this.readEnd();
+      const files = this.filterUnindexed([...new Set(names)]).map((name) => {
+        const [key, own] = [toSortKey(name), ownEvents?.get(name)];
+        // Prune indexes an event before it removes it. So it has not removed one that is later than all rows.
+        const isCertain = own !== undefined && key > maxKey;
+        const info = isCertain ? undefined : this.#statEventFile(name);
+        return { name, key, own, info, bytes: isCertain ? own.payload.length : info?.size };
+      });
+      const unchecked = files.some(({ bytes }) => bytes === undefined) ? this.#refreshUncheckedPruned() : undefined;
+      for (const { name, key, own, info, bytes } of files) {
         const topic = parseNameTopic(name);
-        if (info === undefined) {
+        if (bytes === undefined) {
           // The tombstone takes the place of the missing event, so that a gap comes where that event would have.
           for (const scope of [topic, undefined]) {
             last = this.#addTombstones(last, unchecked?.get(scope) ?? []);
@@ -137,16 +143,16 @@ export class EventIndex extends EventTable<IndexDatabase> {
           }
           continue;
         }
-        const sidecars: Sidecars = loadedEvents?.get(name) ?? readSidecars(this.busPath, name);
-        if (isAwaited(sidecars, info)) {
+        const sidecars: Sidecars = own ?? readSidecars(this.busPath, name);
+        if (info !== undefined && isAwaited(sidecars, info)) {
           awaitedName = name;
           break;
         }
         const { headers, via } = sidecars;
-        const size = measureStoredEvent({ topic, payload: { length: info.size }, headers, via });
+        const size = measureStoredEvent({ topic, payload: { length: bytes }, headers, via });
         const { isRetained, priority, expires: expiry } = readHeaderColumns(this.ids, name, headers);
         const expires = sidecars.fault === undefined ? expiry : UNKNOWN_EXPIRY;
-        rows.push({ seq: ++last, key: toSortKey(name), topic, bytes: info.size, size, isRetained, priority, expires });
+        rows.push({ seq: ++last, key, topic, bytes, size, isRetained, priority, expires });
       }
       this.insert(rows);
       return last;
@@ -218,14 +224,23 @@ export class EventIndex extends EventTable<IndexDatabase> {
 
   /** Turns the events whose files are gone into tombstones. */
   remove(names: readonly string[]): void {
-    const removedNames = names.filter((name) => this.has(name) && this.#statEventFile(name) === undefined);
+    const unindexed = new Set(this.filterUnindexed(names));
+    const removedNames = names.filter((name) => !unindexed.has(name) && this.#statEventFile(name) === undefined);
     if (removedNames.length === 0) return;
+    this.removeRows(this.database.withSnapshot(() => removedNames.flatMap((name) => this.find(name) ?? [])));
+  }
+
+  /** Turns events into tombstones. Their files must be gone. */
+  removeRows(rows: readonly Row[]): void {
+    let prunedText = "";
     this.#writeSequenced((before) => {
       // Check while the tombstones that this deletes are still there.
-      const last = this.#addTombstones(before, [...this.#refreshUncheckedPruned().values()].flat());
-      this.markRemoved(removedNames.flatMap((name) => this.find(name) ?? []), last + 1);
+      prunedText = readPrunedFile(this.busPath);
+      const last = this.#addTombstones(before, [...this.#refreshUncheckedPruned(prunedText).values()].flat());
+      this.markRemoved(rows, last + 1);
       return last + 1;
     });
+    this.#checkedPrunedText = prunedText;
   }
 
   /**
@@ -234,7 +249,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
    * @returns the names to pass to {@linkcode add} in sort order with the listed ones; the others have tombstones now
    */
   checkPruned(): string[] {
-    const unchecked = [...this.#readUncheckedPruned(readPrunedNames(this.busPath)).values()].flat();
+    const unchecked = [...this.#readUncheckedPruned(parsePrunedNames(readPrunedFile(this.busPath))).values()].flat();
     const isMissed = ({ name }: PrunedName) =>
       this.findSeq(name) === undefined && this.#statEventFile(name) === undefined;
     const { missed = [], others } = Object.groupBy(unchecked, (pruned) => isMissed(pruned) ? "missed" : "others");
@@ -253,8 +268,8 @@ export class EventIndex extends EventTable<IndexDatabase> {
   }
 
   /** Returns the unchecked names, and forgets those that have left the file. Call it in a transaction. */
-  #refreshUncheckedPruned(): Map<string | undefined, PrunedName[]> {
-    const prunedNames = readPrunedNames(this.busPath);
+  #refreshUncheckedPruned(text = readPrunedFile(this.busPath)): Map<string | undefined, PrunedName[]> {
+    const prunedNames = text === this.#checkedPrunedText ? [] : parsePrunedNames(text);
     const sql = "DELETE FROM pruned WHERE name NOT IN (SELECT value FROM json_each(?))";
     if (prunedNames.length > 0) this.database.run(sql, JSON.stringify(prunedNames.map(({ name }) => name)));
     return this.#readUncheckedPruned(prunedNames);
@@ -283,7 +298,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
 
   /** Returns the names that are not in the index. */
   filterUnindexed(names: readonly string[]): string[] {
-    if (names.length === 1) return names.filter((name) => !this.has(name));
+    if (names.length <= 1) return names.filter((name) => !this.has(name));
     const indexedPositions = new Set(
       this.database.all<{ at: number }>(
         "SELECT own.key AS at FROM json_each(?) AS own CROSS JOIN log ON log.key = value AND removed = 0",

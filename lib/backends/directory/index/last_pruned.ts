@@ -16,7 +16,8 @@ import {
   removeQuietly,
   syncPath,
 } from "../../../platform/files/writer.ts";
-import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
+import { isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import type { EventTable } from "../../store/event_table.ts";
 import { ensureSubdirectory } from "../layout.ts";
 import { isEventName, parseNameTopic } from "../name.ts";
 
@@ -53,27 +54,35 @@ export interface Removal {
   readonly time: number;
 }
 
-/** Reads the file. Returns no record if it is missing, or another program has written it. */
-function readRecords(busPath: string): LastPruned[] {
+/** Returns the text of the file; an empty one if it cannot be read. */
+export function readPrunedFile(busPath: string): string {
   try {
-    const records: LastPruned[] = JSON.parse(readRegularTextFile(`${busPath}/pruned`, MAX_FILE_BYTES));
+    return readRegularTextFile(`${busPath}/pruned`, MAX_FILE_BYTES);
+  } catch (error) {
+    if (isOutOfDescriptors(error)) throw error;
+    return "";
+  }
+}
+
+/** Parses the file. Returns no record if another program has written it. */
+function parseRecords(text: string): LastPruned[] {
+  if (text === "") return [];
+  return tryOrUndefined(() => {
+    const records: LastPruned[] = JSON.parse(text);
     const isValid = records.length <= MAX_TOPICS + 1 && records.every(({ byNumber, byTime, time }) => {
       return [byNumber, byTime].every((name) => typeof name === "string" && isEventName(name)) && Number.isFinite(time);
     });
-    return isValid ? records : [];
-  } catch (error) {
-    if (isOutOfDescriptors(error)) throw error;
-    return [];
-  }
+    return isValid ? records : undefined;
+  }) ?? [];
 }
 
 function findTopic({ isMerged, byNumber }: LastPruned): string | undefined {
   return isMerged ? undefined : parseNameTopic(byNumber);
 }
 
-/** Returns the names in the file. */
-export function readPrunedNames(busPath: string): PrunedName[] {
-  return readRecords(busPath).flatMap((record) => {
+/** Returns the names in the text of the file. */
+export function parsePrunedNames(text: string): PrunedName[] {
+  return parseRecords(text).flatMap((record) => {
     return [...new Set([record.byNumber, record.byTime])].map((name) => ({ name, topic: findTopic(record) }));
   });
 }
@@ -85,25 +94,18 @@ function createRecord(removals: readonly Removal[], isMerged: boolean): LastPrun
   return { isMerged, byNumber: byNumber.name, byTime: byTime.name, time: byTime.time };
 }
 
-/**
- * Records removals, and resolves when that would survive a power cut.
- *
- * @param findSeq returns the sequence number of a previously removed event, if the index has it
- */
-export async function recordPruned(
-  busPath: string,
-  removals: readonly Removal[],
-  findSeq: (name: string) => number | undefined,
-): Promise<void> {
-  const records = new Map(readRecords(busPath).map((record) => [findTopic(record), record]));
+/** Returns the records after some removals. */
+function mergeRecords(before: readonly LastPruned[], removals: readonly Removal[], index: EventTable): LastPruned[] {
+  const records = new Map(before.map((record) => [findTopic(record), record]));
   const takeRecord = (topic: string | undefined): Removal[] => {
     const old = records.get(topic);
     if (old === undefined) return [];
     records.delete(topic);
-    const byNumber = { name: old.byNumber, seq: findSeq(old.byNumber) ?? 0, time: 0 };
+    const byNumber = { name: old.byNumber, seq: index.findSeq(old.byNumber) ?? 0, time: 0 };
     // A time in the future would hide all later removals.
     if (old.time > Date.now()) return [byNumber];
-    return [byNumber, { name: old.byTime, seq: findSeq(old.byTime) ?? 0, time: old.time }];
+    const seq = old.byTime === old.byNumber ? byNumber.seq : index.findSeq(old.byTime) ?? 0;
+    return [byNumber, { name: old.byTime, seq, time: old.time }];
   };
   for (const [topic, topicRemovals] of Map.groupBy(removals, ({ name }) => parseNameTopic(name))) {
     records.set(topic, createRecord([...topicRemovals, ...takeRecord(topic)], false));
@@ -112,10 +114,22 @@ export async function recordPruned(
   if (oldestTopics.length > 0) {
     records.set(undefined, createRecord([undefined, ...oldestTopics].flatMap(takeRecord), true));
   }
+  return [...records.values()];
+}
+
+/**
+ * Records removals, and resolves when that would survive a power cut.
+ *
+ * @param index has the sequence numbers of the removals, and perhaps those of earlier ones
+ */
+export async function recordPruned(busPath: string, removals: readonly Removal[], index: EventTable): Promise<void> {
+  const before = parseRecords(readPrunedFile(busPath));
+  // Outside a transaction, each query would lock the index.
+  const records = index.database.withSnapshot(() => mergeRecords(before, removals, index));
   ensureSubdirectory(busPath, "tmp");
   const temporary = generateTemporaryPath(`${busPath}/tmp/pruned`);
   try {
-    const text = `${JSON.stringify([...records.values()])}\n`;
+    const text = `${JSON.stringify(records)}\n`;
     using file = createFile(temporary, text, inheritPermissions(Deno.statSync(busPath), "file"));
     await file.sync();
     Deno.renameSync(temporary, `${busPath}/pruned`);

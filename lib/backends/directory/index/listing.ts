@@ -85,11 +85,11 @@ export async function addToIndex(
   index: EventIndex,
   names: readonly string[],
   signal?: AbortSignal,
-  loadedEvents?: ReadonlyMap<string, EventParts>,
+  ownEvents?: ReadonlyMap<string, EventParts>,
 ): Promise<void> {
   try {
     for (let rest = names;;) {
-      const awaitedName = await writeWhenUnlocked(index, () => index.add(rest, loadedEvents), signal);
+      const awaitedName = await writeWhenUnlocked(index, () => index.add(rest, ownEvents), signal);
       if (awaitedName === undefined) return;
       await awaitSidecars(index.busPath, awaitedName, signal);
       rest = rest.slice(rest.indexOf(awaitedName));

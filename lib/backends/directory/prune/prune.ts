@@ -12,11 +12,9 @@ import { hasPassed } from "../../../core/event/headers.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
-import { isSameInode } from "../../../platform/files/regular_file.ts";
-import { caller } from "../../../platform/files/trust.ts";
-import { generateTemporaryPath, syncPath, TEMPORARY_FILE_PREFIX, tryLinkFile } from "../../../platform/files/writer.ts";
+import { syncPath, TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
 import { errorReason, isDiskFull, tryOrUndefined, warn } from "../../../platform/runtime/errors.ts";
-import type { FileInfo } from "../../../platform/runtime/system.ts";
+import { loadNodeFs } from "../../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
@@ -42,9 +40,10 @@ import { checkSubdirectory, isNameInUse, MTIME_GRANULARITY_MS, statEvent, type S
 import { isEventName, mayBeCopiedByLink, mayHaveHeaders } from "../name.ts";
 import { StagedEvents } from "../publish/staged_events.ts";
 import { SharedDatabase } from "../work/database.ts";
+import { FileRemover } from "./file_remover.ts";
 
 /** Number of removals between two yields. On a busy machine, fewer fit in a time slice than arrive until the next. */
-const REMOVALS_PER_TURN = 128;
+const REMOVALS_PER_TURN = 256;
 
 /** Age at which a file without an event counts as abandoned by its writer, in milliseconds. */
 const MIN_ORPHAN_AGE_MS = 3_600_000;
@@ -110,7 +109,7 @@ export async function pruneOnce(
 /** One run over one directory. */
 class DirectoryPruning extends Pruner {
   /** Maximum rows of a batch. It is large because each batch waits for the disk three times. */
-  protected override readonly maxBatchRows = 512;
+  protected override readonly maxBatchRows = 2048;
   /** The shared index, which records the removals. */
   #sharedIndex: EventIndex | undefined;
   /** Whether the shared index is to be created as soon as there is space for it. */
@@ -119,10 +118,7 @@ class DirectoryPruning extends Pruner {
   #recordFailureReason: string | undefined;
   readonly #busPath: string;
   readonly #database: SharedDatabase;
-  /** The directories from which files were removed, as they were at the first removal. */
-  readonly #subdirectories = new Map<Subdirectory, FileInfo>();
-  /** The removals that run on other threads. One that fails leaves an orphan in `tmp/`. */
-  readonly #freeing: Promise<void>[] = [];
+  readonly #remover: FileRemover;
   /** The events that a quick run has removed. */
   readonly #removedIds: string[] = [];
 
@@ -130,6 +126,7 @@ class DirectoryPruning extends Pruner {
     super(options);
     this.#database = database;
     this.#busPath = database.bus.path;
+    this.#remover = new FileRemover(this.#busPath);
   }
 
   /** Removes the files that killed writers have left, and the sidecar files of events that were removed by hand. */
@@ -157,9 +154,13 @@ class DirectoryPruning extends Pruner {
       const time = subdirectory === "headers" || subdirectory === "via" ? info?.ctime : info?.mtime;
       // A time far in the future is from a clock that was wrong.
       if (!time || Math.abs(realTime.dateNow() - time.getTime()) < MIN_ORPHAN_AGE_MS) continue;
-      this.#remove(subdirectory, name);
-      await this.#freeing.pop();
-      count++;
+      try {
+        if (!this.options.dryRun) this.#remover.remove(subdirectory, name);
+        count++;
+      } catch (error) {
+        // The trash of another user's prune is private. That user's next one removes it.
+        if (isFile || !(error instanceof Deno.errors.PermissionDenied)) throw error;
+      }
     }
     return count;
   }
@@ -292,7 +293,6 @@ class DirectoryPruning extends Pruner {
    * time.
    */
   protected async removeBatch(slice: readonly Row[], index: EventTable, total: number | undefined): Promise<void> {
-    const { signal, onProgress } = this.options;
     const names = slice.map(({ id }) => id);
     if (index !== this.#sharedIndex && !await this.#tryUpdateSharedIndex((sharedIndex) => sharedIndex.add(names))) {
       this.#releaseReserve();
@@ -305,37 +305,58 @@ class DirectoryPruning extends Pruner {
       }
       if (this.#sharedIndex !== undefined) this.#discardIndex();
     }
-    if (!this.options.dryRun && slice.some(({ expires }) => hasPassed(expires))) {
-      // On a full disk, or for a user who may not write the groups, the space matters more than the record.
-      await this.#addExpiredJobs(slice, this.#sharedIndex ?? index).catch(() => {});
-    }
     const workedMsBefore = this.timeSlice.busyMs;
-    const removals = this.options.dryRun ? [] : slice.flatMap(({ id: name, seq, expires }) => {
-      const info = hasPassed(expires) ? undefined : statEvent(this.#busPath, name);
-      return info === undefined ? [] : { name, seq, time: info.ctime?.getTime() ?? 0 };
-    });
+    if (this.options.dryRun) slice.forEach((row) => this.#countRemoved(row, total));
+    else await this.#removeFiles(slice, index, total);
+    this.removalMs += this.timeSlice.busyMs - workedMsBefore;
+  }
+
+  async #removeFiles(rows: readonly Row[], index: EventTable, total: number | undefined): Promise<void> {
+    if (rows.some(({ expires }) => hasPassed(expires))) {
+      // On a full disk, or for a user who may not write the groups, the space matters more than the record.
+      await this.#addExpiredJobs(rows, this.#sharedIndex ?? index).catch(() => {});
+    }
+    const removals: Removal[] = [];
+    for (const turn of divideIntoTurns(rows)) {
+      for (const { id: name, seq, expires } of turn) {
+        const info = hasPassed(expires) ? undefined : statEvent(this.#busPath, name);
+        if (info !== undefined) removals.push({ name, seq, time: info.ctime?.getTime() ?? 0 });
+      }
+      await this.timeSlice.yieldIfExpired();
+    }
     const recordFailure = await this.#recordPruned(removals, index);
-    const removed: string[] = [];
+    const removed: Row[] = [];
+    const lacksTombstone = new Set(rows.map(({ id }) => id));
     try {
-      for (const { id: name, size } of slice) {
-        signal?.throwIfAborted();
-        onProgress?.({ phase: "removing", done: this.removed.events, total });
-        if (!this.#remove("events", name)) continue;
-        removed.push(name);
-        if (this.options.isQuick) this.#removedIds.push(name);
-        this.removed.events++;
-        this.removed.bytes += size;
-        if (removed.length % REMOVALS_PER_TURN === 0) await this.timeSlice.yieldIfExpired();
+      for (const turn of divideIntoTurns(rows)) {
+        this.options.signal?.throwIfAborted();
+        this.#remover.removeAll("events", turn, (row) => {
+          removed.push(row);
+          this.#countRemoved(row, total);
+        });
+        // Write the tombstones before the yield. A follower in this process would otherwise check each file.
+        if (index === this.#sharedIndex && await this.#tryUpdateSharedIndex((shared) => shared.removeRows(turn))) {
+          for (const { id } of turn) lacksTombstone.delete(id);
+        }
+        await this.timeSlice.yieldIfExpired();
       }
     } finally {
       await this.#removeSidecars(removed);
-      await this.timeSlice.awaitUntimed(Promise.all(this.#freeing.splice(0)));
+      await this.timeSlice.awaitUntimed(this.#remover.awaitFreed());
       // On a full disk, there may be space now.
       if (recordFailure !== undefined) this.#recordFailureReason = await this.#recordPruned(removals, index);
       // If there is no space for the record, the next listing adds the tombstones.
-      if (this.#sharedIndex !== undefined) await this.#tryUpdateSharedIndex((sharedIndex) => sharedIndex.remove(names));
-      this.removalMs += this.timeSlice.busyMs - workedMsBefore;
+      if (this.#sharedIndex !== undefined) {
+        await this.#tryUpdateSharedIndex((shared) => shared.remove([...lacksTombstone]));
+      }
     }
+  }
+
+  #countRemoved({ id, size }: Row, total: number | undefined): void {
+    if (this.options.isQuick) this.#removedIds.push(id);
+    this.removed.events++;
+    this.removed.bytes += size;
+    this.options.onProgress?.({ phase: "removing", done: this.removed.events, total });
   }
 
   async #addExpiredJobs(rows: readonly Row[], index: EventTable): Promise<void> {
@@ -352,7 +373,7 @@ class DirectoryPruning extends Pruner {
       using _lock = directory === undefined
         ? undefined
         : await openLockFile(`${directory}/lock`, INDEX_LOCK_TIMEOUT_MS);
-      await this.timeSlice.awaitUntimed(recordPruned(this.#busPath, removals, (name) => index.findSeq(name)));
+      await this.timeSlice.awaitUntimed(recordPruned(this.#busPath, removals, index));
     } catch (error) {
       if (!isDiskFull(error) && !(error instanceof Deno.errors.PermissionDenied)) throw error;
       return errorReason(error, this.#busPath);
@@ -360,16 +381,20 @@ class DirectoryPruning extends Pruner {
   }
 
   /** Removes the sidecar files of removed events. A power cut must not bring back an event without them. */
-  async #removeSidecars(removed: readonly string[]): Promise<void> {
-    const names = removed.filter(mayHaveHeaders);
-    if (names.length === 0 || this.options.dryRun) return;
+  async #removeSidecars(removed: readonly Row[]): Promise<void> {
+    const rows = removed.filter(({ id }) => mayHaveHeaders(id));
+    if (rows.length === 0) return;
     await this.timeSlice.awaitUntimed(syncPath(`${this.#busPath}/events`));
-    for (const [index, name] of names.entries()) {
-      // A link may have copied the event again meanwhile.
-      if (isNameInUse(this.#busPath, name)) continue;
-      if (mayBeCopiedByLink(name)) this.#remove("via", name);
-      this.#remove("headers", name);
-      if (index % REMOVALS_PER_TURN === 0) await this.timeSlice.yieldIfExpired();
+    // A link may have copied an event again meanwhile. Deno's own error for a missing file takes ten times as long.
+    const { existsSync } = loadNodeFs();
+    const isUnused = ({ id }: Row) =>
+      !["tmp", "events"].some((parent) => existsSync(`${this.#busPath}/${parent}/${id}`));
+    for (const turn of divideIntoTurns(rows)) {
+      const linked = turn.filter(({ id }) => mayBeCopiedByLink(id));
+      // The iterators check each name immediately before its removal.
+      if (linked.length > 0) this.#remover.removeAll("via", linked.values().filter(isUnused));
+      this.#remover.removeAll("headers", turn.values().filter(isUnused));
+      await this.timeSlice.yieldIfExpired();
     }
   }
 
@@ -388,40 +413,8 @@ class DirectoryPruning extends Pruner {
       throw error;
     }
   }
+}
 
-  /**
-   * Removes a file, unless it is missing. Returns whether it was there.
-   *
-   * Removing the last name of a file can wait for the disk: up to 1 ms beside a publisher, on ext4 with `discard`. So a
-   * second name keeps the file, and other threads remove many of those at once. The events still disappear in order.
-   */
-  #remove(subdirectory: Subdirectory, name: string): boolean {
-    if (this.options.dryRun) return true;
-    return ignoreNotFound(() => {
-      const tmp = tryOrUndefined(() => checkSubdirectory(this.#busPath, "tmp"));
-      const { mode, gid } = this.#checkUnchanged(subdirectory);
-      const path = `${this.#busPath}/${subdirectory}/${name}`;
-      const link = generateTemporaryPath(`${this.#busPath}/tmp/removed`);
-      // The link must not show the file to more users.
-      const isPrivate = tmp?.gid === gid && ((tmp.mode ?? 0) & ~(mode ?? 0) & 0o011) === 0;
-      // Landlock does not bind the other threads.
-      const isLinked = !caller.isConfined && subdirectory !== "tmp" && isPrivate && tryLinkFile(path, link);
-      try {
-        Deno.removeSync(path, { recursive: name.startsWith(TEMPORARY_FILE_PREFIX) });
-        return true;
-      } finally {
-        if (isLinked) this.#freeing.push(Deno.remove(link).catch(() => {}));
-      }
-    }) ?? false;
-  }
-
-  /** Checks a directory immediately before a removal. The files in another directory must not be removed. */
-  #checkUnchanged(subdirectory: Subdirectory): FileInfo {
-    const info = checkSubdirectory(this.#busPath, subdirectory);
-    if (!isSameInode(info, this.#subdirectories.get(subdirectory) ?? info)) {
-      throw new Error(`${this.#busPath}/${subdirectory} has been replaced by another directory`);
-    }
-    this.#subdirectories.set(subdirectory, info);
-    return info;
-  }
+function* divideIntoTurns(rows: readonly Row[]): Generator<readonly Row[]> {
+  for (let at = 0; at < rows.length; at += REMOVALS_PER_TURN) yield rows.slice(at, at + REMOVALS_PER_TURN);
 }

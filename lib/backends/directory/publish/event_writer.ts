@@ -337,6 +337,8 @@ class Batch {
   readonly #sidecars = new Map<string, string>();
   /** The permissions of new files in the directories that have been checked. */
   readonly #checkedDirectories = new Map<string, Permissions>();
+  /** Those of these permissions that a new file has without a change. */
+  readonly #defaultPermissions = new Set<Permissions>();
 
   constructor(busPath: string, nameChecker: FreeNameChecker) {
     this.#busPath = busPath;
@@ -355,7 +357,7 @@ class Batch {
     const temporary = `${this.#busPath}/tmp/${name}`;
     let file: OpenFile;
     try {
-      file = createFile(temporary, payload, permissions);
+      file = createFile(temporary, payload, permissions, this.#defaultPermissions);
     } catch (error) {
       if (error instanceof Deno.errors.AlreadyExists) return undefined;
       throw error;
@@ -390,7 +392,7 @@ class Batch {
     const identicalPath = this.#sidecars.get(key);
     if (identicalPath !== undefined && tryLinkFile(identicalPath, path)) return;
     try {
-      this.#files.set(createFile(path, text, permissions), sync);
+      this.#files.set(createFile(path, text, permissions, this.#defaultPermissions), sync);
     } catch (error) {
       if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
       // A killed publisher has left it.

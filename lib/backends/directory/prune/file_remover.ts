@@ -1,0 +1,105 @@
+/**
+ * Removes files from the subdirectories of a bus, many at a time.
+ *
+ * Removing the last name of a file can wait for the disk: up to 1 ms beside a publisher, on ext4 with `discard`. So the
+ * files move into a private trash directory in `tmp/`, which another thread removes. They still disappear in order. A
+ * trash directory that stays is an orphan, like any temporary file.
+ *
+ * @module
+ */
+import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
+import { isSameInode, isSharedDirectory } from "../../../platform/files/regular_file.ts";
+import { caller } from "../../../platform/files/trust.ts";
+import { generateTemporaryPath, TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../../platform/runtime/system.ts";
+import type { Row } from "../../store/event_table.ts";
+import { checkSubdirectory, type Subdirectory } from "../layout.ts";
+
+/** A trash directory. */
+interface Trash {
+  readonly path: string;
+  readonly info: FileInfo;
+  /** Whether other users could replace it. */
+  readonly isExposed: boolean;
+}
+
+/** Removes the files of one run of prune. */
+export class FileRemover {
+  readonly #busPath: string;
+  /** The directories from which files were removed, as they were at the first removal. */
+  readonly #subdirectories = new Map<Subdirectory, FileInfo>();
+  /** The removals of trash directories, which run on other threads. */
+  readonly #freeing: Promise<void>[] = [];
+
+  constructor(busPath: string) {
+    this.#busPath = busPath;
+  }
+
+  /** Removes one file, or a temporary directory, on this thread. Returns whether it was there. */
+  remove(subdirectory: Subdirectory, name: string): boolean {
+    return ignoreNotFound(() => {
+      this.#checkUnchanged(subdirectory);
+      const recursive = name.startsWith(TEMPORARY_FILE_PREFIX);
+      Deno.removeSync(`${this.#busPath}/${subdirectory}/${name}`, { recursive });
+      return true;
+    }) ?? false;
+  }
+
+  /**
+   * Removes the files of some events, in order. It checks the directories once, or for each file if other users can replace them.
+   *
+   * @param onRemoved receives each event whose file was there
+   */
+  removeAll(subdirectory: Subdirectory, rows: Iterable<Row>, onRemoved?: (row: Row) => void): void {
+    const directory = ignoreNotFound(() => this.#checkUnchanged(subdirectory));
+    if (directory === undefined) return;
+    // Landlock does not bind the other threads. On a full disk, there is no room for a trash directory.
+    const trash = caller.isConfined ? undefined : tryOrUndefined(() => this.#createTrash(directory));
+    try {
+      for (const row of rows) {
+        const isMoved = trash !== undefined && this.#tryMove(subdirectory, row.id, trash);
+        if (isMoved || this.remove(subdirectory, row.id)) onRemoved?.(row);
+      }
+    } finally {
+      if (trash !== undefined) this.#freeing.push(Deno.remove(trash.path, { recursive: true }).catch(() => {}));
+    }
+  }
+
+  /** Resolves when the space of the removed files is free. */
+  async awaitFreed(): Promise<void> {
+    await Promise.all(this.#freeing.splice(0));
+  }
+
+  #createTrash(source: FileInfo): Trash {
+    const isExposed = [source, checkSubdirectory(this.#busPath, "tmp"), Deno.statSync(this.#busPath)]
+      .some(isSharedDirectory);
+    const path = generateTemporaryPath(`${this.#busPath}/tmp/removed`);
+    Deno.mkdirSync(path, { mode: 0o700 });
+    return { path, info: Deno.lstatSync(path), isExposed };
+  }
+
+  /** Moves a file into the trash. Returns `false` if that fails, for any reason: {@linkcode remove} reports it. */
+  #tryMove(subdirectory: Subdirectory, name: string, trash: Trash): boolean {
+    return tryOrUndefined(() => {
+      if (trash.isExposed) {
+        this.#checkUnchanged(subdirectory);
+        const info = lstatIfExists(trash.path);
+        if (!info?.isDirectory || !isSameInode(info, trash.info)) return false;
+      }
+      // If another user wins the race with a link, the file must not get a name of that user's choice.
+      Deno.renameSync(`${this.#busPath}/${subdirectory}/${name}`, generateTemporaryPath(`${trash.path}/file`));
+      return true;
+    }) ?? false;
+  }
+
+  /** Checks a directory immediately before a removal. The files in another directory must not be removed. */
+  #checkUnchanged(subdirectory: Subdirectory): FileInfo {
+    const info = checkSubdirectory(this.#busPath, subdirectory);
+    if (!isSameInode(info, this.#subdirectories.get(subdirectory) ?? info)) {
+      throw new Error(`${this.#busPath}/${subdirectory} has been replaced by another directory`);
+    }
+    this.#subdirectories.set(subdirectory, info);
+    return info;
+  }
+}
