@@ -12,7 +12,6 @@ import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { findCaProblem } from "../../platform/network/certificates.ts";
 import { freezeProxySettings } from "../../platform/network/proxy.ts";
 import { preferBuiltInWebSocket } from "../../platform/network/websocket_client.ts";
-import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { importModule } from "../modules.ts";
 import { listRequiredPermissions, type PermissionKind } from "../sandbox/permissions.ts";
@@ -23,6 +22,7 @@ import { readOptionalEnv } from "./environment.ts";
 import { readOptionFile } from "./file.ts";
 import { OneShotBus } from "./one_shot_bus.ts";
 import { parseCount } from "./quantity.ts";
+import { importSqlite } from "./sqlite.ts";
 
 /** The BUS of a command line. */
 export interface ResolvedBus {
@@ -50,7 +50,8 @@ export interface ResolveBusOptions extends FileUsage, DirectoryOptions {
 
 /** Loads the library of a backend, by the backend's name. The other backends import all that they need. */
 const LIBRARY_LOADERS: Readonly<Record<string, (() => Promise<unknown>) | undefined>> = {
-  sqlite: async () => provideSqlite(await import("node:sqlite")),
+  directory: importSqlite,
+  sqlite: importSqlite,
   nats: () => importModule(new URL("../../backends/nats/mod.ts", import.meta.url)),
   redis: () => importModule(new URL("../../backends/redis/mod.ts", import.meta.url)),
   iroh: () => importModule(new URL("./iroh.ts", import.meta.url)),

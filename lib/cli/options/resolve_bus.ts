@@ -12,6 +12,7 @@ import { confineIfExposed, listWrittenFiles } from "../sandbox/written_files.ts"
 import type { BackendFlags } from "./args.ts";
 import type { ResolveBusOptions, ResolvedBus } from "./backend.ts";
 import { loadBackendOptions } from "./bus.ts";
+import { importSqlite } from "./sqlite.ts";
 
 /**
  * Opens a bus on any backend, and confines the process if other users can change its files. Call it before the process
@@ -29,6 +30,7 @@ export async function resolveBus(
     return await (await loadBackendOptions()).resolveAnyBus(address, backendFlags, usage);
   }
   await confineIfExposed(listWrittenFiles(address, usage));
+  await importSqlite();
   const bus = new DirectoryBus(address, usage);
   return { bus, backend: directory, location: locateDirectory(address), permissions: ["read", "write"] };
 }

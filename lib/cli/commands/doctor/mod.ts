@@ -14,6 +14,7 @@ import { importModule } from "../../modules.ts";
 import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared, openAnyBus, readBusOptions } from "../../options/backend.ts";
 import { parseBusOperand } from "../../options/bus.ts";
+import { importSqlite } from "../../options/sqlite.ts";
 import type { Command } from "../../options/command.ts";
 import { printResult } from "../../output/stdout.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../../sandbox/permissions.ts";
@@ -75,6 +76,7 @@ async function runChecks(
 ): Promise<readonly Finding[]> {
   const backend = findBackend(address);
   const path = (await backend.locate?.(address))?.path;
+  if (path !== undefined) await importSqlite();
   if (path !== undefined && backend.name === "sqlite") {
     await confineIfExposed(listWrittenFiles(address));
     dropPermissionsExcept("read", "write");

@@ -251,6 +251,8 @@ async function openTarget({ address, backendFlags, values, readsLines, getTiming
     await confineIfExposed(listWrittenFiles(address, { creates: true }));
     // A plain event is only a file. Keys, schedules and the lines of --json need more code.
     const isPlain = values.key === undefined && getTiming === undefined && !values.json;
+    const needsLedger = (values.key ?? values.in ?? values.at ?? values.cron) !== undefined;
+    if (needsLedger) await (await loadSqliteImporter()).importSqlite();
     const FilePublisher = isPlain ? DirectoryPublisher : (await loadCompletePublisher()).CompletePublisher;
     return { publisher: new FilePublisher(path, { sync }), permissions: ["read", "write"] };
   }
@@ -334,6 +336,10 @@ function loadSinglePublisher(): Promise<typeof import("../../../backends/sqlite/
 
 function loadCompletePublisher(): Promise<typeof import("../../../backends/directory/publish/complete_publisher.ts")> {
   return importModule(new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url));
+}
+
+function loadSqliteImporter(): Promise<typeof import("../../options/sqlite.ts")> {
+  return importModule(new URL("../../options/sqlite.ts", import.meta.url));
 }
 
 function loadLines(): Promise<typeof import("./lines.ts")> {
