@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { RawSubscription } from "../../core/bus/bus.ts";
+import type { RawBus, RawSubscribeOptions, RawSubscription } from "../../core/bus/bus.ts";
+import { REJECT_ON_LOSS } from "../../core/bus/subscription/subscription.ts";
 import { OversizedEventError } from "../../core/event/errors.ts";
 import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
@@ -82,7 +83,7 @@ export async function printEvents(
     logLine(commandName, error.message);
     isComplete = false;
   };
-  const subscription = bus.subscribe(filters, {
+  const options: RawSubscribeOptions = {
     from: from ?? (location === undefined ? "now" : "start"),
     until,
     ...values.cursor === undefined ? {} : { cursor: values.cursor, ack: "manual" },
@@ -92,7 +93,10 @@ export async function printEvents(
       if (writer.supportsOversized && error instanceof OversizedEventError) throw error;
       onMissing(error);
     },
-  });
+  };
+  const subscription = count === 1 && location !== undefined
+    ? await subscribeForOne(bus, filters, options)
+    : bus.subscribe(filters, options);
   await subscription.ready.finally(() => bar[Symbol.dispose]());
   warnIfWaitingForBus(commandName, location);
   if (values.verbose) logLine(commandName, `subscribed to ${address}`);
@@ -117,6 +121,33 @@ export async function printEvents(
   if (isSingle && status === 0) terminalHint?.show(`that was the first event; ${MONITOR_HINT}`);
   // The exit status must report missing events, however the subcommand ended.
   return isComplete ? status : EXIT_MISSED_EVENTS;
+}
+
+/** The members of a subscription that print its events. */
+type EventSource = Pick<RawSubscription, "ready" | "next" | "ack">;
+
+/**
+ * Subscribes for one event of a directory or a database, unless that event is stored already. A live subscription
+ * starts a watch, whose end makes the kernel delay the exit by several milliseconds.
+ *
+ * The look at the stored events has no effect. If it finds none, or fails, the subscription begins as if the subcommand
+ * had started a moment later, and reports what went wrong.
+ */
+async function subscribeForOne(
+  bus: RawBus,
+  filters: readonly string[],
+  options: RawSubscribeOptions,
+): Promise<EventSource> {
+  const { from, until, cursor } = options;
+  // A cursor would record the look.
+  if (from !== "now" && until === undefined && cursor === undefined) {
+    await using stored = bus.subscribe(filters, { ...options, ...REJECT_ON_LOSS, until: "now" });
+    const first = await stored.next().catch(() => undefined);
+    if (first?.done === false) {
+      return { ready: stored.ready, next: () => Promise.resolve(first), ack: () => Promise.resolve() };
+    }
+  }
+  return bus.subscribe(filters, options);
 }
 
 /** Aborts the subscription when the time is up. Returns the exit status a moment later. */
@@ -161,7 +192,7 @@ interface PrintLoopOptions {
 }
 
 /** Prints events until it has printed `count` of them or the subscription ends. Returns the exit status. */
-async function runPrintLoop(subscription: RawSubscription, printing: PrintLoopOptions): Promise<number> {
+async function runPrintLoop(subscription: EventSource, printing: PrintLoopOptions): Promise<number> {
   const { count, output, writer, onIdle, signal, isDurable, verbose } = printing;
   let printed = 0;
   try {
@@ -204,7 +235,7 @@ async function isSettled(promise: Promise<unknown>): Promise<boolean> {
 }
 
 /** Waits for the next event. An event that is too long for memory is returned without its payload. */
-async function nextEvent(subscription: RawSubscription): Promise<RawEvent | EventHead | undefined> {
+async function nextEvent(subscription: EventSource): Promise<RawEvent | EventHead | undefined> {
   try {
     return (await subscription.next()).value;
   } catch (error) {
