@@ -7,6 +7,13 @@
  * into chunks. So a package costs only the subcommands that load it. Names are not minified, and source maps lead a
  * stack trace back to `lib/`.
  *
+ * Each file costs `deno run` 0.3 ms, and esbuild puts modules into one chunk only if the same entry points reach them.
+ * That would give `ollie pub` 20 files, and `ollie sub` 100. So each of the two has one chunk:
+ *
+ * - Every entry point imports all modules of `ollie pub`.
+ * - Other subcommands need only parts of `ollie sub`, and must not load the rest. So it has its own copy of its modules,
+ *   and of all that it can load later. Every entry point of the copy imports `ollie sub`.
+ *
  * @module
  */
 import { cpSync, globSync, readdirSync, rmSync } from "node:fs";
@@ -14,21 +21,33 @@ import { createRequire, isBuiltin } from "node:module";
 import { dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Plugin, stop } from "esbuild";
+import { findReachedModules, findReferencedPaths, isModule, type Reference, REFERENCES } from "./module_graph.ts";
 import { BUNDLE, ENTRY, IMPORT_MAP, ROOT } from "./program.ts";
 
 const root = fileURLToPath(ROOT);
 
-/** The path of another file in a module. `cli.ts` has a function for it. */
-const FILE_REFERENCE = /(?<=importPath\(\s*")[^"]+|(?<=new URL\(")[^"]+(?=", import\.meta\.url)/g;
+const MAIN_MODULE = join(root, ENTRY);
 
-/** The path of a module that another one loads lazily by a literal name. */
-const DYNAMIC_IMPORT = /(?<=(?<!typeof )import\(")\.[^"]+/g;
+/** The subcommands that run on the copy. The first is `ollie sub`, and the others need most of its modules. */
+const COPIED_COMMANDS = ["sub", "events", "topics"].map((name) => join(root, `lib/cli/commands/${name}.ts`));
+
+/** Ends the path of a module of the copy. esbuild takes it for another module. */
+const COPY_SUFFIX = "?copy";
+
+/** The modules that Deno reads for `ollie pub`, and those that it reads for `ollie sub`. */
+const PUB_MODULES = findReachedModules([MAIN_MODULE], "static", "dynamic").difference(new Set([MAIN_MODULE]));
+const SUB_MODULES = findReachedModules([COPIED_COMMANDS[0]], "static", "dynamic");
+
+/** The modules that import all others of `ollie pub`. */
+const PUB_ROOTS = [...findReferencedPaths(MAIN_MODULE, "static"), ...findReferencedPaths(MAIN_MODULE, "dynamic")];
 
 /**
- * The module of `ollie pub`. esbuild puts modules into one chunk only if the same entry points reach them. So every
- * entry point imports this module, and `ollie pub` loads one chunk instead of twenty. That saves it 2 ms.
+ * The modules of `ollie pub` that the copy uses as they are, such as the errors that `cli.ts` catches. None of them
+ * loads a module by URL, which would bring a second instance of a copied module into the process.
  */
-const PUB_MODULE = join(root, "lib/cli/commands/pub/mod.ts");
+const SHARED_MODULES = new Set(
+  [...PUB_MODULES].filter((module) => findReachedModules([module], "static", "dynamic", "url").isSubsetOf(PUB_MODULES)),
+);
 
 /** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
 const NATIVE_PACKAGE = "npm:@number0/iroh";
@@ -43,14 +62,17 @@ const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@
  * @throws {Error} If esbuild fails. It prints the reason.
  */
 export async function writeBundle(directory: string): Promise<void> {
-  const modules = [ENTRY, ...globSync("lib/**/*.ts", { cwd: root })].map((path) => join(root, path));
-  const referenced = [
-    ...new Set([modules[0], ...modules.flatMap((module) => findReferencedPaths(module, FILE_REFERENCE))]),
-  ].sort();
-  const entries = new Set([...referenced, ...modules.flatMap((module) => findReferencedPaths(module, DYNAMIC_IMPORT))]);
+  const modules = [...findReachedModules([MAIN_MODULE], "static", "dynamic", "url")];
+  const copies = [...findReachedModules(COPIED_COMMANDS, "static", "dynamic", "url")];
+  const referenced = [MAIN_MODULE, ...findAll(modules, "url")];
+  const entryPoints = [
+    ...referenced.filter(isModule).map((path) => toEntryPoint(path, false)),
+    ...findAll(copies, "url").filter(isModule).map((path) => toEntryPoint(path, true)),
+  ];
+  const entries = new Set([...referenced, ...findAll(modules, "dynamic")]);
   rmSync(directory, { recursive: true, force: true });
   const { outputFiles } = await build({
-    entryPoints: referenced.filter(isModule).map((path) => ({ in: path, out: toBundledName(path).slice(0, -3) })),
+    entryPoints,
     absWorkingDir: root,
     // Nothing is written there. It makes the paths in source maps those of the project, wherever the bundle is.
     outdir: root,
@@ -65,7 +87,10 @@ export async function writeBundle(directory: string): Promise<void> {
     plugins: [createSourcesPlugin(entries), packagesPlugin],
   }).finally(stop);
   Deno.mkdirSync(directory, { recursive: true });
-  for (const { path, contents } of outputFiles) Deno.writeFileSync(join(directory, relative(root, path)), contents);
+  for (const { path, text } of outputFiles) {
+    const content = path.endsWith(".map") ? text.replaceAll(`.ts${COPY_SUFFIX}"`, '.ts"') : text;
+    Deno.writeTextFileSync(join(directory, relative(root, path)), content);
+  }
   for (const path of referenced.filter((path) => !isModule(path) && toBundledName(path) !== "")) {
     cpSync(path, join(directory, toBundledName(path)), { recursive: true });
   }
@@ -84,39 +109,54 @@ export function writeImportMap(directory: string): void {
   Deno.writeTextFileSync(join(directory, IMPORT_MAP), JSON.stringify({ imports }));
 }
 
-function isModule(path: string): boolean {
-  return path.endsWith(".ts");
+function findAll(modules: readonly string[], reference: Reference): string[] {
+  return [...new Set(modules.flatMap((module) => findReferencedPaths(module, reference)))].sort();
 }
 
-function findReferencedPaths(module: string, pattern: RegExp): string[] {
-  return Array.from(Deno.readTextFileSync(module).matchAll(pattern), ([path]) => resolve(dirname(module), path));
+function toEntryPoint(path: string, isInCopy: boolean): { in: string; out: string } {
+  const suffix = isInCopy || COPIED_COMMANDS.includes(path) ? COPY_SUFFIX : "";
+  return { in: path + suffix, out: toBundledName(path, isInCopy).slice(0, -".js".length) };
 }
 
 /** The bundle is flat, so a relative URL is right in whichever chunk it stands. */
-function toBundledName(path: string): string {
-  return relative(root, path).replace(/[\\/]/g, "-").replace(/\.ts$/, ".js");
+function toBundledName(path: string, isInCopy = false): string {
+  const name = relative(root, path).replace(/[\\/]/g, "-").replace(/\.ts$/, ".js");
+  return isInCopy && isModule(path) ? `copy-${name}` : name;
 }
 
-/**
- * Replaces the paths of other files with their names in the bundle, and makes entry points import
- * {@linkcode PUB_MODULE}.
- */
+/** Loads the modules of the project, and keeps the imports of the copy within it. */
 function createSourcesPlugin(entries: ReadonlySet<string>): Plugin {
   return {
     name: "sources",
-    setup({ onLoad }) {
-      onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => {
-        const source = Deno.readTextFileSync(path).replace(FILE_REFERENCE, (reference) => {
-          return `./${toBundledName(resolve(dirname(path), reference))}${reference.endsWith("/") ? "/" : ""}`;
-        });
-        // At the end, the import moves no line of the source map.
-        return {
-          loader: "ts",
-          contents: entries.has(path) ? `${source}import ${JSON.stringify(PUB_MODULE)};` : source,
-        };
+    setup({ onResolve, onLoad }) {
+      onResolve({ filter: /\.ts$/ }, ({ path, resolveDir, pluginData }) => {
+        const module = resolve(resolveDir, path);
+        return pluginData?.isInCopy && !SHARED_MODULES.has(module) ? { path: module, suffix: COPY_SUFFIX } : undefined;
+      });
+      onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path, suffix }) => {
+        const isInCopy = suffix === COPY_SUFFIX;
+        return { loader: "ts", contents: rewriteModule(path, isInCopy, entries.has(path)), pluginData: { isInCopy } };
       });
     },
   };
+}
+
+/** Returns a module with the names that other files have in the bundle, and with the imports that form one chunk. */
+function rewriteModule(module: string, isInCopy: boolean, isEntry: boolean): string {
+  const chunk = isInCopy ? SUB_MODULES : PUB_MODULES;
+  const roots = isInCopy ? [COPIED_COMMANDS[0]] : PUB_ROOTS;
+  const imports = isEntry && !chunk.has(module) ? roots.map((path) => `import ${JSON.stringify(path)};`) : [];
+  const source = Deno.readTextFileSync(module).replace(REFERENCES.url, (path) => {
+    return `./${toBundledName(resolve(dirname(module), path), isInCopy)}${path.endsWith("/") ? "/" : ""}`;
+  }).replace(REFERENCES.dynamic, (call, path) => {
+    // esbuild would make the module an entry point, and split the chunk.
+    if (!chunk.has(resolve(dirname(module), path))) return call;
+    const name = `loadedModule${imports.length}`;
+    imports.push(`import * as ${name} from "${path}";`);
+    return `Promise.resolve(${name})`;
+  });
+  // At the end, the imports move no line of the source map.
+  return source + imports.join("");
 }
 
 /** Finds packages in Deno's cache, in the versions of `deno.lock`. */

@@ -10,8 +10,8 @@ import { fileURLToPath } from "node:url";
 import { writeBundle, writeImportMap } from "./bundle.ts";
 import { getBundleArguments, ROOT } from "./program.ts";
 
-/** With this module, Deno would embed the native library of Iroh. */
-const EXCLUDED_MODULE = "lib-backends-iroh-package.js";
+/** With these modules, Deno would embed the native library of Iroh. */
+const EXCLUDED_MODULES = "*lib-backends-iroh-package.js";
 
 /**
  * Compiles the executable.
@@ -24,7 +24,7 @@ export async function compileOllie(output: string, ...flags: readonly string[]):
   const directory = await Deno.makeTempDir({ prefix: "ollie-bundle-" });
   try {
     await writeBundle(directory);
-    await Deno.remove(`${directory}/${EXCLUDED_MODULE}`);
+    for (const name of globSync(EXCLUDED_MODULES, { cwd: directory })) await Deno.remove(`${directory}/${name}`);
     return await compileBundle(directory, output, ...flags);
   } finally {
     await Deno.remove(directory, { recursive: true });
