@@ -35,6 +35,7 @@ import { type BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { PinnedPath, resolveTrustedPath } from "../../platform/files/pinned_path.ts";
 import { resolveTrustedSymlink } from "../../platform/files/trust.ts";
+import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { TableCatalog } from "../store/catalog.ts";
@@ -47,6 +48,7 @@ import { EventFiles, readPayloadChunks } from "./event_files.ts";
 import type { DirectoryFollower } from "./follower.ts";
 import { readOrCreateIdentity } from "./identity.ts";
 import type { EventIndex } from "./index/event_index.ts";
+import { LARGE_DIRECTORY_REMEDY } from "./index/listing.ts";
 import {
   createMemoryIndex,
   mayWriteSharedIndex,
@@ -128,6 +130,7 @@ export class DirectoryBus extends AbstractBus {
   readonly #bus: PinnedPath;
   readonly #sync: boolean | undefined;
   readonly #onProgress: DirectoryBusOptions["onProgress"];
+  readonly #log: Log;
   readonly #subscriptions = new LogSubscriptions();
   readonly #pendingSubscriptions = new Set<PendingSubscription>();
   /** Reads through the shared index, or through one in memory if this process cannot use that. */
@@ -138,6 +141,7 @@ export class DirectoryBus extends AbstractBus {
   readonly #privateReaders = new Map<LogQuery, DirectoryReader>();
   #identity: string | undefined;
   #hasExisted = false;
+  #hasReportedSlowListing = false;
   #pendingCleanup: Promise<unknown> = Promise.resolve();
 
   /**
@@ -153,6 +157,7 @@ export class DirectoryBus extends AbstractBus {
     const bus = this.#bus = new PinnedPath(path);
     this.#sync = options.sync;
     this.#onProgress = options.onProgress;
+    this.#log = guardCallbacks({ log: options.log }).log;
     this.#reader = this.#createReader(async () => await tryOpenSharedIndex(bus) ?? createMemoryIndex(bus));
     this.#fallbackReader = this.#createReader(() => Promise.resolve(createMemoryIndex(bus)));
     this.#files = new EventFiles(bus, (...read) => this.#reader.follower.index?.cachePayload(...read));
@@ -316,8 +321,16 @@ export class DirectoryBus extends AbstractBus {
   }
 
   #createReader(open: () => Promise<EventIndex>): DirectoryReader {
-    return new DirectoryReader(this.#bus, { open, onProgress: this.#onProgress });
+    return new DirectoryReader(this.#bus, { open, onProgress: this.#onProgress, onSlowListing: this.#onSlowListing });
   }
+
+  /** Advises once, since the bus of a server may list its directory many times. */
+  readonly #onSlowListing = (files: number, durationMs: number): void => {
+    if (this.#hasReportedSlowListing) return;
+    this.#hasReportedSlowListing = true;
+    const seconds = (durationMs / 1000).toFixed(1);
+    this.#log(`listing the ${files} files of ${this.#bus.name} took ${seconds} s; ${LARGE_DIRECTORY_REMEDY}`);
+  };
 
   readonly #queryIndex: QueryIndex = async (query) => {
     const result = await this.#reader.queryIndex(query);

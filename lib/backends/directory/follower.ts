@@ -79,7 +79,7 @@ const LISTING_MS_PER_EVENT = 0.005;
 const MAX_UPDATE_RETRIES = 5;
 
 /** Options of a {@linkcode DirectoryFollower}. */
-export interface FollowerOptions extends Pick<ListingOptions, "onProgress"> {
+export interface FollowerOptions extends Omit<ListingOptions, "signal"> {
   /** Opens the index. The directory has `events/`. */
   open(): Promise<EventIndex>;
   /** Is called when the directory cannot be read any more. */
@@ -341,7 +341,7 @@ export class DirectoryFollower {
       ? tryOrUndefined(() => new DirectoryWatcher(`${this.#bus.path}/events`, directory, index.database.directory))
       : undefined;
     const { stamp } = readFreshness(this.#bus.path);
-    await refreshIndex(index, { signal, onProgress: this.#options.onProgress });
+    await refreshIndex(index, { ...this.#options, signal });
     if (watcher === undefined) return;
     const onError = (error: unknown) => {
       if (watcher.signal.aborted) return;

@@ -49,7 +49,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkOperands(operands, 1);
   const address = parseBusOperand(operands[0]);
   const bar = new ProgressBar();
-  const resolved = await resolveBus(address, backendFlags, { isOneShot: true, onProgress: bar.show.bind(bar) });
+  const resolved = await resolveBus(address, backendFlags, { isOneShot: true, ...bar.toBusOptions("ollie stat") });
   await using bus = resolved.bus;
   dropPermissionsExcept(...resolved.permissions);
   let status = 0;

@@ -9,6 +9,7 @@ import { BACKENDS, findBackend, type RawBusOptions } from "../../backends/regist
 import type { Backend, BackendOption, BusLocation } from "../../core/bus/backend.ts";
 import type { RawBus } from "../../core/bus/bus.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
+import type { UpkeepOptions } from "../../core/bus/upkeep.ts";
 import { findCaProblem } from "../../platform/network/certificates.ts";
 import { freezeProxySettings } from "../../platform/network/proxy.ts";
 import { preferBuiltInWebSocket } from "../../platform/network/websocket_client.ts";
@@ -36,7 +37,7 @@ export interface ResolvedBus {
 }
 
 /** How a subcommand uses its bus. */
-export interface ResolveBusOptions extends FileUsage, DirectoryOptions {
+export interface ResolveBusOptions extends FileUsage, DirectoryOptions, Pick<UpkeepOptions, "log"> {
   /**
    * Whether the subcommand fails if its server is unresponsive or unreachable, instead of waiting for it.
    * `@default {false}`
@@ -91,7 +92,8 @@ export async function resolveAnyBus(
   const permissions = listRequiredPermissions(await backend.access(address));
   const location = await backend.locate?.(address);
   await confineIfExposed(listWrittenFiles(address, usage));
-  const open = () => openAnyBus(address, { ...options, sync: usage.sync, onProgress: usage.onProgress });
+  const { sync, onProgress, log } = usage;
+  const open = () => openAnyBus(address, { ...options, sync, onProgress, log });
   const bus = usage.isOneShot && location === undefined ? new OneShotBus(await open(), address, open) : await open();
   return { bus, backend, location, permissions };
 }

@@ -67,7 +67,7 @@ export async function printEvents(
       isOneShot: isStored && timeout === undefined,
       creates: !isStored,
       cursor: values.cursor,
-      onProgress: bar.show.bind(bar),
+      ...bar.toBusOptions(commandName),
     }),
     timedOut,
   ]);

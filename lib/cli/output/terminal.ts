@@ -129,8 +129,23 @@ export class ProgressBar implements Disposable {
     );
   }
 
+  /** Returns the options with which a bus shows its progress here, and writes its warnings in place of the bar. */
+  toBusOptions(commandName: string): { onProgress: ProgressBar["show"]; log(message: string): void } {
+    return {
+      onProgress: this.show.bind(this),
+      log: (message) => {
+        this.#clear();
+        logLine(commandName, message, { level: "warning" });
+      },
+    };
+  }
+
   [Symbol.dispose](): void {
     this.#nextDrawAt = Infinity;
+    this.#clear();
+  }
+
+  #clear(): void {
     if (this.#isDrawn) writeStderr(CLEAR_LINE);
     this.#isDrawn = false;
   }

@@ -30,6 +30,15 @@ const STALL_TIMEOUT_MS = 2000;
 const LARGE_INDEX_EVENTS = 20_000;
 const FOLLOWER_WAIT_MS = 100;
 
+/** Number of files from which a directory counts as large: a listing of these takes about a second. */
+export const LARGE_DIRECTORY_FILES = 100_000;
+
+/** Duration from which the listing of a large directory counts as slow, in milliseconds. */
+const SLOW_LISTING_MS = 1000;
+
+/** The advice for a large directory. */
+export const LARGE_DIRECTORY_REMEDY = "remove old events with ollie prune, or keep them in a database, sqlite:FILE";
+
 /**
  * Number of events in one transaction: while a large index is built, and otherwise. Each transaction writes a page for
  * each of its topics, but a long one blocks the event loop.
@@ -49,6 +58,8 @@ export interface ListingOptions {
   readonly signal?: AbortSignal;
   /** Receives the number of files that were listed or indexed so far, and their total if it is known. */
   readonly onProgress?: (phase: "listing" | "indexing", done: number, total: number | undefined) => void;
+  /** Is called after a slow listing of a large directory, with its files and its duration in milliseconds. */
+  readonly onSlowListing?: (files: number, durationMs: number) => void;
 }
 
 /** Returns the current state of the directory, to store once the index has all its events. */
@@ -147,7 +158,8 @@ export async function rescanDirectory(
   options: ListingOptions,
   isAlreadyDone = () => false,
 ): Promise<void> {
-  const { signal, onProgress } = options;
+  const { signal, onProgress, onSlowListing } = options;
+  const startedAt = realTime.now();
   const initialFreshness = readFreshness(index.busPath);
   const startNs = systemClock();
   const [keyBeforeStart, startKey] = [startNs - 1n, startNs].map((time) => toLowerBoundKey(formatTime(time)));
@@ -168,6 +180,7 @@ export async function rescanDirectory(
   const newKeys = new SortedKeys();
   const seen = new NameSet();
   let listedCount = 0;
+  let fileCount = 0;
   let hasChanged = false;
   for (let pass = 1, hasNew = true; hasNew && pass <= MAX_PASSES; pass++) {
     hasNew = false;
@@ -184,6 +197,7 @@ export async function rescanDirectory(
       onProgress?.("listing", listedCount, undefined);
       if (isAlreadyDone()) return;
     }
+    if (pass === 1) fileCount = listedCount;
     hasChanged = initialFreshness.stamp === "" || initialFreshness.stamp !== readFreshness(index.busPath).stamp;
     if (!hasChanged) break;
   }
@@ -218,6 +232,8 @@ export async function rescanDirectory(
     // The record only saves the next listing.
     if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;
   }
+  const durationMs = realTime.now() - startedAt;
+  if (fileCount >= LARGE_DIRECTORY_FILES && durationMs >= SLOW_LISTING_MS) onSlowListing?.(fileCount, durationMs);
 }
 
 /**

@@ -4,6 +4,7 @@
  * @module
  */
 import { hasIdentity, readOrCreateIdentity } from "../../../backends/directory/identity.ts";
+import { LARGE_DIRECTORY_FILES, LARGE_DIRECTORY_REMEDY } from "../../../backends/directory/index/listing.ts";
 import { repairIndex } from "../../../backends/directory/index/repair.ts";
 import { checkSubdirectory, statEvent, type Subdirectory } from "../../../backends/directory/layout.ts";
 import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends/directory/name.ts";
@@ -69,6 +70,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     checkIdentity(path),
     checkSymlinkSafety(path),
     await checkIndex(path),
+    await checkSize(path),
     await checkSidecars(path),
     await checkClock(path),
     hasRights("rx", facts.rights.tmp) ? await checkOrphanFiles(path) : undefined,
@@ -173,6 +175,17 @@ async function checkIndex(path: string): Promise<Finding> {
     case "unusable":
       return problem("index", result.reason, result.remedy);
   }
+}
+
+async function checkSize(path: string): Promise<Finding | undefined> {
+  let count = 0;
+  for await (const _ of Deno.readDir(`${path}/events`)) count++;
+  if (count < LARGE_DIRECTORY_FILES) return undefined;
+  return note(
+    "size",
+    `unless a subscriber or a server runs, each new event makes the next reader list all ${count} files`,
+    LARGE_DIRECTORY_REMEDY,
+  );
 }
 
 /** Looks for events whose headers are missing or damaged. The check of the index has waited for those of a copy. */

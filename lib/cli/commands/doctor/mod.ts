@@ -44,10 +44,10 @@ The exit status is 1 if there is a problem. The only thing that it repairs is th
 updates, or rebuilds if it is damaged.
 
 For a directory, it checks file owners and modes, the risk of symbolic links from other users, clocks, files left by
-killed publishers, the file system, free space, and the limit of watched directories. For a database, it checks each
-page, the lock and the write-ahead log. For a server, it checks whether the server answers. For a hub, it also checks
-your token, the clocks and the versions. For NATS and Redis, it checks the replicas, and the settings that decide
-whether an acknowledged event can be lost.`,
+killed publishers, the number of events, the file system, free space, and the limit of watched directories. For a
+database, it checks each page, the lock and the write-ahead log. For a server, it checks whether the server answers. For
+a hub, it also checks your token, the clocks and the versions. For NATS and Redis, it checks the replicas, and the
+settings that decide whether an acknowledged event can be lost.`,
   options,
   examples: [
     ["ollie doctor /tmp/a", "check a directory"],
