@@ -1,9 +1,10 @@
 /** A directory as a bus: publishing, replay and latency, against shell commands that do the least of the same work. */
 import { DirectoryBus } from "../../lib/backends/mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
-import { sleep } from "./interrupt.ts";
 import {
+  collectInterleaved,
   DENO_RUN,
+  EMPTY_PROGRAM,
   execute,
   formatThousands,
   measureMs,
@@ -16,26 +17,39 @@ import {
 import { requirePrograms } from "./peers.ts";
 import { fillBus, LINE, TOPIC } from "./publisher.ts";
 import { startOllie } from "./server.ts";
-import { readLine, startSubscriber } from "./subscriber.ts";
+import { measureDeliveries, startSubscriber } from "./subscriber.ts";
 
 /** The source of `ollie_pub`. */
 const SHELL_FUNCTION = new URL("../../lib/cli/commands/completions/ollie_pub.sh", import.meta.url);
 
-/** A shell pipeline that publishes its input to the bus `$1` without Ollie. */
-const PIPELINE = `{ DATE=$(TZ=UTC date --iso-8601=ns) && mkdir -p "$1/tmp" "$1/events" &&
-  cat > "$1/tmp/\${DATE}_n" && mv --no-clobber "$1/tmp/\${DATE}_n" "$1/events"; }`;
+/** A shell pipeline that publishes its input to the bus `$1` without Ollie, with the same two syncs. */
+const PIPELINE = `{ NAME=$(TZ=UTC date --iso-8601=ns)_n && mkdir -p "$1/tmp" "$1/events" &&
+  cat > "$1/tmp/$NAME" && sync "$1/tmp/$NAME" && mv --no-clobber "$1/tmp/$NAME" "$1/events" && sync "$1/events"; }`;
 
-/** The minimum for a program in Deno: no lock on a name, no check whether it exists, no line to read. */
+/**
+ * The minimum for a program in Deno: no lock on a name, no check whether it exists, no line to read. It syncs as Ollie
+ * does: 100 files at once, and after their renames the directory, while the next batch begins.
+ */
 const BASELINE_SCRIPT = `
   const [path, count, line] = Deno.args;
   const payload = new TextEncoder().encode(line);
   Deno.mkdirSync(path + "/tmp", { recursive: true });
   Deno.mkdirSync(path + "/events", { recursive: true });
-  for (let i = 0; i < Number(count); i++) {
-    const name = "2026-05-08T12:34:56," + String(i).padStart(9, "0") + "+00:00_n";
-    Deno.writeFileSync(path + "/tmp/" + name, payload);
-    Deno.renameSync(path + "/tmp/" + name, path + "/events/" + name);
-  }`;
+  const events = Deno.openSync(path + "/events");
+  const directorySyncs = [];
+  for (let first = 0; first < Number(count); first += 100) {
+    const names = await Promise.all(Array.from({ length: 100 }, async (_, i) => {
+      const name = "2026-05-08T12:34:56," + String(first + i).padStart(9, "0") + "+00:00_n";
+      const file = Deno.openSync(path + "/tmp/" + name, { write: true, create: true });
+      file.writeSync(payload);
+      await file.sync();
+      file.close();
+      return name;
+    }));
+    for (const name of names) Deno.renameSync(path + "/tmp/" + name, path + "/events/" + name);
+    directorySyncs.push(events.sync());
+  }
+  await Promise.all(directorySyncs);`;
 
 /** Runs the benchmarks of a directory of ordinary size. */
 export async function benchDirectory(scratch: string): Promise<Row[]> {
@@ -43,7 +57,8 @@ export async function benchDirectory(scratch: string): Promise<Row[]> {
   return [
     ...await measureSinglePublish(scratch),
     await measureBulkPublish(scratch),
-    ...await measureLatency(`${scratch}/live`),
+    await measureSingleRead(`${scratch}/one`),
+    ...await measureLatency(scratch),
     ...await measureReplay(`${scratch}/stored`),
   ];
 }
@@ -60,7 +75,7 @@ async function measureSinglePublish(scratch: string): Promise<Row[]> {
   const [pub, empty, pipeline, shellFunction] = await runInterleaved(
     5,
     timeInBash('"$@"', ...OLLIE, "pub", bus, "n"),
-    timeInBash('"$@"', ...DENO_RUN, "--no-config", new URL("empty.ts", import.meta.url).pathname),
+    timeInBash('"$@"', ...EMPTY_PROGRAM),
     timeInBash(PIPELINE, bus),
     timeInBash('ollie_pub "$1" n', bus),
   );
@@ -88,27 +103,32 @@ async function measureBulkPublish(scratch: string): Promise<Row> {
     (round) => measurePerSecond(count, () => execute([...pub, `${scratch}/ollie${round}`, "n"])),
     (round) => measurePerSecond(count, () => execute([...DENO_RUN, loop, `${scratch}/bare${round}`, `${count}`, LINE])),
   );
-  return { label: "`ollie pub --lines`, events", unit: "/s", value, baseline: ["write and rename", baseline] };
+  return { label: "`ollie pub --lines`, events", unit: "/s", value, baseline: ["write, sync and rename", baseline] };
+}
+
+/** Measures how long a script waits for an event that is stored already. */
+async function measureSingleRead(path: string): Promise<Row> {
+  await fillBus(path, 1);
+  const time = (...command: string[]) => () => measureMs(() => execute(command));
+  const [value, empty] = await runInterleaved(51, time(...OLLIE, "sub", "-e", TOPIC, path), time(...EMPTY_PROGRAM));
+  return { label: "`ollie sub -e`, one stored event", unit: "ms", value, baseline: ["empty Deno program", empty] };
 }
 
 /** Measures from the call of `publish` in one process to the line that another one prints. */
-async function measureLatency(path: string): Promise<Row[]> {
+async function measureLatency(scratch: string): Promise<Row[]> {
+  // Each reader has its own directory, so that the other one does not work meanwhile.
+  const [path, peerPath] = [`${scratch}/live`, `${scratch}/watched`];
   Deno.mkdirSync(path);
-  await using bus = new DirectoryBus(path);
-  const measure = async (subscriber: Running) => {
-    await using _ = subscriber;
-    const times: number[] = [];
-    for (let i = 0; i < 1000; i++) {
-      await sleep(5);
-      times.push(await measureMs(() => Promise.all([bus.publish(TOPIC, LINE), readLine(subscriber)])));
-    }
-    return times;
-  };
-  const ours = await measure(await startSubscriber(path));
-  const watcher = new Running(["inotifywait", "--monitor", "--event", "create,moved_to", `${path}/events`]);
+  await using subscriber = await startSubscriber(path);
+  await fillBus(peerPath, 1);
+  await using watcher = new Running(["inotifywait", "--monitor", "--event", "create,moved_to", `${peerPath}/events`]);
   // Its second line says that the watch is established.
   await watcher.stderr.take(2);
-  const theirs = await measure(watcher);
+  await using bus = new DirectoryBus(path);
+  await using peerBus = new DirectoryBus(peerPath);
+  const measureRound = (bus: DirectoryBus, reader: Running) => () => measureDeliveries(bus, reader, 100);
+  const rounds = await collectInterleaved(10, measureRound(bus, subscriber), measureRound(peerBus, watcher));
+  const [ours, theirs] = rounds.map((times) => times.flat());
   const row = (name: string, summary: (times: number[]) => number): Row => ({
     label: `from \`publish\` to \`ollie sub\`, ${name}`,
     unit: "ms",

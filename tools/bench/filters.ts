@@ -1,24 +1,21 @@
 /** The cost of matching one event against many filters. */
 import { FilterTree } from "../../lib/backends/mod.ts";
-import { measureMs, median, type Row } from "./measure.ts";
+import { measureMs, type Row, runInterleaved } from "./measure.ts";
 
-/** Returns the time to match one topic in microseconds, when ten of a number of filters match it. */
-async function measureMatch(filters: number): Promise<number> {
+const ROUNDS = 9;
+
+/** Returns a function that times the match of one topic in microseconds, when ten of a number of filters match it. */
+function prepareMatch(filters: number): () => Promise<number> {
   const tree = new FilterTree<number>();
   const matching = ["a.b.c", "*.b.c", "a.*.c", "a.b.*", "*.*.c", "a.*.*", "*.*.*", "a.>", "*.b.>", ">"];
   matching.forEach((filter, i) => tree.add(filter, i));
   for (let i = matching.length; i < filters; i++) {
     tree.add([`x${i}.b.c`, `a.x${i}.c`, `a.b.x${i}`, `*.x${i}.>`, `x${i % 100}.*.y${i}`][i % 5], i);
   }
-  const rounds = [];
-  for (let round = 0; round < 9; round++) {
-    rounds.push(
-      await measureMs(() => {
-        for (let i = 0; i < 20_000; i++) if (tree.match("a.b.c").size !== 10) throw new Error("ten should match");
-      }) / 20,
-    );
-  }
-  return median(rounds);
+  return async () =>
+    await measureMs(() => {
+      for (let i = 0; i < 20_000; i++) if (tree.match("a.b.c").size !== 10) throw new Error("ten should match");
+    }) / 20;
 }
 
 /**
@@ -32,20 +29,16 @@ async function measureWorstCaseMatch(): Promise<number> {
     tree.add([...first, `x${i}`].join("."), i);
   }
   const topic = Array(12).fill("a").join(".");
-  const rounds = [];
-  for (let round = 0; round < 9; round++) {
-    rounds.push(
-      await measureMs(() => {
-        for (let i = 0; i < 100; i++) if (tree.match(topic).size !== 0) throw new Error("none should match");
-      }) / 100,
-    );
-  }
-  return median(rounds);
+  const [milliseconds] = await runInterleaved(ROUNDS, () =>
+    measureMs(() => {
+      for (let i = 0; i < 100; i++) if (tree.match(topic).size !== 0) throw new Error("none should match");
+    }));
+  return milliseconds / 100;
 }
 
 /** Compares the same matches among 100 filters and among 100,000, and measures filters that are chosen to be slow. */
 export async function benchFilters(): Promise<Row[]> {
-  const [few, many] = [await measureMatch(100), await measureMatch(100_000)];
+  const [few, many] = await runInterleaved(ROUNDS, prepareMatch(100), prepareMatch(100_000));
   return [
     { label: "one event, 100,000 filters, 10 of which match", unit: "µs", value: many, baseline: ["100 filters", few] },
     { label: "one event, 2,048 filters that are chosen to be slow", unit: "ms", value: await measureWorstCaseMatch() },

@@ -6,6 +6,9 @@ export const CLI = new URL("../../cli.ts", import.meta.url).pathname;
 /** The command with which the tasks of deno.json run a program. */
 export const DENO_RUN = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-read", "--allow-write"];
 
+/** The command of a program that only starts Deno. */
+export const EMPTY_PROGRAM = [...DENO_RUN, "--no-config", new URL("empty.ts", import.meta.url).pathname];
+
 /** Returns where benchmarks write. `/var/tmp` is on a disk, also where `/tmp` is in memory: see file-hierarchy(7). */
 export function getScratchRoot(): string {
   return Deno.env.get("TMPDIR") ?? "/var/tmp";
@@ -68,18 +71,25 @@ export async function execute([program, ...args]: readonly string[], options?: D
  * Runs contenders in turn, so that the load of the machine affects all.
  *
  * @param rounds how often each one runs
- * @param contenders each returns one figure
- * @returns the median of each one's figures
+ * @returns the results of each one
  */
+export async function collectInterleaved<Result>(
+  rounds: number,
+  ...contenders: readonly ((round: number) => Promise<Result>)[]
+): Promise<Result[][]> {
+  const results = contenders.map(() => new Array<Result>());
+  for (let round = 0; round < rounds; round++) {
+    for (const [i, contender] of contenders.entries()) results[i].push(await contender(round));
+  }
+  return results;
+}
+
+/** Runs contenders as {@linkcode collectInterleaved} does, and returns the median of each one's figures. */
 export async function runInterleaved(
   rounds: number,
   ...contenders: readonly ((round: number) => Promise<number>)[]
 ): Promise<number[]> {
-  const samples = contenders.map(() => new Array<number>());
-  for (let round = 0; round < rounds; round++) {
-    for (const [i, contender] of contenders.entries()) samples[i].push(await contender(round));
-  }
-  return samples.map(median);
+  return (await collectInterleaved(rounds, ...contenders)).map(median);
 }
 
 /** Creates a temporary directory. It is removed at the end of the block. */

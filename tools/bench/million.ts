@@ -1,8 +1,19 @@
 /** A directory of a million events: queries and live events, against the same in a directory of a thousand. */
+import { rmSync } from "node:fs";
 import { MTIME_GRANULARITY_MS } from "../../lib/backends/directory/layout.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { sleep } from "./interrupt.ts";
-import { DENO_RUN, execute, formatThousands, measureMs, quantile, type Row, runInterleaved } from "./measure.ts";
+import {
+  collectInterleaved,
+  DENO_RUN,
+  execute,
+  formatThousands,
+  measureMs,
+  median,
+  quantile,
+  type Row,
+  runInterleaved,
+} from "./measure.ts";
 import { OldEvents } from "./old_events.ts";
 import { requirePrograms } from "./peers.ts";
 import { measureCpuPercent, readPeakMemoryMb } from "./process.ts";
@@ -12,6 +23,8 @@ import { readLine, startSubscriber } from "./subscriber.ts";
 
 const [LARGE_COUNT, SMALL_COUNT, TOPICS] = [1_000_000, 1000, 1000];
 const BASELINE_LABEL = `${formatThousands(SMALL_COUNT)} events`;
+
+const ROUNDS = 3;
 
 const BURSTS: Bursts = { count: 50, size: 300, intervalMs: 200 };
 
@@ -34,7 +47,7 @@ export async function benchMillion(scratch: string): Promise<Row[]> {
   return [
     ...await measureListings(large, scratch),
     ...await measureQueries(large, small),
-    ...await measureBursts(large, small),
+    ...await measureBursts(large, scratch),
   ];
 }
 
@@ -43,10 +56,14 @@ async function measureListings(bus: string, scratch: string): Promise<Row[]> {
   const [listing, memory] = [`${scratch}/listing.js`, `${scratch}/memory`];
   Deno.writeTextFileSync(listing, "for await (const _ of Deno.readDir(Deno.args[0]));");
   const queryCommand = [...OLLIE, "events", "--last", "10", bus];
-  // GNU time reports the peak memory of a process that has exited.
-  const building = await measureMs(() => execute(["time", "--format=%M", `--output=${memory}`, ...queryCommand]));
-  const [updating, baseline] = await runInterleaved(
-    3,
+  const timeBuilding = () => {
+    rmSync(`${bus}/index`, { recursive: true, force: true });
+    // GNU time reports the peak memory of a process that has exited.
+    return measureMs(() => execute(["time", "--format=%M", `--output=${memory}`, ...queryCommand]));
+  };
+  const [building, updating, baseline] = await runInterleaved(
+    ROUNDS,
+    timeBuilding,
     () => fillBus(bus, 1).then(() => measureMs(() => execute(queryCommand))),
     () => measureMs(() => execute([...DENO_RUN, listing, `${bus}/events`])),
   );
@@ -72,9 +89,21 @@ async function measureQueries(large: string, small: string): Promise<Row[]> {
 }
 
 /** Measures how late bursts reach `ollie sub`, from the directory and through 9P. */
-async function measureBursts(large: string, small: string): Promise<Row[]> {
-  const [many, few] = [await measureSubscriber(large, large, IDLE_MS), await measureSubscriber(small, small)];
-  const [manyBy9p, fewBy9p] = [await measureSubscriberOver9p(large), await measureSubscriberOver9p(small)];
+async function measureBursts(large: string, scratch: string): Promise<Row[]> {
+  // The bursts would make one small directory large.
+  const createSmall = async () => {
+    const small = new OldEvents(Deno.makeTempDirSync({ dir: scratch }), TOPICS);
+    await small.growTo(SMALL_COUNT);
+    return small.path;
+  };
+  const rounds = await collectInterleaved(
+    ROUNDS,
+    () => measureSubscriber(large, large, IDLE_MS),
+    () => createSmall().then((small) => measureSubscriber(small, small)),
+    () => measureSubscriberOver9p(large),
+    () => createSmall().then(measureSubscriberOver9p),
+  );
+  const [many, few, manyBy9p, fewBy9p] = rounds.map(summarize);
   return [
     {
       label: "`sub -m`: delay in bursts, 99th percentile",
@@ -108,6 +137,12 @@ interface SubscriberStats {
   readonly busyCpu: number;
   /** Peak memory in MB. */
   readonly memory: number;
+}
+
+/** Returns the median of each measurement. */
+function summarize(rounds: readonly SubscriberStats[]): SubscriberStats {
+  const pick = (name: keyof SubscriberStats) => median(rounds.map((round) => round[name]));
+  return { p99DelayMs: pick("p99DelayMs"), idleCpu: pick("idleCpu"), busyCpu: pick("busyCpu"), memory: pick("memory") };
 }
 
 async function measureSubscriberOver9p(bus: string): Promise<SubscriberStats> {

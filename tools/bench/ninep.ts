@@ -2,8 +2,9 @@
 import { NinepClient, type RemoteFile } from "../../lib/backends/ninep/client.ts";
 import { NinepBus } from "../../lib/backends/mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
-import { DENO_RUN, execute, median, type Row, runInterleaved } from "./measure.ts";
+import { DENO_RUN, execute, type Row, runInterleaved } from "./measure.ts";
 import { requirePrograms } from "./peers.ts";
+import { readPeakMemoryMb } from "./process.ts";
 import { LOAD_CORE, pinToCore, Server, startOllie } from "./server.ts";
 
 const GO_SOURCE_DIRECTORY = new URL("go9p", import.meta.url).pathname;
@@ -61,12 +62,19 @@ async function measureEvents(scratch: string): Promise<Row[]> {
 }
 
 /**
- * Opens many fids, which wait in a read. Then publishes events, each for one of the fids. Returns the median time until
- * that fid has received its event, in milliseconds.
+ * Starts a server, and opens many fids, which wait in a read.
+ *
+ * @param stack receives the resources to close
+ * @returns a function that publishes an event for one of the fids, and times its arrival in milliseconds
  */
-async function measureDeliveryLatency(socket: string, fids: number): Promise<number> {
-  await using client = await NinepClient.connect(`unix:${socket}`);
-  await using bus = new NinepBus(`unix:${socket}`);
+async function prepareDelivery(
+  stack: AsyncDisposableStack,
+  socket: string,
+  fids: number,
+): Promise<(round: number) => Promise<number>> {
+  stack.use(await serve9p(socket));
+  const client = stack.use(await NinepClient.connect(`unix:${socket}`));
+  const bus = stack.use(new NinepBus(`unix:${socket}`));
   const files: RemoteFile[] = [];
   for (let i = 0; i < fids; i++) {
     const file = await client.open("event", "readwrite");
@@ -76,37 +84,45 @@ async function measureDeliveryLatency(socket: string, fids: number): Promise<num
   const pendingReads = files.map((file) => file.read());
   for (const read of pendingReads) read.catch(() => {});
   await Promise.all(files.map((file) => file.read({ count: 0 })));
-  const times: number[] = [];
-  for (let i = 0; i < 200; i++) {
-    const index = (i * 7919) % fids;
+  return async (round) => {
+    const index = (round * 7919) % fids;
     const startedAt = performance.now();
     const published = bus.publish(`waiting.${index}`, "x");
     await pendingReads[index];
-    times.push(performance.now() - startedAt);
+    const milliseconds = performance.now() - startedAt;
     await published;
     pendingReads[index] = files[index].read();
     pendingReads[index].catch(() => {});
     await files[index].read({ count: 0 });
-  }
-  return median(times);
+    return milliseconds;
+  };
 }
 
 async function measurePendingReads(scratch: string): Promise<Row> {
-  const socket = `${scratch}/waiting`;
-  await using _ = await serve9p(socket);
-  const few = await measureDeliveryLatency(socket, 10);
-  const value = await measureDeliveryLatency(socket, 10_000);
+  await using stack = new AsyncDisposableStack();
+  // The server with many fids has also had more requests to compile its code for. So many rounds warm up both.
+  const [value, few] = await runInterleaved(
+    3000,
+    await prepareDelivery(stack, `${scratch}/many`, 10_000),
+    await prepareDelivery(stack, `${scratch}/few`, 10),
+  );
   return { label: "one event among 10,000 waiting reads", unit: "ms", value, baseline: ["10 reads", few] };
 }
 
-/**
- * Measures how much more memory the server needs for a reader that stops than for one that reads. Both phases have the
- * same number of events. The first phase runs twice, since the heap of a busy server is larger than that of an idle
- * one.
- */
+/** Measures how much more memory the server needs for a reader that stops than for one that reads. */
 async function measureStalledReader(scratch: string): Promise<Row> {
-  const socket = `${scratch}/stopped`;
-  const bus = `${scratch}/bus`;
+  const [value, keptUp] = await runInterleaved(
+    3,
+    () => measurePeakMemory(scratch, "stalls"),
+    () => measurePeakMemory(scratch, "keeps up"),
+  );
+  return { label: "memory while a reader is 50 MB behind", unit: "MB", value, baseline: ["it keeps up", keptUp] };
+}
+
+/** Returns the peak memory of a new server in MB, after one reader has read 50 MB. */
+async function measurePeakMemory(scratch: string, reader: "stalls" | "keeps up"): Promise<number> {
+  const directory = Deno.makeTempDirSync({ dir: scratch });
+  const [socket, bus, lines] = [`${directory}/socket`, `${directory}/bus`, `${directory}/lines`];
   await using server = await serve9p(socket, bus);
   await using client = await NinepClient.connect(`unix:${socket}`);
   const count = 50_000;
@@ -114,26 +130,13 @@ async function measureStalledReader(scratch: string): Promise<Row> {
   await event.write(new TextEncoder().encode("n"));
   await event.read({ count: 0 });
   const line = `${"x".repeat(1023)}\n`;
-  const lines = `${scratch}/lines`;
   Deno.writeTextFileSync(lines, line.repeat(count));
-  const publish = () => execute(["sh", "-c", '"$@" < ' + lines, "-", ...OLLIE, "pub", "--lines", bus, "n"]);
-  const readAll = async () => {
-    for (let received = 0; received < count; received++) {
-      const data = await event.read();
-      if (data.length !== "n ".length + line.length) throw new Error(`a read brought ${data.length} bytes`);
-    }
-  };
-  let peakMemory = 0;
-  const sampleTimer = setInterval(() => peakMemory = Math.max(peakMemory, server.memory), 50);
-  for (let i = 0; i < 2; i++) await Promise.all([publish(), readAll()]);
-  const before = peakMemory;
-  await publish();
-  await readAll();
-  clearInterval(sampleTimer);
-  return {
-    label: "memory while a reader is 50 MB behind",
-    unit: "MB",
-    value: peakMemory,
-    baseline: ["it keeps up", before],
-  };
+  const published = execute(["sh", "-c", '"$@" < ' + lines, "-", ...OLLIE, "pub", "--lines", bus, "n"]);
+  if (reader === "stalls") await published;
+  for (let received = 0; received < count; received++) {
+    const data = await event.read();
+    if (data.length !== "n ".length + line.length) throw new Error(`a read brought ${data.length} bytes`);
+  }
+  await published;
+  return readPeakMemoryMb(server.pid);
 }

@@ -8,7 +8,8 @@ import { OLLIE, Running } from "../../tests/support/ollie.ts";
 import { connectHttp, connectSpoke, connectWebSocket, createToken, measureRate } from "./durable.ts";
 import { sleep } from "./interrupt.ts";
 import {
-  DENO_RUN,
+  collectInterleaved,
+  EMPTY_PROGRAM,
   execute,
   formatThousands,
   measureMs,
@@ -22,7 +23,7 @@ import { readCpuMs } from "./process.ts";
 import { fillBus, LINE, TOPIC } from "./publisher.ts";
 import { startRedis } from "./redis.ts";
 import { Server } from "./server.ts";
-import { readLine, startSubscriber } from "./subscriber.ts";
+import { measureDeliveries, readLine, startSubscriber } from "./subscriber.ts";
 
 const ROUNDS = 3;
 const EVENTS = 200_000;
@@ -47,23 +48,30 @@ export async function benchSqlite(scratch: string): Promise<Row[]> {
 
 async function compareServers(disk: string): Promise<Row[]> {
   const createDirectory = () => Deno.makeTempDirSync({ dir: disk });
-  const [webSocket, spoke, syncAlways, periodicSync, redis, post, syncAlwaysEightClients] = await runInterleaved(
-    ROUNDS,
-    () => measureHub(createDirectory(), connectWebSocket, 100, 100_000),
-    () => measureHub(createDirectory(), connectSpoke, 100, 100_000),
-    () => measureJetStream(createDirectory(), "always", 1, 100),
-    () => measureJetStream(createDirectory(), "2m", 1, 100),
-    () => measureRedis(createDirectory()),
-    () => measureHub(createDirectory(), connectHttp, 8, 30_000, true),
-    () => measureJetStream(createDirectory(), "always", 8, 8),
-  );
+  const [webSocket, spoke, syncAlways, unsynced, periodicSync, redis, post, syncAlwaysEightClients] =
+    await runInterleaved(
+      ROUNDS,
+      () => measureHub(createDirectory(), connectWebSocket, 100, 100_000),
+      () => measureHub(createDirectory(), connectSpoke, 100, 100_000),
+      () => measureJetStream(createDirectory(), "always", 1, 100),
+      () => measureHub(createDirectory(), connectWebSocket, 100, 100_000, { sync: false }),
+      () => measureJetStream(createDirectory(), "2m", 1, 100),
+      () => measureRedis(createDirectory()),
+      () => measureHub(createDirectory(), connectHttp, 8, 30_000, { hasToken: true }),
+      () => measureJetStream(createDirectory(), "always", 8, 8),
+    );
   const row = { label: "a hub acknowledges over WebSocket, 100 in flight", unit: "/s", value: webSocket } as const;
   const synced = "JetStream, `sync_interval: always`";
   return [
     { ...row, baseline: [synced, syncAlways] },
-    { ...row, baseline: ["JetStream, a sync in two minutes", periodicSync] },
     { ...row, baseline: ["Redis, `appendfsync always`", redis] },
     { label: "the same from a `Spoke`", unit: "/s", value: spoke, baseline: ["WebSocket", webSocket] },
+    {
+      label: "over WebSocket with `--no-sync`",
+      unit: "/s",
+      value: unsynced,
+      baseline: ["JetStream, a sync in two minutes", periodicSync],
+    },
     {
       label: "by POST with a token, 8 connections",
       unit: "/s",
@@ -78,11 +86,12 @@ async function measureHub(
   open: typeof connectHttp,
   inFlight: number,
   events: number,
-  hasToken = false,
+  { hasToken = false, sync = true } = {},
 ) {
   const { tokens, token } = await createToken(directory);
+  const options = [...hasToken ? ["--tokens", tokens] : [], ...sync ? [] : ["--no-sync"]];
   await using hub = await Server.start(
-    [...OLLIE, "hub", "-l", "0", ...hasToken ? ["--tokens", tokens] : [], `sqlite:${directory}/bus.db`],
+    [...OLLIE, "hub", "-l", "0", ...options, `sqlite:${directory}/bus.db`],
     "stderr",
     {},
     "any core",
@@ -117,16 +126,17 @@ async function measureRedis(directory: string): Promise<number> {
 async function comparePrograms(disk: string, honker: readonly string[]): Promise<Row[]> {
   const runHonker = (action: string) => async (round: number) =>
     Number(await execute([...honker, action, `${disk}/honker${round}`, `${EVENTS}`]));
-  const publish = (topics: number) => async (round: number) => {
-    await using bus = new SqliteBus(`${disk}/ollie${topics}-${round}`);
+  const publish = (topics: number, { sync = true } = {}) => async () => {
+    await using bus = new SqliteBus(`${Deno.makeTempDirSync({ dir: disk })}/bus.db`, { sync });
     let count = 0;
     return await measureRate(() => bus.publish(`${TOPIC}${count++ % topics}`, PAYLOAD), 100, EVENTS);
   };
   const baseline = (topics: number) => (round: number) => measureRawInserts(`${disk}/bare${topics}-${round}`, topics);
-  const [one, baselineOne, theirs, many, baselineMany] = await runInterleaved(
+  const [one, baselineOne, unsynced, theirs, many, baselineMany] = await runInterleaved(
     ROUNDS,
     publish(1),
     baseline(1),
+    publish(1, { sync: false }),
     runHonker("publish"),
     publish(1000),
     baseline(1000),
@@ -144,11 +154,10 @@ async function comparePrograms(disk: string, honker: readonly string[]): Promise
   );
   const measureDisk = async (files: string) =>
     parseInt(await execute(["sh", "-c", `du -csB1 ${files} | tail -n 1`])) / EVENTS;
-  const label = "`publish` in a program, 100 in flight";
   return [
-    { label, unit: "/s", value: one, baseline: ["bare loop", baselineOne] },
-    { label, unit: "/s", value: one, baseline: ["honker, without sync", theirs] },
+    { label: "`publish` in a program, 100 in flight", unit: "/s", value: one, baseline: ["bare loop", baselineOne] },
     { label: "the same on 1,000 topics", unit: "/s", value: many, baseline: ["bare loop", baselineMany] },
+    { label: "on one topic, without sync", unit: "/s", value: unsynced, baseline: ["honker", theirs] },
     { label: "replay in a program", unit: "/s", value: replay, baseline: ["honker", theirReplay] },
     {
       label: `\`ollie sub\` replays ${formatThousands(EVENTS)} events`,
@@ -170,7 +179,7 @@ async function compareStart(disk: string): Promise<Row> {
   const [value, empty] = await runInterleaved(
     51,
     time(...OLLIE, "pub", "-d", "red", `sqlite:${disk}/single.db`, TOPIC),
-    time(...DENO_RUN, "--no-config", new URL("empty.ts", import.meta.url).pathname),
+    time(...EMPTY_PROGRAM),
   );
   return { label: "`ollie pub`, one event", unit: "ms", value, baseline: ["empty Deno program", empty] };
 }
@@ -192,15 +201,13 @@ async function measureRawInserts(path: string, topics: number): Promise<number> 
 }
 
 async function compareLatency(disk: string, honker: readonly string[]): Promise<Row[]> {
-  const [count, idleMs] = [1000, 20_000];
+  const [rounds, count, idleMs] = [5, 200, 20_000];
   await using bus = new SqliteBus(`${disk}/live.db`, { sync: false });
   await using subscriber = await startSubscriber(`sqlite:${disk}/live.db`);
-  const ours: number[] = [];
-  while (ours.length < count) {
-    await sleep(5);
-    ours.push(await measureMs(() => Promise.all([bus.publish(TOPIC, LINE), readLine(subscriber)])));
-  }
-  const theirs = (await execute([...honker, "ping", `${disk}/live-honker`, `${count}`])).trim().split("\n").map(Number);
+  const pingHonker = async (round: number) =>
+    (await execute([...honker, "ping", `${disk}/live-honker${round}`, `${count}`])).trim().split("\n").map(Number);
+  const times = await collectInterleaved(rounds, () => measureDeliveries(bus, subscriber, count), pingHonker);
+  const [ours, theirs] = times.map((times) => times.flat());
   await using follower = new Running([...honker, "follow", `${disk}/idle-honker`, "1"]);
   await readLine(follower);
   const [idle, theirIdle] = await Promise.all([subscriber, follower].map(async ({ pid }) => {

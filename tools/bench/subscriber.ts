@@ -1,6 +1,9 @@
 /** `ollie sub` as the receiving end of a measurement. */
+import type { RawBus } from "../../lib/backends/mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
-import { fillBus } from "./publisher.ts";
+import { sleep } from "./interrupt.ts";
+import { measureMs } from "./measure.ts";
+import { fillBus, LINE, TOPIC } from "./publisher.ts";
 
 /**
  * Starts a subscriber that prints each new event as a line of JSON. Resolves when it has caught up.
@@ -14,6 +17,14 @@ export async function startSubscriber(bus: string, address = bus): Promise<Runni
   await fillBus(bus, 1);
   await readLine(subscriber);
   return subscriber;
+}
+
+/** Publishes some events, 5 ms apart. Returns the time until a process has printed each, in milliseconds. */
+export function measureDeliveries(bus: RawBus, subscriber: Running, count: number): Promise<number[]> {
+  return Array.fromAsync({ length: count }, async () => {
+    await sleep(5);
+    return await measureMs(() => Promise.all([bus.publish(TOPIC, LINE), readLine(subscriber)]));
+  });
 }
 
 /**

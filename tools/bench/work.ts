@@ -26,7 +26,7 @@ export async function benchWork(scratch: string): Promise<Row[]> {
   const latenciesMs = await measureLatencies(`${scratch}/latency`);
   return [
     ...await compareWithQueues(scratch),
-    await compareWithXargs(`${scratch}/commands`),
+    ...await compareWithXargs(`${scratch}/commands`),
     { label: "from `publish` to a worker, median", unit: "ms", value: median(latenciesMs) },
     { label: "from `publish` to a worker, 99th percentile", unit: "ms", value: quantile(latenciesMs, 0.99) },
   ];
@@ -84,15 +84,22 @@ async function measureJobRate(bus: Bus, group: string, concurrency: number): Pro
   return await measurePerSecond(JOBS, () => handled.then(worker.close));
 }
 
-async function compareWithXargs(path: string): Promise<Row> {
+/** `xargs` keeps no record of its commands, so it stands against a worker that does not sync. */
+async function compareWithXargs(path: string): Promise<Row[]> {
   await fillBus(path, COMMANDS);
   const rate = (...command: string[]) => measurePerSecond(COMMANDS, () => execute(command));
-  const [value, xargs] = await runInterleaved(
+  const work = (...options: string[]) => () =>
+    rate(...OLLIE, "work", "-g", crypto.randomUUID(), "-j", "2", ...options, "--drain", path, "--", "true");
+  const [synced, unsynced, xargs] = await runInterleaved(
     ROUNDS,
-    (round) => rate(...OLLIE, "work", "-g", `${round}`, "-j", "2", "--drain", path, "--", "true"),
+    work(),
+    work("--no-sync"),
     () => rate("sh", "-c", `seq ${COMMANDS} | xargs -P 2 -n 1 true`),
   );
-  return { label: "commands through `ollie work -j 2`", unit: "/s", value, baseline: ["`xargs -P 2`", xargs] };
+  return [
+    { label: "commands through `ollie work -j 2`", unit: "/s", value: synced },
+    { label: "the same with `--no-sync`", unit: "/s", value: unsynced, baseline: ["`xargs -P 2`", xargs] },
+  ];
 }
 
 /** Measures the time from an event to a waiting worker in milliseconds. The publisher uses a separate bus object. */

@@ -16,6 +16,9 @@ const LOAD_MS = 4000;
 /** Time between two measurements, in milliseconds. */
 const PAUSE_MS = 100;
 
+/** The measurement without a load has about as many samples, with shorter pauses. In milliseconds. */
+const IDLE = { durationMs: 1200, pauseMs: 25 };
+
 /** Number of events that each room has at the start. */
 const STORED_EVENTS = 300;
 
@@ -23,7 +26,7 @@ const STORED_EVENTS = 300;
 type Store = (directory: string, stack: AsyncDisposableStack) => Promise<string[]> | string[];
 
 /** The stores by their labels. */
-export const STORES = {
+const STORES = {
   "`sqlite:`": (directory) => [`sqlite:${directory}/bus.db`],
   "a directory": (directory) => [`${directory}/bus`],
   async NATS(directory, stack) {
@@ -57,28 +60,27 @@ export async function benchFairness(scratch: string): Promise<Row[]> {
   const rows: Row[] = [];
   for (const { store, names } of CASES) {
     const label = `${store}, ${names} hostile ${names === 1 ? "name" : "names"}`;
-    const idle = await measureWaits(scratch, STORES[store], undefined, 0);
-    const results: (Waits & { readonly load: string })[] = [];
+    const results = [];
     for (const load of Object.keys(LOADS)) {
-      const waits = await measureWaits(scratch, STORES[store], load, names);
+      const { idle, loaded: waits } = await measureWaits(scratch, STORES[store], load, names);
       console.error(`${label}, ${load}: ${waits.median.toFixed()} ms, at worst ${waits.maximum.toFixed()} ms`);
-      results.push({ ...waits, load });
+      results.push({ ...waits, idle, load });
     }
     for (const figure of ["median", "maximum"] as const) {
-      const { load, [figure]: value } = results.reduce((a, b) => b[figure] > a[figure] ? b : a);
+      const { load, idle, [figure]: value } = results.reduce((a, b) => b[figure] > a[figure] ? b : a);
       rows.push({ label: `${label}: ${figure} (${load})`, unit: "ms", value, baseline: ["no load", idle[figure]] });
     }
   }
   return rows;
 }
 
-/** Starts a hub, and measures the waits of one user beside a load. */
-export async function measureWaits(
+/** Starts a hub, and measures the waits of one user: without a load, and then beside one. */
+async function measureWaits(
   scratch: string,
   store: Store,
-  load: string | undefined,
+  load: string,
   nameCount: number,
-): Promise<Waits> {
+): Promise<{ readonly idle: Waits; readonly loaded: Waits }> {
   await using stack = new AsyncDisposableStack();
   const directory = Deno.makeTempDirSync({ dir: scratch });
   const hostileNames = Array.from({ length: nameCount }, (_, index) => `hostile${index}`);
@@ -108,18 +110,22 @@ export async function measureWaits(
   const readPage = () => subscriber.history("chat.ann");
   await Promise.all([sendEvent(), readPage()]);
 
-  const hostile = load === undefined
-    ? undefined
-    : stack.use(startLoad(load, `${port}`, `${mqttPort}`, ...hostileNames));
+  const measure = async (getEnd: () => number, pauseMs: number): Promise<Waits> => {
+    const waits = await Promise.all([sendEvent, readPage].map((request) => measureUntil(getEnd, pauseMs, request)));
+    return { median: Math.max(...waits.map(median)), maximum: Math.max(...waits.flat()) };
+  };
+  const idleEndsAt = performance.now() + IDLE.durationMs;
+  const idle = await measure(() => idleEndsAt, IDLE.pauseMs);
+
+  const hostile = stack.use(startLoad(load, `${port}`, `${mqttPort}`, ...hostileNames));
   let endsAt = Infinity;
-  Promise.resolve(hostile?.connected).then(() => endsAt = performance.now() + LOAD_MS);
-  const waits = await Promise.all([sendEvent, readPage].map((request) => measureUntil(() => endsAt, request)));
-  return { median: Math.max(...waits.map(median)), maximum: Math.max(...waits.flat()) };
+  hostile.connected.then(() => endsAt = performance.now() + LOAD_MS);
+  return { idle, loaded: await measure(() => endsAt, PAUSE_MS) };
 }
 
-async function measureUntil(getEnd: () => number, request: () => Promise<unknown>): Promise<number[]> {
+async function measureUntil(getEnd: () => number, pauseMs: number, request: () => Promise<unknown>): Promise<number[]> {
   const waits = [];
-  for (; performance.now() < getEnd(); await sleep(PAUSE_MS)) {
+  for (; performance.now() < getEnd(); await sleep(pauseMs)) {
     waits.push(await measureMs(request));
   }
   return waits;
