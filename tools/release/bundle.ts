@@ -11,8 +11,8 @@
  * That would give `ollie pub` 20 files, and `ollie sub` 100. So each of the two has one chunk:
  *
  * - Every entry point imports all modules of `ollie pub`.
- * - Other subcommands need only parts of `ollie sub`, and must not load the rest. So it has its own copy of its modules,
- *   and of all that it can load later. Every entry point of the copy imports `ollie sub`.
+ * - Other subcommands need only parts of `ollie sub`, and must not load the rest. So it has its own copy of its
+ *   modules, and of all that it can load later. Every entry point of the copy imports `ollie sub`.
  *
  * @module
  */
@@ -20,7 +20,7 @@ import { cpSync, globSync, readdirSync, rmSync } from "node:fs";
 import { createRequire, isBuiltin } from "node:module";
 import { dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { build, type Plugin, stop } from "esbuild";
+import { build, type OutputFile, type Plugin, stop } from "esbuild";
 import { findReachedModules, findReferencedPaths, isModule, type Reference, REFERENCES } from "./module_graph.ts";
 import { BUNDLE, ENTRY, IMPORT_MAP, ROOT } from "./program.ts";
 
@@ -87,14 +87,24 @@ export async function writeBundle(directory: string): Promise<void> {
     plugins: [createSourcesPlugin(entries), packagesPlugin],
   }).finally(stop);
   Deno.mkdirSync(directory, { recursive: true });
-  for (const { path, text } of outputFiles) {
-    const content = path.endsWith(".map") ? text.replaceAll(`.ts${COPY_SUFFIX}"`, '.ts"') : text;
-    Deno.writeTextFileSync(join(directory, relative(root, path)), content);
-  }
+  writeOutputFiles(directory, outputFiles);
   for (const path of referenced.filter((path) => !isModule(path) && toBundledName(path) !== "")) {
     cpSync(path, join(directory, toBundledName(path)), { recursive: true });
   }
   writeImportMap(directory);
+}
+
+/** Writes the chunks, and the source maps of those with code of the project. A larger executable starts later. */
+function writeOutputFiles(directory: string, files: readonly OutputFile[]): void {
+  const texts = new Map(files.map(({ path, text }) => [join(directory, relative(root, path)), text]));
+  for (const [path, code] of texts) {
+    const map = texts.get(`${path}.map`);
+    if (map === undefined) continue;
+    const { sources }: { sources: string[] } = JSON.parse(map);
+    const isOwn = sources.some((source) => /^(lib\/|cli\.ts)/.test(source));
+    Deno.writeTextFileSync(path, isOwn ? code : code.replace(/^\/\/# sourceMappingURL=.*\n$/m, ""));
+    if (isOwn) Deno.writeTextFileSync(`${path}.map`, map.replaceAll(`.ts${COPY_SUFFIX}"`, '.ts"'));
+  }
 }
 
 /**

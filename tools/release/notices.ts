@@ -12,8 +12,8 @@ import { ROOT } from "./program.ts";
 /** The name of the file. */
 export const NOTICES = "THIRD_PARTY_NOTICES";
 
-/** Matches `NAME/VERSION` in a source of the bundle. */
-const PACKAGE_SOURCE = /(?<=^npm:)(?:@[^/]+\/)?[^/]+\/[^/]+/;
+/** Matches `NAME/VERSION` in the comment with which esbuild begins a module of a package. */
+const PACKAGE_SOURCE = /(?<=^\/\/ npm:)(?:@[^/]+\/)?[^/]+\/[^/]+/gm;
 
 /** The MIT license without its title and copyright. */
 const MIT_TERMS = Deno.readTextFileSync(new URL("LICENSE", ROOT)).replace(/^.*?(?=Permission is)/s, "");
@@ -28,14 +28,13 @@ https://github.com/denoland/deno/tree/v${Deno.version.deno}`;
 /**
  * Returns the notices of the executable: those of Deno, and of the packages in the bundle and in the dashboard.
  *
- * @param bundle the directory of a bundle, whose source maps name the packages
+ * @param bundle the directory of a bundle
  * @throws {Error} If the terms of a package are unknown.
  */
 export function generateNotices(bundle: string): string {
   const cache = join(resolvePackageDirectory("preact"), "../..");
-  const bundled = globSync("*.map", { cwd: bundle })
-    .flatMap((name): string[] => JSON.parse(Deno.readTextFileSync(join(bundle, name))).sources)
-    .flatMap((source) => source.replaceAll("\\", "/").match(PACKAGE_SOURCE) ?? [])
+  const bundled = globSync("*.js", { cwd: bundle })
+    .flatMap((name) => Deno.readTextFileSync(join(bundle, name)).replaceAll("\\", "/").match(PACKAGE_SOURCE) ?? [])
     .map((path) => join(cache, path));
   const directories = new Set([...bundled, ...PACKAGES.map(resolvePackageDirectory)]);
   return [
