@@ -86,6 +86,8 @@ export class Schedules implements DelayedEvents {
   #scheduler: { readonly stop: AbortController; readonly wakeup: Wakeup } | undefined;
   /** Resolves when all schedulers so far have ended. */
   #running: Promise<unknown> | undefined;
+  /** The scheduler's last failure. It outlasts short subscriptions, which would each report it again. */
+  #lastWarning: string | undefined;
   /** Settles when the last events that wait for `croner`, or behind one that does, have been passed to the store. */
   #lastWaiting: Promise<unknown> | undefined;
 
@@ -176,7 +178,6 @@ export class Schedules implements DelayedEvents {
 
   async #runScheduler(signal: AbortSignal, wakeup: Wakeup): Promise<void> {
     const host = this.#host;
-    let lastWarning: string | undefined;
     while (!signal.aborted) {
       let waitMs = POLL_INTERVAL_MS;
       try {
@@ -189,11 +190,11 @@ export class Schedules implements DelayedEvents {
         } else if (host.isPrivate) waitMs = Infinity;
         for (const error of unreadable.values()) throw error;
         host.checkPublished?.();
-        lastWarning = undefined;
+        this.#lastWarning = undefined;
       } catch (error) {
         const message = errorMessage(host.toBusError(`publish the delayed events of ${host.name}`, error));
-        if (message !== lastWarning) warn({ message: `delayed events wait: ${message}` });
-        lastWarning = message;
+        if (message !== this.#lastWarning) warn({ message: `delayed events wait: ${message}` });
+        this.#lastWarning = message;
       }
       // Another user may have written a due time that is not a time.
       await wakeup.wait(Number.isNaN(waitMs) ? POLL_INTERVAL_MS : Math.max(1, waitMs), {
