@@ -244,13 +244,47 @@ export function filterCovers(wide: string, narrow: string): boolean {
  * A node of the tree: the filters that share the patterns up to here. Patterns without a branch between them share a
  * node. With a node for each pattern, 10,000 filters of 44 segments took 250 ms and 110 MB.
  */
-interface TrieNode<Value> {
+class TrieNode<Value> {
   /** The patterns that lead here from the parent. Only the root has none. */
   patterns: readonly string[];
-  /** The branches, by their first pattern. */
-  children?: Map<string, TrieNode<Value>>;
+  /** The branches by their first pattern: a plain segment, `*`, `>`, or `name:*`. A search tries each kind in turn. */
+  literals: Map<string, TrieNode<Value>> | undefined;
+  any: TrieNode<Value> | undefined;
+  rest: TrieNode<Value> | undefined;
+  ids: Map<string, TrieNode<Value>> | undefined;
   /** The values of the filter that ends here. */
-  values?: Set<Value>;
+  values: Set<Value> | undefined;
+
+  constructor(patterns: readonly string[]) {
+    this.patterns = patterns;
+  }
+
+  get isEmpty(): boolean {
+    return !(this.values?.size || this.literals?.size || this.any || this.rest || this.ids?.size);
+  }
+
+  /** Returns the branch that begins with a pattern. */
+  getBranch(pattern: string): TrieNode<Value> | undefined {
+    if (pattern === "*") return this.any;
+    if (pattern === REST) return this.rest;
+    return (isIdPattern(pattern) ? this.ids : this.literals)?.get(pattern);
+  }
+
+  /** Replaces the branch that begins with a pattern. `undefined` removes it. */
+  setBranch(pattern: string, child: TrieNode<Value> | undefined): void {
+    if (pattern === "*") this.any = child;
+    else if (pattern === REST) this.rest = child;
+    else {
+      const branches = isIdPattern(pattern) ? this.ids ??= new Map() : this.literals ??= new Map();
+      if (child === undefined) branches.delete(pattern);
+      else branches.set(pattern, child);
+    }
+  }
+}
+
+/** Whether a pattern stands for `name:*`, as the last segment of a filter or as another one. */
+function isIdPattern(pattern: string): boolean {
+  return isIdWildcard(pattern) || pattern.endsWith(`:${REST}`);
 }
 
 /**
@@ -273,7 +307,7 @@ interface TrieNode<Value> {
  * ```
  */
 export class FilterTree<Value> {
-  readonly #root: TrieNode<Value> = { patterns: [] };
+  readonly #root = new TrieNode<Value>([]);
   #size = 0;
 
   /** Number of pairs of a filter and a value. */
@@ -310,7 +344,9 @@ export class FilterTree<Value> {
    * @returns each value once, however many of its filters match; the caller may change the set
    */
   match(topic: string): Set<Value> {
-    return findMatches(this.#root, topic.split("."));
+    const matches = new Set(this.#root.values);
+    collectMatches(this.#root, 0, { segments: topic.split("."), idPatternsByDepth: [], matches });
+    return matches;
   }
 }
 
@@ -323,11 +359,11 @@ function toPath(filter: string): readonly string[] {
 function findOrCreateNode<Value>(root: TrieNode<Value>, path: readonly string[]): TrieNode<Value> {
   let node = root;
   for (let depth = 0; depth < path.length; depth += node.patterns.length) {
-    const children = node.children ??= new Map<string, TrieNode<Value>>();
-    node = children.get(path[depth]) ?? { patterns: path.slice(depth) };
+    const parent = node;
+    node = parent.getBranch(path[depth]) ?? new TrieNode(path.slice(depth));
     const shared = countCommonPrefix(node.patterns, path, depth);
     if (shared < node.patterns.length) node = splitNode(node, shared);
-    children.set(path[depth], node);
+    parent.setBranch(path[depth], node);
   }
   return node;
 }
@@ -341,33 +377,46 @@ function countCommonPrefix(list: readonly string[], path: readonly string[], dep
 
 /** Moves the first patterns of a node into a new parent, where a branch can begin. Returns that parent. */
 function splitNode<Value>(node: TrieNode<Value>, count: number): TrieNode<Value> {
-  const { patterns } = node;
-  node.patterns = patterns.slice(count);
-  return { patterns: patterns.slice(0, count), children: new Map([[patterns[count], node]]) };
+  const parent = new TrieNode<Value>(node.patterns.slice(0, count));
+  node.patterns = node.patterns.slice(count);
+  parent.setBranch(node.patterns[0], node);
+  return parent;
 }
 
-/** Returns the values of the filters in a tree that match the segments of a topic. */
-function findMatches<Value>(root: TrieNode<Value>, segments: readonly string[]): Set<Value> {
-  const matches = new Set(root.values);
-  const candidatesByDepth: string[][] = [];
-  function visit({ patterns, children, values }: TrieNode<Value>, start: number): void {
-    const depth = matchPatterns(patterns, segments, start);
-    if (depth === segments.length) return values?.forEach((value) => matches.add(value));
-    if (depth === undefined || children === undefined) return;
-    const candidates = candidatesByDepth[depth] ??= listCandidates(segments[depth]);
-    // A segment can have many colons, and a node can have many branches. Search the smaller number.
-    for (const pattern of children.size < candidates.length ? children.keys() : candidates) {
-      const child = children.get(pattern);
-      if (child !== undefined) visit(child, depth);
-    }
+/** The search for the filters that match a topic. */
+interface Search<Value> {
+  readonly segments: readonly string[];
+  /** The results of {@linkcode listIdPatterns}, for the segments that have needed one. */
+  readonly idPatternsByDepth: string[][];
+  readonly matches: Set<Value>;
+}
+
+/** Adds the values of the matching filters in and below a node, whose patterns begin at the segment `start`. */
+function collectMatches<Value>(node: TrieNode<Value>, start: number, search: Search<Value>): void {
+  const { segments, idPatternsByDepth, matches } = search;
+  const depth = matchPatterns(node.patterns, segments, start);
+  if (depth === undefined) return;
+  if (depth === segments.length) {
+    if (node.values !== undefined) { for (const value of node.values) matches.add(value); }
+    return;
   }
-  visit(root, 0);
-  return matches;
+  const { literals, any, rest, ids } = node;
+  const literal = literals?.get(segments[depth]);
+  if (literal !== undefined) collectMatches(literal, depth, search);
+  if (any !== undefined) collectMatches(any, depth, search);
+  if (rest !== undefined) collectMatches(rest, depth, search);
+  if (ids === undefined) return;
+  const candidates = idPatternsByDepth[depth] ??= listIdPatterns(segments[depth]);
+  // A segment can have many colons, and a node can have many names. Search the smaller number.
+  for (const pattern of ids.size < candidates.length ? ids.keys() : candidates) {
+    const child = ids.get(pattern);
+    if (child !== undefined) collectMatches(child, depth, search);
+  }
 }
 
-/** Lists each pattern that can match a segment once. */
-function listCandidates(segment: string): string[] {
-  const patterns = segment === "*" || isIdWildcard(segment) ? ["*", REST] : ["*", REST, segment];
+/** Lists the patterns of `name:*` that can match a segment. */
+function listIdPatterns(segment: string): string[] {
+  const patterns = [];
   // A name may contain colons, so it can end at each of them.
   for (let colon = segment.indexOf(":", 1); colon >= 0; colon = segment.indexOf(":", colon + 1)) {
     const name = segment.slice(0, colon + 1);
@@ -381,8 +430,8 @@ function removeValue<Value>(node: TrieNode<Value>, path: readonly string[], star
   if (countCommonPrefix(node.patterns, path, start) < node.patterns.length) return false;
   const depth = start + node.patterns.length;
   if (depth === path.length) return node.values?.delete(value) ?? false;
-  const child = node.children?.get(path[depth]);
+  const child = node.getBranch(path[depth]);
   if (child === undefined || !removeValue(child, path, depth, value)) return false;
-  if (!child.values?.size && !child.children?.size) node.children?.delete(path[depth]);
+  if (child.isEmpty) node.setBranch(path[depth], undefined);
   return true;
 }
