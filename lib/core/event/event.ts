@@ -4,8 +4,7 @@
  * @module
  */
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
-import { isTooComplex, JsonText, MAX_VALUE_DEPTH } from "../../platform/encoding/json.ts";
-import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { isTooComplex, JsonText, MAX_VALUE_DEPTH, tryParseJson } from "../../platform/encoding/json.ts";
 import { isInFuture } from "../../platform/time/clock.ts";
 
 /** The parts of an event. */
@@ -132,9 +131,6 @@ export interface ReadablePayload {
   readonly json: { readonly value: unknown } | undefined;
 }
 
-/** The characters that JSON can begin with. This test takes a tenth of the time that a failed `JSON.parse` takes. */
-const JSON_START_PATTERN = /^[\s{["\-\dtfn]/;
-
 /** Whether a media type is one of JSON, such as `application/json` or `application/ld+json; charset=utf-8`. */
 export function isJsonMediaType(type: string): boolean {
   return /^[^/;]+\/(?:[^;]+\+)?json\s*(?:;|$)/i.test(type);
@@ -156,7 +152,7 @@ export function readPayload(payload: Uint8Array | string, headers?: EventHeaders
   const type = headers?.["content-type"];
   if (type && !isJsonMediaType(type)) return { text, json: undefined };
   if (isTooComplex(text, MAX_VALUE_DEPTH)) return undefined;
-  return { text, json: JSON_START_PATTERN.test(text) ? tryParseJson(text) : undefined };
+  return { text, json: tryParseJson(text) };
 }
 
 /**
@@ -176,11 +172,7 @@ export function jsonToPayload(value: unknown, headers?: EventHeaders): string {
 
 /** Whether a text without a `content-type` is read as something other than itself. */
 export function looksLikeJson(text: string): boolean {
-  return JSON_START_PATTERN.test(text) && (isTooComplex(text, MAX_VALUE_DEPTH) || tryParseJson(text) !== undefined);
-}
-
-function tryParseJson(text: string): { readonly value: unknown } | undefined {
-  return tryOrUndefined(() => ({ value: JSON.parse(text) }));
+  return isTooComplex(text, MAX_VALUE_DEPTH) || tryParseJson(text) !== undefined;
 }
 
 // A published string stays a string. It is stored as its bytes. If subscribers would read those as JSON, as with

@@ -5,7 +5,7 @@
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
 
-/** Maximum bytes that are decoded twice if they are not UTF-8. */
+/** Maximum bytes that the lenient decoder reads. Unlike the strict one, it does not stop at an invalid byte. */
 const SHORT_TEXT_BYTES = 1024;
 
 const encoder = new TextEncoder();
@@ -28,9 +28,21 @@ export function measureUtf8(text: string): number {
 
 /** Decodes UTF-8, and keeps a byte order mark. Returns `undefined` if the bytes are not UTF-8. */
 export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
-  // In Deno, the strict decoder takes three times as long for a short text.
-  const text = bytes.length <= SHORT_TEXT_BYTES ? lenientUtf8.decode(bytes) : undefined;
-  return text?.includes("\ufffd") === false ? text : tryOrUndefined(() => strictUtf8.decode(bytes));
+  // In Deno, the strict decoder takes three times as long for a short text, and its exception takes longer still.
+  if (bytes.length <= SHORT_TEXT_BYTES) {
+    const text = lenientUtf8.decode(bytes);
+    if (!text.includes("\ufffd")) return text;
+    if (!hasReplacementCharacter(bytes)) return undefined;
+  }
+  return tryOrUndefined(() => strictUtf8.decode(bytes));
+}
+
+/** Whether some bytes contain U+FFFD in UTF-8. Otherwise, that character in their text stands for invalid ones. */
+function hasReplacementCharacter(bytes: Uint8Array): boolean {
+  for (let at = bytes.indexOf(0xef); at >= 0; at = bytes.indexOf(0xef, at + 1)) {
+    if (bytes[at + 1] === 0xbf && bytes[at + 2] === 0xbd) return true;
+  }
+  return false;
 }
 
 /** Decodes a text that a client has sent, and drops a byte order mark. Returns `undefined` if it is not UTF-8. */

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 /**
  * Maximum levels of nesting of a JSON value that is stored, or sent to other programs. A JSON parser recurses for
@@ -70,6 +71,37 @@ export function parsePlainJson(text: string): unknown {
     );
   }
   return JSON.parse(text);
+}
+
+/** A whole number or word of JSON. */
+const SCALAR_PATTERN = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null)$/;
+
+/** The start of an array, up to its first string or object, or to the comma or bracket after its first other value. */
+const ARRAY_START_PATTERN =
+  /^\[[\s[]*(?:["{]|(?:(?:-?\d[\d.]*(?:e[+-]?\d+)?|true|false|null)\s*)?(?:,|\]\s*(?:[,\]]|$)))/i;
+
+/**
+ * Parses a text that may be JSON, or may be plain text. A failed `JSON.parse` costs 15 µs for its exception, so this
+ * first looks at both ends of the text.
+ *
+ * @returns `undefined` if the text is not JSON
+ */
+export function tryParseJson(text: string): { readonly value: unknown } | undefined {
+  return mayBeJson(text.trim()) ? tryOrUndefined(() => ({ value: JSON.parse(text) })) : undefined;
+}
+
+/** Whether a text begins and ends as JSON does. Few texts do so and are not JSON. */
+function mayBeJson(text: string): boolean {
+  switch (text[0]) {
+    case "{":
+      return text.endsWith("}") && /^\{\s*["}]/.test(text);
+    case "[":
+      return text.endsWith("]") && ARRAY_START_PATTERN.test(text);
+    case '"':
+      return findStringEnd(text, 0) === text.length - 1;
+    default:
+      return SCALAR_PATTERN.test(text);
+  }
 }
 
 /** A JSON value as text, which keeps each digit of its numbers. {@linkcode stringifyJson} writes it. */
