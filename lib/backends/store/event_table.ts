@@ -25,7 +25,7 @@ import { isLiteral } from "../../core/filter/filter.ts";
 import { copyString, measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { CorruptDatabaseError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
-import { type Counts, type Direction, Summaries, SUMMARY_SCHEMA, type TopicTotals } from "./summaries.ts";
+import { type Counts, type Direction, LAST_SEQ, Summaries, SUMMARY_SCHEMA, type TopicTotals } from "./summaries.ts";
 
 /** The rows of the sparse index that maps a date to a number. With a prime, topics that alternate all have some. */
 const IS_SAMPLE = "NOT late AND seq % 31 = 0";
@@ -58,9 +58,6 @@ export const LOG_SCHEMA: readonly string[] = [
   "CREATE INDEX urgent_by_topic ON log (topic) WHERE priority > 0",
   SUMMARY_SCHEMA,
 ];
-
-/** The last sequence number that was assigned. */
-const LAST_SEQ = "max(ifnull((SELECT max(seq) FROM log), 0), ifnull((SELECT last FROM state), 0))";
 
 /** A number and a key after all others. */
 const MAX_SEQ = Number.MAX_SAFE_INTEGER;
@@ -824,7 +821,7 @@ function buildPageQueries(column: "seq" | "key", direction: Direction) {
   const inTopics = "topic IN (SELECT value FROM json_each(?6))";
   const build = (columns: string) => ({
     all: `SELECT ${columns} FROM log WHERE ${page}`,
-    listed: `SELECT ${columns} FROM ${selectListedRows("?6")} WHERE ${condition} LIMIT ?5 + 0`,
+    listed: `SELECT ${columns} FROM ${selectListedRows("?6")} WHERE removed = 0 AND ${condition} LIMIT ?5 + 0`,
     late: `SELECT ${columns} FROM log INDEXED BY late WHERE late AND removed = 0 AND ${inTopics} AND ${page}`,
     tombstones: `SELECT ${columns} FROM log INDEXED BY tombstones WHERE removed > 0 AND ${inTopics} AND ${page}`,
     retained:

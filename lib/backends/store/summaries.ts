@@ -4,16 +4,15 @@
  *
  * The log is divided into chunks of sequence numbers. The commit that fills a chunk writes its summary: its topics,
  * their counts, and the places of their events. A query reads the summaries, and scans the tail of the log after them.
- * A removal corrects the summaries of its events, so the counts are exact.
+ * A removal corrects the summaries of its events, so the counts are exact. Queries that repeat share the lists of the last
+ * chunks: see `recent_chunks.ts`.
  *
  * @module
  */
 import { CorruptDatabaseError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { CHUNK_SIZE, type ChunkLists, type EventLists, RecentChunks } from "./recent_chunks.ts";
 
-/** Sequence numbers in a chunk. With fewer, a query reads more summaries; with more, it scans a longer tail. */
-const CHUNK_SIZE = 4096;
-
-/** Maximum number of topics that a scan of the tail compares in SQL. */
+/** Maximum number of topics that a search looks up in a chunk. With more, it is faster to read all of the chunk. */
 const MAX_COMPARED_TOPICS = 1000;
 
 /**
@@ -23,6 +22,9 @@ const MAX_COMPARED_TOPICS = 1000;
 export const SUMMARY_SCHEMA = "CREATE TABLE summaries (after INTEGER PRIMARY KEY, events INTEGER NOT NULL, " +
   "size INTEGER NOT NULL, low INTEGER NOT NULL, high INTEGER NOT NULL, lists BLOB NOT NULL, counts BLOB NOT NULL, " +
   "bytes BLOB NOT NULL, sizes BLOB NOT NULL, places BLOB NOT NULL) STRICT";
+
+/** The last sequence number that was assigned. */
+export const LAST_SEQ = "max(ifnull((SELECT max(seq) FROM log), 0), ifnull((SELECT last FROM state), 0))";
 
 /** The number after which the tail begins. */
 const SUMMARIZED = "ifnull((SELECT summarized FROM state), 0)";
@@ -36,10 +38,21 @@ const LIST_ID = "iif(late, -topic, topic)";
 const SCAN_LOG = `SELECT json_array(json_group_array(seq), json_group_array(${LIST_ID}), json_group_array(bytes),
   json_group_array(size)) AS json FROM log WHERE seq > ? AND seq <= ? AND removed = 0`;
 
-const FIND_SUMMARY = {
-  ASC: "SELECT after, lists FROM summaries WHERE after >= ? AND after < ? AND low <= ? AND high >= ? ORDER BY after",
-  DESC: "SELECT after, lists FROM summaries WHERE after >= ? AND after < ? AND low <= ? AND high >= ? ORDER BY 1 DESC",
-};
+/** Finds the next summary that may have some topics. From a chunk on, it leaves out the lists, which are in memory. */
+const NEXT_SUMMARY = `SELECT after, events, iif(after < ?, lists, NULL) AS lists FROM summaries
+  WHERE after >= ? AND after < ? AND low <= ? AND high >= ? ORDER BY after`;
+const FIND_SUMMARY = { ASC: NEXT_SUMMARY, DESC: `${NEXT_SUMMARY} DESC` };
+
+/** The result of {@linkcode FIND_SUMMARY}. */
+interface SummaryRow {
+  readonly after: number;
+  readonly events: number;
+  readonly lists: Uint8Array | null;
+}
+
+/** Returns the start of the tail, the last number, its epoch, and the epoch of an earlier number. */
+const READ_END = `SELECT ${SUMMARIZED}, ${LAST_SEQ}, (SELECT id FROM epochs ORDER BY first DESC LIMIT 1),
+  (SELECT id FROM epochs WHERE first <= ? ORDER BY first DESC LIMIT 1)`;
 
 /** An order of sequence numbers or of keys. */
 export type Direction = "ASC" | "DESC";
@@ -55,18 +68,11 @@ export type TopicTotals = Counts & { bytes: number };
 
 type RemovedEvent = Readonly<Record<"seq" | "bytes" | "size", number>>;
 
-/** The stored events of a range of numbers, as lists. The arrays have the byte order of the machine. */
-interface Summary {
-  /** The number before the range. */
-  readonly after: number;
-  /** The id of each list: {@linkcode LIST_ID}. */
-  readonly lists: Float64Array;
-  /** The events of each list, the bytes of their payloads, and their sizes. */
-  readonly counts: Uint16Array;
+/** The stored events of a range of numbers, by {@linkcode LIST_ID}. The arrays have the byte order of the machine. */
+interface Summary extends EventLists {
+  /** The bytes of the payloads of each list, and the sizes of its events. */
   readonly bytes: Float64Array;
   readonly sizes: Float64Array;
-  /** The numbers of the events minus `after`: list by list, and rising within each. */
-  readonly places: Uint16Array;
 }
 
 /** The events to find. */
@@ -83,13 +89,16 @@ export interface Search {
 /** The events of one list in one chunk. */
 export interface FoundEvents {
   readonly topic: number;
-  /** The sequence numbers of the events, ascending. */
+  /** The sequence numbers of the events, ascending. Some of the events may have been removed. */
   readonly seqs: number[];
 }
 
 /** The summaries of one log. */
 export class Summaries {
   readonly #sql: Sqlite;
+  #recent = new RecentChunks();
+  /** The end of the history that `#recent` belongs to: a committed number, and its epoch. */
+  #seen: { readonly last: number; readonly epoch: string | null } = { last: 0, epoch: null };
 
   constructor(sql: Sqlite) {
     this.#sql = sql;
@@ -145,35 +154,65 @@ export class Summaries {
 
   // Queries.
 
-  /** Yields the events of a search, a chunk at a time. It yields an empty list for each chunk that it skips. */
-  *find({ topics, withLate, after, upTo, direction }: Search): Generator<FoundEvents[]> {
-    const isWanted = (list: number) => (withLate || list > 0) && topics.has(Math.abs(list));
-    const select = ({ after: start, lists, counts, places }: Summary) => {
-      const found: FoundEvents[] = [];
-      for (let list = 0, place = 0; list < lists.length; place += counts[list++]) {
-        if (!isWanted(lists[list])) continue;
-        const seqs: number[] = [];
-        for (let at = place; at < place + counts[list]; at++) {
-          const seq = start + places[at];
-          if (seq > after && seq <= upTo) seqs.push(seq);
-        }
-        if (seqs.length > 0) found.push({ topic: Math.abs(lists[list]), seqs });
-      }
-      return found;
-    };
-    const tail = this.#findTail();
-    const scanTail = () => select(this.#summarize(Math.max(tail, after), upTo, topics));
-    if (direction === "DESC" && upTo > tail && topics.size > 0) yield scanTail();
+  /**
+   * Yields the events of a search, a chunk at a time. It yields an empty list for each chunk that it skips. Do not
+   * continue a search in a transaction that began after it.
+   */
+  *find(search: Search): Generator<FoundEvents[]> {
+    const { topics, after, direction } = search;
+    if (topics.size === 0) return;
+    const { tail, last, recent } = this.#beginSearch(search);
+    const upTo = Math.min(search.upTo, last);
+    if (direction === "DESC" && upTo > tail) yield this.#searchTail(search, tail, upTo, recent);
     const { low, high } = findTopicRange(topics);
+    const firstListed = recent?.firstListed ?? tail;
     for (let [first, end] = [findChunkStart(after + 1), Math.min(tail, upTo)]; first < end && topics.size > 0;) {
-      const row = this.#sql.get<{ after: number; lists: Uint8Array }>(FIND_SUMMARY[direction], first, end, high, low);
+      const row = this.#sql.get<SummaryRow>(FIND_SUMMARY[direction], firstListed, first, end, high, low);
       if (row === undefined) break;
       if (direction === "ASC") first = row.after + CHUNK_SIZE;
       else end = row.after;
-      const summary = toFloats(row.lists).some(isWanted) ? this.#read(row.after) : undefined;
-      yield summary === undefined ? [] : select(summary);
+      yield this.#searchSummary(search, row, recent);
     }
-    if (direction === "ASC" && upTo > tail && topics.size > 0) yield scanTail();
+    if (direction === "ASC" && upTo > tail && topics.size > 0) yield this.#searchTail(search, tail, upTo, recent);
+  }
+
+  /** Returns the start of the tail, the last number, and the shared lists if the search may use them. */
+  #beginSearch({ topics }: Search): { tail: number; last: number; recent?: RecentChunks } {
+    // After a rollback, other events take the same numbers. So the lists get only rows that are committed.
+    if (this.#sql.isWriting || topics.size > MAX_COMPARED_TOPICS) {
+      return { tail: this.#findTail(), last: Number.MAX_SAFE_INTEGER };
+    }
+    type End = [tail: number, last: number, epoch: string | null, seenEpoch: string | null];
+    const [[tail, last, epoch, seenEpoch]] = this.#sql.allArrays<End>(READ_END, this.#seen.last);
+    // The same holds after another program has restored a backup into the open database.
+    if (last < this.#seen.last || seenEpoch !== this.#seen.epoch) this.#recent = new RecentChunks();
+    this.#seen = { last, epoch };
+    this.#recent.advance(tail);
+    return { tail, last, recent: this.#recent };
+  }
+
+  #searchTail(search: Search, tail: number, upTo: number, recent: RecentChunks | undefined): FoundEvents[] {
+    const after = Math.max(tail, search.after);
+    if (after >= upTo) return [];
+    const chunk = recent?.use(tail, upTo - after);
+    if (chunk === undefined) return selectFromSummary(search, this.#summarize(after, upTo, search.topics));
+    if (chunk.upTo < upTo) chunk.add(this.#summarize(chunk.upTo, upTo), upTo);
+    return selectFromChunk(search, chunk);
+  }
+
+  #searchSummary(search: Search, { after, events, lists }: SummaryRow, recent: RecentChunks | undefined) {
+    let chunk = recent?.use(after, CHUNK_SIZE);
+    if (recent === undefined || chunk === undefined) {
+      const mayMatch = lists === null || toFloats(lists).some((list) => isWanted(search, list));
+      const summary = mayMatch ? this.#read(after) : undefined;
+      return summary === undefined ? [] : selectFromSummary(search, summary);
+    }
+    // Each removed event in the lists would cost each search a look at the log.
+    if (chunk.upTo < after + CHUNK_SIZE || chunk.events !== events) {
+      chunk = recent.reset(after);
+      chunk.add(this.#read(after), after + CHUNK_SIZE);
+    }
+    return selectFromChunk(search, chunk);
   }
 
   /** Returns the counts of all stored events. */
@@ -276,6 +315,37 @@ export class Summaries {
     }
     return summary;
   }
+}
+
+function isWanted({ topics, withLate }: Search, list: number): boolean {
+  return (withLate || list > 0) && topics.has(Math.abs(list));
+}
+
+/** Returns the events of a search in a summary. It looks at each list. */
+function selectFromSummary(search: Search, { after, lists, counts, places }: Summary): FoundEvents[] {
+  const found: FoundEvents[] = [];
+  for (let list = 0, place = 0; list < lists.length; place += counts[list++]) {
+    if (!isWanted(search, lists[list])) continue;
+    const seqs: number[] = [];
+    for (let at = place; at < place + counts[list]; at++) {
+      const seq = after + places[at];
+      if (seq > search.after && seq <= search.upTo) seqs.push(seq);
+    }
+    if (seqs.length > 0) found.push({ topic: Math.abs(lists[list]), seqs });
+  }
+  return found;
+}
+
+/** Returns the events of a search in shared lists. It looks only at those of its topics. */
+function selectFromChunk({ topics, withLate, after, upTo }: Search, chunk: ChunkLists): FoundEvents[] {
+  const found: FoundEvents[] = [];
+  for (const topic of topics) {
+    for (const list of withLate ? [topic, -topic] : [topic]) {
+      const seqs = chunk.find(list, after, upTo);
+      if (seqs.length > 0) found.push({ topic, seqs });
+    }
+  }
+  return found;
 }
 
 /** Returns the number before the chunk of an event. */
