@@ -1,10 +1,12 @@
 /** The time in which thousands of clients return to a restarted hub, against the time in which they first connected. */
 import { DirectoryPublisher } from "../../lib/backends/directory/publish/publisher.ts";
-import { DENO_RUN, formatThousands, type Row } from "./measure.ts";
+import { DENO_RUN, formatThousands, median, type Row } from "./measure.ts";
 import { OldEvents } from "./old_events.ts";
 import { LOAD_CORE, pinToCore, type Server, startOllie } from "./server.ts";
 
 const CLIENT_COUNT = 10_000;
+
+const ROUNDS = 3;
 
 /** The busy hub: its clients, the events that its directory has at the start, and the new ones a second. */
 const BUSY_HUB = { clients: 5000, old: 100_000, rate: 500 };
@@ -15,20 +17,47 @@ const PUBLISH_INTERVAL_MS = 20;
 /** The topic of the event that all clients of the busy hub must receive after the restart. */
 const MARKER_TOPIC = "all";
 
+/** The times of one round: for all clients to connect, and to return after the restart, in milliseconds. */
+interface Times {
+  readonly connectMs: number;
+  readonly returnMs: number;
+}
+
 /** Restarts a hub with `--reuse-port`, one without, and a busy one. */
 export async function benchRestart(scratch: string): Promise<Row[]> {
+  const { clients, rate } = BUSY_HUB;
   return [
-    await measureReconnect(`${formatThousands(CLIENT_COUNT)} clients reconnect`, `${scratch}/plain`),
-    await measureReconnect("the same with `--reuse-port`", `${scratch}/reused`, "--reuse-port"),
-    await measureResume(`${scratch}/busy`),
+    await measureRounds(`${formatThousands(CLIENT_COUNT)} clients reconnect`, `${scratch}/plain`, measureReconnect),
+    await measureRounds(
+      "the same with `--reuse-port`",
+      `${scratch}/reused`,
+      (bus) => measureReconnect(bus, "--reuse-port"),
+    ),
+    await measureRounds(
+      `${formatThousands(clients)} clients resume, at ${rate} events a second`,
+      `${scratch}/busy`,
+      measureResume,
+    ),
   ];
+}
+
+/** Measures first connections and restarts in turn, each round on a new bus. */
+async function measureRounds(label: string, path: string, measure: (bus: string) => Promise<Times>): Promise<Row> {
+  const rounds: Times[] = [];
+  for (let round = 0; round < ROUNDS; round++) rounds.push(await measure(`${path}-${round}`));
+  return {
+    label,
+    unit: "ms",
+    value: median(rounds.map(({ returnMs }) => returnMs)),
+    baseline: ["first connection", median(rounds.map(({ connectMs }) => connectMs))],
+  };
 }
 
 function startHub(port: number, ...args: readonly string[]): Promise<Server> {
   return startOllie("hub", "--listen", `127.0.0.1:${port}`, "--transport=ws", "--max-connections=100000", ...args);
 }
 
-async function measureReconnect(label: string, bus: string, ...options: readonly string[]): Promise<Row> {
+async function measureReconnect(bus: string, ...options: readonly string[]): Promise<Times> {
   const first = await startHub(0, ...options, bus);
   await using stack = new AsyncDisposableStack();
   const startSecond = async () => stack.use(await startHub(first.port, ...options, bus));
@@ -39,16 +68,11 @@ async function measureReconnect(label: string, bus: string, ...options: readonly
   const startedAt = Date.now();
   await first[Symbol.asyncDispose]();
   if (options.length === 0) await startSecond();
-  return {
-    label,
-    unit: "ms",
-    value: Number(await clients.readLine()) - startedAt,
-    baseline: ["first connection", connectMs],
-  };
+  return { connectMs, returnMs: Number(await clients.readLine()) - startedAt };
 }
 
 /** Restarts a hub while events for its clients arrive. Each client then resumes at its position. */
-async function measureResume(bus: string): Promise<Row> {
+async function measureResume(bus: string): Promise<Times> {
   await new OldEvents(bus).growTo(BUSY_HUB.old);
   await using stack = new AsyncDisposableStack();
   const publisher = new DirectoryPublisher(bus);
@@ -67,12 +91,7 @@ async function measureResume(bus: string): Promise<Row> {
   stack.use(await startHub(first.port, bus));
   // A client receives this event after those that it has missed.
   await publisher.publish(MARKER_TOPIC, "");
-  return {
-    label: `${formatThousands(BUSY_HUB.clients)} clients resume, at ${BUSY_HUB.rate} events a second`,
-    unit: "ms",
-    value: Number(await clients.readLine()) - startedAt,
-    baseline: ["first connection", connectMs],
-  };
+  return { connectMs, returnMs: Number(await clients.readLine()) - startedAt };
 }
 
 /** The clients, in a process of their own. */
@@ -83,7 +102,7 @@ class Clients implements AsyncDisposable {
   /** @param markerTopic the topic of an event that each client must receive after the restart */
   constructor(port: number, count: number, markerTopic?: string) {
     const program = new URL("returning_clients.ts", import.meta.url).pathname;
-    const operands = [`ws://127.0.0.1:${port}`, `${count}`, ...markerTopic === undefined ? [] : [markerTopic]];
+    const operands = [`${port}`, `${count}`, ...markerTopic === undefined ? [] : [markerTopic]];
     const [command, ...args] = pinToCore(LOAD_CORE, [...DENO_RUN, "--allow-net", program, ...operands]);
     this.#child = new Deno.Command(command, { args, stdin: "null", stdout: "piped" }).spawn();
     this.#output = this.#child.stdout.pipeThrough(new TextDecoderStream()).getReader();

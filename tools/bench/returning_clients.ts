@@ -1,65 +1,147 @@
 /**
- * Clients of a hub that stay while it restarts, as a process of their own: `returning_clients.ts URL COUNT [TOPIC]`. It
+ * Clients of a hub that stay while it restarts, as a process of their own: `returning_clients.ts PORT COUNT [TOPIC]`. It
  * prints two lines: how long all took to connect, and when all had returned, in milliseconds since 1970.
  * With a TOPIC, a client has returned only when it has also received an event of that topic.
+ *
+ * They send what `HubClient` sends, and wait as long between attempts. But they write to bare sockets: thousands of
+ * `HubClient`s in one process are as busy as the hub, so the benchmark would measure them.
  */
-import { parseHubAddress } from "../../lib/backends/hub/address.ts";
-import { HubClient } from "../../lib/backends/hub/hub_client.ts";
-import { createUrlTransport } from "../../lib/backends/hub/transport.ts";
+import { Buffer } from "node:buffer";
+import { computeBackoffMs, sleep } from "../../lib/platform/async/timers.ts";
+import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../lib/protocols/hub/subprotocols.ts";
 import { measureMs } from "./measure.ts";
 
 /** Maximum number of clients that connect for the first time at once. */
 const CONNECT_BATCH_SIZE = 100;
 
-/** Long times to wait for the hub, since all clients share one thread, which may read its answers late. */
-const TIMING = { connectMs: 60_000, idleMs: 60_000 };
+/** The opcodes of RFC 6455. */
+const OPCODE = { text: 1, close: 8, ping: 9, pong: 10 } as const;
 
-const [url, count] = [Deno.args[0], Number(Deno.args[1])];
+const [port, count] = Deno.args.slice(0, 2).map(Number);
 const markerTopic = Deno.args.at(2);
-const transport = createUrlTransport(parseHubAddress(url));
-const everDisconnected = new Set<number>();
-const disconnected = new Set<number>();
 
-async function connect(index: number): Promise<void> {
-  const received = Promise.withResolvers<void>();
-  if (markerTopic === undefined) received.resolve();
-  const client = new HubClient(transport, { timing: TIMING });
-  const subscription = client.subscriptions.add({
-    filters: markerTopic === undefined ? [`user:${index}`] : [`user:${index}`, markerTopic],
-    onEvent({ topic }) {
-      if (topic === markerTopic) received.resolve();
-    },
-    onLoss: exitWithError,
-    onFailure: exitWithError,
-  });
-  client.observers.add({
-    onDisconnect() {
-      if (disconnected.has(index)) return;
-      everDisconnected.add(index);
-      disconnected.add(index);
-      Promise.all([subscription.ready, received.promise]).then(() => onReconnected(index));
-    },
-  });
-  await subscription.ready;
+const HANDSHAKE = Buffer.from(
+  `GET / HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n` +
+    "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n" +
+    `Sec-WebSocket-Protocol: ${PLAIN_PROTOCOL}, ${BATCH_PROTOCOL}\r\n\r\n`,
+);
+
+/** The members of an envelope that a client reads. */
+interface Envelope {
+  readonly type: string;
+  readonly payload?: { readonly position?: string };
+  readonly position?: string;
 }
 
-function exitWithError({ message }: Error): never {
-  console.error(`a client did not resume: ${message}`);
-  Deno.exit(1);
+/** A client's end of a WebSocket, for whole frames below 64 KB. */
+class BareSocket {
+  readonly #connection: Deno.Conn;
+  readonly #buffer = Buffer.allocUnsafe(1024);
+  #unread = Buffer.alloc(0);
+
+  constructor(connection: Deno.Conn) {
+    this.#connection = connection;
+  }
+
+  async handshake(): Promise<void> {
+    await this.#connection.write(HANDSHAKE);
+    while (!this.#unread.includes("\r\n\r\n")) await this.#receive();
+    const response = this.#take(this.#unread.indexOf("\r\n\r\n") + 4).toString();
+    if (!response.startsWith("HTTP/1.1 101")) throw new Error(response);
+  }
+
+  /** Sends a frame. Its mask is zero, which leaves the payload as it is. */
+  async send(opcode: number, payload: Uint8Array): Promise<void> {
+    const { length } = payload;
+    const size = length < 126 ? [0x80 | length] : [0x80 | 126, length >> 8, length & 0xff];
+    await this.#connection.write(Buffer.concat([Uint8Array.of(0x80 | opcode, ...size, 0, 0, 0, 0), payload]));
+  }
+
+  /** Returns the text of the next message, and answers control frames. It throws once the connection has closed. */
+  async readText(): Promise<string> {
+    for (;;) {
+      while (this.#unread.length < 2 || (this.#unread[1] === 126 && this.#unread.length < 4)) await this.#receive();
+      const [first, size] = this.#take(2);
+      const length = size === 126 ? this.#take(2).readUInt16BE() : size;
+      while (this.#unread.length < length) await this.#receive();
+      const [opcode, payload] = [first & 0xf, this.#take(length)];
+      if (opcode === OPCODE.text) return payload.toString();
+      if (opcode === OPCODE.ping) await this.send(OPCODE.pong, payload);
+      if (opcode === OPCODE.close) await this.send(OPCODE.close, payload);
+    }
+  }
+
+  async #receive(): Promise<void> {
+    const length = await this.#connection.read(this.#buffer);
+    if (length === null) throw new Error("the hub has closed the connection");
+    this.#unread = Buffer.concat([this.#unread, this.#buffer.subarray(0, length)]);
+  }
+
+  #take(length: number): Buffer {
+    const taken = this.#unread.subarray(0, length);
+    this.#unread = this.#unread.subarray(length);
+    return taken;
+  }
 }
 
-function onReconnected(index: number): void {
-  disconnected.delete(index);
-  if (everDisconnected.size < count || disconnected.size > 0) return;
-  console.log(`${Date.now()}`);
-  Deno.exit();
+/** A subscriber of one user's events, which reconnects and resumes for ever. */
+class Client {
+  readonly subscribed = Promise.withResolvers<void>();
+  readonly #resubscribed = Promise.withResolvers<void>();
+  readonly #marked = Promise.withResolvers<void>();
+  readonly returned = Promise.all([this.#resubscribed.promise, markerTopic && this.#marked.promise]);
+  readonly #filters: readonly string[];
+  #position: string | undefined;
+  #subscriptions = 0;
+  #failures = 0;
+
+  constructor(user: number) {
+    this.#filters = markerTopic === undefined ? [`user:${user}`] : [`user:${user}`, markerTopic];
+  }
+
+  async run(): Promise<never> {
+    for (;;) {
+      // Each connection ends with an error: it is refused, or the hub closes it.
+      await this.#runConnection().catch(() => {});
+      await sleep(computeBackoffMs(this.#failures++));
+    }
+  }
+
+  async #runConnection(): Promise<never> {
+    using connection = await Deno.connect({ hostname: "127.0.0.1", port });
+    connection.setNoDelay();
+    const socket = new BareSocket(connection);
+    await socket.handshake();
+    const send = (envelope: object) => socket.send(OPCODE.text, Buffer.from(JSON.stringify(envelope)));
+    const start = this.#position === undefined ? { replay: 0 } : { after: this.#position };
+    await send({ type: "__accept", id: "", payload: { fragments: true, receipts: true } });
+    await send({ type: "__subscribe", id: "", payload: { topic: this.#filters, ...start }, ref: 1 });
+    for (;;) {
+      for (const line of (await socket.readText()).split("\n")) this.#handle(JSON.parse(line));
+    }
+  }
+
+  #handle(envelope: Envelope): void {
+    const { type, payload, position } = envelope;
+    this.#failures = 0;
+    this.#position = position ?? payload?.position ?? this.#position;
+    if (type === "__subscribed") (this.#subscriptions++ === 0 ? this.subscribed : this.#resubscribed).resolve();
+    else if (type === markerTopic) this.#marked.resolve();
+    else if (type === "__gap" || type === "__error") {
+      console.error(`a client did not resume: ${JSON.stringify(envelope)}`);
+      Deno.exit(1);
+    }
+  }
 }
 
+const clients = Array.from({ length: count }, (_, user) => new Client(user));
 const milliseconds = await measureMs(async () => {
-  for (let index = 0; index < count; index += CONNECT_BATCH_SIZE) {
-    await Promise.all(
-      Array.from({ length: Math.min(CONNECT_BATCH_SIZE, count - index) }, (_, i) => connect(index + i)),
-    );
+  for (let first = 0; first < count; first += CONNECT_BATCH_SIZE) {
+    const batch = clients.slice(first, first + CONNECT_BATCH_SIZE);
+    await Promise.all(batch.map((client) => Promise.race([client.run(), client.subscribed.promise])));
   }
 });
 console.log(`${milliseconds}`);
+await Promise.all(clients.map(({ returned }) => returned));
+console.log(`${Date.now()}`);
+Deno.exit();
