@@ -1,5 +1,6 @@
 /** serveHub, with which a program runs a hub. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
 import { BusError } from "../../../mod.ts";
@@ -101,4 +102,22 @@ Deno.test("a hub takes only its own and the allowed origins and hosts, for HTTP 
     ];
     assert.deepEqual(statuses, isAllowed ? [200, 101] : [403, 403], JSON.stringify(headers));
   }
+});
+
+Deno.test("a hub on the transport ws stops without formatting a stack for each client", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveHub(bus, { port: 0, transport: "ws" });
+  const sockets = Array.from({ length: 10 }, () => new WebSocket(served.url.replace("http", "ws")));
+  await Promise.all(sockets.map((socket) => once(socket, "open")));
+  const closed = Promise.all(sockets.map((socket) => once(socket, "close")));
+  const formatted: string[] = [];
+  const { prepareStackTrace } = Error;
+  Error.prepareStackTrace = ({ message }) => formatted.push(message);
+  try {
+    await served.close();
+    await closed;
+  } finally {
+    Error.prepareStackTrace = prepareStackTrace;
+  }
+  assert(formatted.length < sockets.length, formatted.join("\n"));
 });

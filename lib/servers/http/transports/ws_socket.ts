@@ -7,6 +7,7 @@
  */
 import { Buffer } from "node:buffer";
 import type { IncomingMessage } from "node:http";
+import { Writable } from "node:stream";
 import type { NodeStream } from "../../../platform/network/node_stream.ts";
 import type { Ws, WsPackage } from "../../../platform/network/ws.ts";
 import type { MemoryBudget, MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
@@ -98,6 +99,9 @@ export class WsSocket implements MemoryOwner {
     this.#memory = memory;
     this.#frames = frames;
     stream.ignoresWriteErrors = true;
+    ignoreRepeatedEnds(stream);
+    // The package offers no access to the stream that parses the frames. Without that member, a close is only slower.
+    if ("_receiver" in socket && socket._receiver instanceof Writable) ignoreRepeatedEnds(socket._receiver);
     stream.prependListener("data", ({ length }: Buffer) => this.#reserveMemory(length));
     socket.on("message", () => this.#finishMessage());
     socket.on("close", () => this.#finishMessage());
@@ -198,6 +202,18 @@ export class WsSocket implements MemoryOwner {
     this.#incompleteSince = undefined;
     this.#memory.release(this);
   }
+}
+
+/**
+ * Makes `end()` return at once if a stream has ended. At each close, the package calls it three times too often. Each
+ * call would build an error that has no reader, and Deno formats its stack: two thirds of the time of a server's stop.
+ */
+function ignoreRepeatedEnds(stream: Writable): void {
+  stream.end = endOnce;
+}
+
+function endOnce<Stream extends Writable>(this: Stream, ...args: unknown[]): Stream {
+  return this.writableEnded && args.length === 0 ? this : Reflect.apply(Writable.prototype.end, this, args);
 }
 
 /** Encodes messages as frames. The sockets of a server share the results, so none may change them. */

@@ -17,8 +17,9 @@ export class Throttle<Event extends BatchEvent> {
   readonly #visitor: Visitor;
   readonly #onRelease: (events: readonly Event[]) => void;
   readonly #held = new Queue<Event>();
-  /** Created at the first wait, since most clients never exceed their rate. */
+  /** Created at the first wait, since most clients never exceed their rate, and each abort builds an exception. */
   #stopController: AbortController | undefined;
+  #isStopped = false;
 
   /** @param onRelease receives held events, once the rate allows them */
   constructor(visitor: Visitor, onRelease: (events: readonly Event[]) => void) {
@@ -38,7 +39,8 @@ export class Throttle<Event extends BatchEvent> {
 
   /** Releases the held events, and all later ones, without a delay. */
   stop(): void {
-    (this.#stopController ??= new AbortController()).abort();
+    this.#isStopped = true;
+    this.#stopController?.abort();
   }
 
   /** Removes and returns the held events, once the connection has closed. */
@@ -51,6 +53,7 @@ export class Throttle<Event extends BatchEvent> {
 
   async #releaseAll(delayMs: number): Promise<void> {
     const { signal } = this.#stopController ??= new AbortController();
+    if (this.#isStopped) this.#stopController.abort();
     while (this.#held.size > 0) {
       await sleep(delayMs, signal);
       const allowed: Event[] = [];
