@@ -1,6 +1,6 @@
 /**
- * Clients of a hub that stay while it restarts, as a process of their own: `returning_clients.ts PORT COUNT [TOPIC]`. It
- * prints two lines: how long all took to connect, and when all had returned, in milliseconds since 1970.
+ * Clients of a hub that stay while it restarts, as a process of their own: `returning_clients.ts PORT COUNT [TOPIC]`.
+ * It prints two lines: how long all took to connect, and when all had returned, in milliseconds since 1970.
  * With a TOPIC, a client has returned only when it has also received an event of that topic.
  *
  * They send what `HubClient` sends, and wait as long between attempts. But they write to bare sockets: thousands of

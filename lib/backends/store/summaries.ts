@@ -4,8 +4,8 @@
  *
  * The log is divided into chunks of sequence numbers. The commit that fills a chunk writes its summary: its topics,
  * their counts, and the places of their events. A query reads the summaries, and scans the tail of the log after them.
- * A removal corrects the summaries of its events, so the counts are exact. Queries that repeat share the lists of the last
- * chunks: see `recent_chunks.ts`.
+ * A removal corrects the summaries of its events, so the counts are exact. Queries that repeat share the lists of the
+ * last chunks: see `recent_chunks.ts`.
  *
  * @module
  */
