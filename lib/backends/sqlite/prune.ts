@@ -20,8 +20,14 @@ import { DatabaseTable } from "./schema.ts";
 /** Maximum bytes that one transaction removes. SQLite reads each page that it frees. */
 const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
 
-/** Bounds of the events that one step handles, and about how many it handles in a millisecond. */
-const STEP_ROWS = { min: 128, max: 4096, perMs: 128 } as const;
+/** Bounds of the events that one transaction removes. */
+const BATCH_ROWS = { min: 128, max: 4096 } as const;
+
+/** Bounds of the time between two pauses, in milliseconds. */
+const STEP_MS = { min: 1, max: 32 } as const;
+
+/** The length of a server's step, as a share of the pause before it. So a run keeps up when the pauses get long. */
+const STEP_TO_PAUSE_RATIO = 1 / 4;
 
 /** Number of pages that one transaction frees, and the number that fits into the reserve of a full disk. */
 const VACUUM_PAGES = 256;
@@ -31,11 +37,17 @@ const FULL_DISK_VACUUM_PAGES = 32;
 const FREE_PAGE_RATIO = 0.25;
 const MIN_FREE_PAGES = 2048;
 
-/** Pause after a step, in milliseconds: for the lock alone, and for a server to deliver the events that have waited. */
-const PAUSE_MS = { short: 1, long: 4 } as const;
+/** Pause after a step, in milliseconds. Other processes get the lock, and a server delivers the events that wait. */
+const STEP_PAUSE_MS = 1;
 
-/** Rows of a server's step for each event that has arrived since the last one. A removal takes up to three steps. */
-const ROWS_PER_NEW_EVENT = 6;
+/**
+ * How a server paces its removals: the pause after each in milliseconds, and the rows of the next one for each event
+ * that has arrived meanwhile. With many more rows, a long removal would make the next one longer still.
+ */
+const PACE = {
+  even: { pauseMs: 50, rowsPerNewEvent: 1.5 },
+  urgent: { pauseMs: 4, rowsPerNewEvent: 4 },
+} as const;
 
 /** Number of the newest epochs that stay, also without events. Each `ollie pub` begins one, of about 40 bytes. */
 const MIN_RETAINED_EPOCHS = 100_000;
@@ -79,8 +91,7 @@ class DatabasePruning extends Pruner {
   readonly #isServed: boolean;
   /** When the step ends, on the clock of `realTime.now()`. */
   #stepEnd = 0;
-  #pauseMs: number = PAUSE_MS.short;
-  /** The last sequence number when the step began, and one more for each removal since. */
+  /** The last sequence number after the last pause between removals. */
   #lastSeq: number;
 
   /** @param isServed whether publishers share the connection */
@@ -88,7 +99,7 @@ class DatabasePruning extends Pruner {
     super(options);
     this.#connection = connection;
     this.#isServed = isServed;
-    this.maxBatchRows = isServed ? STEP_ROWS.min : STEP_ROWS.max;
+    this.maxBatchRows = isServed ? BATCH_ROWS.min : BATCH_ROWS.max;
     this.#lastSeq = connection.table.head().seq;
   }
 
@@ -117,10 +128,16 @@ class DatabasePruning extends Pruner {
     return Promise.resolve(compileHolds(table.database, table));
   }
 
-  protected async removeBatch(slice: readonly Row[], table: EventTable, total: number | undefined): Promise<void> {
+  protected async removeBatch(batch: readonly Row[], _table: EventTable, total: number | undefined): Promise<void> {
+    await this.#removeSlice(batch, total);
+    if (this.#isServed && batch.length >= this.maxBatchRows) await this.#paceRemovals();
+  }
+
+  /** Removes events in one transaction, or in several if they are large or the disk is full. */
+  async #removeSlice(slice: readonly Row[], total: number | undefined): Promise<void> {
     const removeHalves = async () => {
-      await this.removeBatch(slice.slice(0, slice.length >> 1), table, total);
-      await this.removeBatch(slice.slice(slice.length >> 1), table, total);
+      await this.#removeSlice(slice.slice(0, slice.length >> 1), total);
+      await this.#removeSlice(slice.slice(slice.length >> 1), total);
     };
     const isLarge = slice.reduce((sum, { size }) => sum + size, 0) > MAX_REMOVED_BYTES;
     if (isLarge && slice.length > 1) return await removeHalves();
@@ -130,12 +147,25 @@ class DatabasePruning extends Pruner {
         this.removed.events++;
         this.removed.bytes += bytes;
       }
-      this.#lastSeq++;
       this.options.onProgress?.({ phase: "removing", done: this.removed.events, total });
     } catch (error) {
       if (!isOutOfSpaceError(error) || slice.length === 1) throw error;
       await removeHalves();
     }
+  }
+
+  /** Pauses a server between two removals, and sizes the next one by the events that have arrived since the last. */
+  async #paceRemovals(): Promise<void> {
+    const { deadline = 0 } = this.options;
+    const isUrgent = realTime.now() > deadline || this.maxBatchRows === BATCH_ROWS.max || this.#connection.isLowOnSpace;
+    const { pauseMs, rowsPerNewEvent } = isUrgent ? PACE.urgent : PACE.even;
+    await this.#pause(pauseMs);
+    const { seq } = this.#connection.table.head();
+    // The removal itself has taken a number.
+    const added = seq - this.#lastSeq - 1;
+    const rows = added > 0 ? Math.ceil(rowsPerNewEvent * added) : 2 * this.maxBatchRows;
+    this.maxBatchRows = Math.max(BATCH_ROWS.min, Math.min(BATCH_ROWS.max, rows));
+    this.#lastSeq = seq;
   }
 
   /** Removes the old epochs that have no row. A position in one of them then reports a gap, and replays all events. */
@@ -178,20 +208,17 @@ class DatabasePruning extends Pruner {
     await this.timeSlice.awaitUntimed(this.#connection.reclaimSpace("publish"));
   }
 
-  /** Pauses after a step. A server's steps are short, unless its bus is idle, or so busy that they would fall behind. */
   protected override yieldIfExpired(): Promise<void> | undefined {
-    if (realTime.now() < this.#stepEnd) return undefined;
-    return this.timeSlice.awaitUntimed(sleep(this.#pauseMs)).then(() => {
-      if (this.#isServed) {
-        const { seq } = this.#connection.table.head();
-        const added = seq - this.#lastSeq;
-        const rows = added > 0 ? ROWS_PER_NEW_EVENT * added : 2 * this.maxBatchRows;
-        this.maxBatchRows = Math.max(STEP_ROWS.min, Math.min(STEP_ROWS.max, rows));
-        this.#pauseMs = added > 0 ? PAUSE_MS.long : PAUSE_MS.short;
-        this.#lastSeq = seq;
-      }
-      this.#stepEnd = realTime.now() + this.maxBatchRows / STEP_ROWS.perMs;
-    });
+    return realTime.now() < this.#stepEnd ? undefined : this.#pause(STEP_PAUSE_MS);
+  }
+
+  /** Pauses, and begins the next step. */
+  async #pause(delayMs: number): Promise<void> {
+    const pausedAt = realTime.now();
+    await this.timeSlice.awaitUntimed(sleep(delayMs, this.options.signal));
+    const now = realTime.now();
+    const stepMs = this.#isServed ? (now - pausedAt) * STEP_TO_PAUSE_RATIO : STEP_MS.max;
+    this.#stepEnd = now + Math.max(STEP_MS.min, Math.min(STEP_MS.max, stepMs));
   }
 
   #write<Result>(change: (table: DatabaseTable) => Result): Promise<Result> {

@@ -27,6 +27,8 @@ export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
    * Whether to skip the slow steps: to find files and rows without an event, and to free all pages. `@default {false}`
    */
   readonly isQuick?: boolean;
+  /** Until when the run may spread its removals, on the clock of `realTime.now()`. By default, it does not. */
+  readonly deadline?: number;
   /** Returns the positions of the readers that the run must not pass. */
   listReaders?(): readonly Position[];
 }
@@ -269,7 +271,12 @@ export abstract class Pruner implements PruneRun {
   /** @param total number of all events that the run will have removed after this rule, if that is known */
   async #removeBeyondLimits(table: EventTable, events: RuleEvents, total: number | undefined): Promise<void> {
     const batch: Row[] = [];
-    const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, total) : undefined;
+    let findHold: HoldFinder | undefined;
+    const flush = async () => {
+      if (batch.length > 0) await this.removeBatch(batch.splice(0), table, total);
+      // A run can last for minutes, in which a group may be created or widened.
+      findHold = undefined;
+    };
     const remove = (row: Row) => {
       batch.push(row);
       const quota = events.findQuota(row);
@@ -283,7 +290,6 @@ export abstract class Pruner implements PruneRun {
     // After an event that was dated in the future, the latest one need not come last. It waits for the end.
     const skewed = new Set((await this.#runSteps(table.findNewestOfSkewedTopics())).map(({ seq }) => seq));
     const lastRows: Row[] = [];
-    let findHold: HoldFinder | undefined;
     const held = new HeldEvents(table, events);
     const lastReadSeq = this.#findLastReadSeq(table);
 

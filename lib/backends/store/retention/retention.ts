@@ -36,6 +36,9 @@ const URGENT_INTERVAL_FACTOR = 4;
 const MIN_INTERVAL_MS = 100;
 const MAX_INTERVAL_MS = 600_000;
 
+/** Time over which a run may always spread its removals, in milliseconds. It takes up the end of a burst. */
+const MIN_SPREAD_MS = 2000;
+
 /** Number of removed events from which a run is worth its fixed cost, so that the minimum time does not apply. */
 const FULL_RUN_EVENTS = 256;
 
@@ -43,7 +46,7 @@ const FULL_RUN_EVENTS = 256;
 const BEHIND_FACTOR = 3;
 const BEHIND_EVENTS = 1000;
 
-/** Duration of a run from which retention counts as behind, in milliseconds. */
+/** Time after the deadline of a run from which retention counts as behind, in milliseconds. */
 const BEHIND_RUN_MS = 30_000;
 
 /**
@@ -105,6 +108,8 @@ export class RetentionLoop {
   #lastRun: PruneRun & { readonly startedAt: number } | undefined;
   /** Time from the end of the last run to the next one, in milliseconds. */
   #delayMs = 0;
+  /** Time over which the next run may spread its removals, in milliseconds. */
+  #spreadMs = 0;
   /** The version of the bus before the last run. */
   #versionAtLastRun: number | undefined;
   /** When retention was last behind, on the clock of `realTime.now()`. */
@@ -177,12 +182,14 @@ export class RetentionLoop {
   async #prune(removesOrphans: boolean): Promise<number> {
     this.#versionAtLastRun = this.#target.readVersion();
     const [last, startedAt] = [this.#lastRun, realTime.now()];
+    const deadline = startedAt + this.#spreadMs;
     const { removed, rules, scanMs, hasUnread, fullQuotas } = await this.#target.prune(this.#rules, {
       isQuick: !removesOrphans,
+      deadline,
       signal: this.#stop.signal,
       listReaders: this.#listReaders,
       onProgress: ({ phase }) => {
-        if (phase === "removing" && !removesOrphans && realTime.now() > startedAt + BEHIND_RUN_MS) {
+        if (phase === "removing" && !removesOrphans && realTime.now() > deadline + BEHIND_RUN_MS) {
           this.#reportBehind();
         }
       },
@@ -217,6 +224,8 @@ export class RetentionLoop {
     const [costMs, elapsedMs] = [Math.min(scanMs, last.scanMs), realTime.now() - startedAt];
     const restMs = Math.min(costMs * INTERVAL_FACTOR, latestMs - elapsedMs);
     this.#delayMs = Math.max(plannedMs - elapsedMs, restMs, costMs * URGENT_INTERVAL_FACTOR);
+    // Publishers wait for a full rule.
+    this.#spreadMs = isFull ? 0 : Math.max(MIN_SPREAD_MS, plannedMs, restMs);
     return removed.events;
   }
 
