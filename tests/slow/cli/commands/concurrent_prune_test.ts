@@ -1,4 +1,5 @@
 /** Pruning beside other processes: `--retention` of servers, and the gaps that `ollie sub` reports. */
+import { openBus } from "../../../../mod.ts";
 import { listNames, make, nameAt } from "../../../backends/directory/bus_files.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running, startListening } from "../../../support/ollie.ts";
@@ -70,3 +71,26 @@ for (const [subcommand, args] of [["hub", ["-l", "0"]], ["serve9p", ["-l", "tcp:
     assert.deepEqual(await running.stderr.rest(), []);
   });
 }
+
+Deno.test("prune keeps the jobs of a group that is created between two of its transactions", async () => {
+  const count = 5000;
+  using directory = temporaryDirectory();
+  const address = `sqlite:${directory.path}/bus`;
+  await using bus = await openBus(address);
+  await Promise.all(Array.from({ length: count }, () => bus.publish("job")));
+  const program = `import { openBus } from "${import.meta.resolve("../../../../mod.ts")}";
+    await using bus = await openBus(Deno.args[0]);
+    await using jobs = bus.work("late", "job");
+    await jobs.ready;`;
+  let leftAtCreation: number | undefined;
+  const { unfinished } = await bus.prune({
+    keep: 0,
+    onProgress: ({ phase, done }) => {
+      if (phase !== "removing" || leftAtCreation !== undefined) return;
+      assert(new Deno.Command(Deno.execPath(), { args: ["eval", program, address] }).outputSync().success);
+      leftAtCreation = count - done;
+    },
+  });
+  assert(unfinished > 0);
+  assert.equal(unfinished, leftAtCreation);
+});
