@@ -84,7 +84,7 @@ async function measureJobRate(bus: Bus, group: string, concurrency: number): Pro
   return await measurePerSecond(JOBS, () => handled.then(worker.close));
 }
 
-/** `xargs` keeps no record of its commands, so it stands against a worker that does not sync. */
+/** `xargs` keeps no record of its commands, so it is compared with a worker that does not sync. */
 async function compareWithXargs(path: string): Promise<Row[]> {
   await fillBus(path, COMMANDS);
   const rate = (...command: string[]) => measurePerSecond(COMMANDS, () => execute(command));

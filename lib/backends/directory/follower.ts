@@ -69,7 +69,7 @@ const LISTING_PAUSES = {
   stalled: { factor: 2, minMs: 50, maxMs: 2000 },
 };
 
-/** Time for which an event of this process stays in memory, in milliseconds. Its file may change afterwards. */
+/** Time for which an event of this process stays in memory, in milliseconds. It is short, since its file may change. */
 const OWN_EVENT_LIFETIME_MS = 250;
 
 /** Usual time to list one event, in milliseconds. */

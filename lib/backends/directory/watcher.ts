@@ -66,7 +66,7 @@ export class DirectoryWatcher {
   readonly #ownNames = new Set<string>();
   /** Files that were created in place or linked, and have not been closed. */
   readonly #unclosedNames = new Set<string>();
-  /** The directory of the barriers. It shares the watch, since Deno resolves and opens a changed file for each one. */
+  /** The directory of the barriers. It has no watch of its own, since Deno opens a changed file once for each watch. */
   readonly #barrierPath: string | undefined;
   #barrier: { readonly name: string; hasPassed: boolean; readonly ended: Wakeup } | undefined;
   #heartbeatAt = realTime.now();
@@ -80,7 +80,7 @@ export class DirectoryWatcher {
    */
   constructor(path: string, directory: FileInfo, indexPath: string | undefined) {
     this.directory = directory;
-    // If the disk is full or there is only one more watch, there are no barriers.
+    // If the disk is full, or the system's limit allows only one more directory, there are no barriers.
     const barrierPath = indexPath && tryOrUndefined(() => createBarrierDirectory(indexPath));
     const watchOfBoth = barrierPath ? tryOrUndefined(() => this.#watch([path, barrierPath])) : undefined;
     this.#barrierPath = watchOfBoth && barrierPath;

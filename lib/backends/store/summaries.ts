@@ -38,7 +38,7 @@ const LIST_ID = "iif(late, -topic, topic)";
 const SCAN_LOG = `SELECT json_array(json_group_array(seq), json_group_array(${LIST_ID}), json_group_array(bytes),
   json_group_array(size)) AS json FROM log WHERE seq > ? AND seq <= ? AND removed = 0`;
 
-/** Finds the next summary that may have some topics. From a chunk on, it leaves out the lists, which are in memory. */
+/** Finds the next summary that may have some topics. It reads `lists` only before the first chunk in memory. */
 const NEXT_SUMMARY = `SELECT after, events, iif(after < ?, lists, NULL) AS lists FROM summaries
   WHERE after >= ? AND after < ? AND low <= ? AND high >= ? ORDER BY after`;
 const FIND_SUMMARY = { ASC: NEXT_SUMMARY, DESC: `${NEXT_SUMMARY} DESC` };
@@ -184,7 +184,7 @@ export class Summaries {
     }
     type End = [tail: number, last: number, epoch: string | null, seenEpoch: string | null];
     const [[tail, last, epoch, seenEpoch]] = this.#sql.allArrays<End>(READ_END, this.#seen.last);
-    // The same holds after another program has restored a backup into the open database.
+    // Other events also take the same numbers after another program has restored a backup into the open database.
     if (last < this.#seen.last || seenEpoch !== this.#seen.epoch) this.#recent = new RecentChunks();
     this.#seen = { last, epoch };
     this.#recent.advance(tail);

@@ -128,7 +128,7 @@ function tryChangePermissions(change: () => void): boolean {
 /**
  * Creates a file under its final name, and does not sync it. After a failure, no file is left.
  *
- * @param defaults collects the permissions that a file in this directory has had without a change. Further files with
+ * @param defaults collects the `permissions` that a new file in this directory gets by default. Further files with
  *   those are not checked, since Linux takes longer to write and sync a file after a `stat`.
  * @returns the file, open for reading and for writing at its end
  * @throws {Deno.errors.AlreadyExists} If the name is taken.

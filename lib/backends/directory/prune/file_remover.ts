@@ -16,11 +16,11 @@ import type { FileInfo } from "../../../platform/runtime/system.ts";
 import type { Row } from "../../store/event_table.ts";
 import { checkSubdirectory, type Subdirectory } from "../layout.ts";
 
-/** A trash directory. */
+/** A private directory in `tmp/` that holds removed files until another thread frees their space. */
 interface Trash {
   readonly path: string;
   readonly info: FileInfo;
-  /** Whether other users could replace it. */
+  /** Whether other users can replace it, or the directory that its files come from. */
   readonly isExposed: boolean;
 }
 
@@ -47,7 +47,8 @@ export class FileRemover {
   }
 
   /**
-   * Removes the files of some events, in order. It checks the directories once, or for each file if other users can replace them.
+   * Removes the files of some events, in order. It checks the directories once, or for each file if other users can
+   * replace them.
    *
    * @param onRemoved receives each event whose file was there
    */

@@ -158,7 +158,7 @@ class DirectoryPruning extends Pruner {
         if (!this.options.dryRun) this.#remover.remove(subdirectory, name);
         count++;
       } catch (error) {
-        // The trash of another user's prune is private. That user's next one removes it.
+        // The trash directory of another user is private. That user's next prune removes it.
         if (isFile || !(error instanceof Deno.errors.PermissionDenied)) throw error;
       }
     }
@@ -385,7 +385,7 @@ class DirectoryPruning extends Pruner {
     const rows = removed.filter(({ id }) => mayHaveHeaders(id));
     if (rows.length === 0) return;
     await this.timeSlice.awaitUntimed(syncPath(`${this.#busPath}/events`));
-    // A link may have copied an event again meanwhile. Deno's own error for a missing file takes ten times as long.
+    // A link may have copied an event again meanwhile. `isNameInUse` takes ten times as long for a missing file.
     const { existsSync } = loadNodeFs();
     const isUnused = ({ id }: Row) =>
       !["tmp", "events"].some((parent) => existsSync(`${this.#busPath}/${parent}/${id}`));

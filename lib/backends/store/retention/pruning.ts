@@ -27,7 +27,7 @@ export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
    * Whether to skip the slow steps: to find files and rows without an event, and to free all pages. `@default {false}`
    */
   readonly isQuick?: boolean;
-  /** Until when the run may spread its removals, on the clock of `realTime.now()`. By default, it does not. */
+  /** Time until which a served database spreads its removals, on the clock of `realTime.now()`. `@default {0}` */
   readonly deadline?: number;
   /** Returns the positions of the readers that the run must not pass. */
   listReaders?(): readonly Position[];

@@ -36,7 +36,7 @@ const URGENT_INTERVAL_FACTOR = 4;
 const MIN_INTERVAL_MS = 100;
 const MAX_INTERVAL_MS = 600_000;
 
-/** Time over which a run may always spread its removals, in milliseconds. It takes up the end of a burst. */
+/** Minimum time over which a run may spread its removals, in milliseconds. It covers the excess after a burst. */
 const MIN_SPREAD_MS = 2000;
 
 /** Number of removed events from which a run is worth its fixed cost, so that the minimum time does not apply. */
