@@ -54,7 +54,7 @@ import {
   writeWhenUnlocked,
 } from "./index/listing.ts";
 import { checkSubdirectory } from "./layout.ts";
-import { type AddedFile, DirectoryWatcher, MAX_BATCH_BYTES } from "./watcher.ts";
+import { type AddedFile, DirectoryWatcher, MAX_OWN_EVENT_BYTES } from "./watcher.ts";
 
 /** Time between two polls while the watch reports no change, in milliseconds. */
 const POLL_INTERVAL_MS = 250;
@@ -434,7 +434,7 @@ class RecentOwnEvents {
   /** Drops the events that have expired at a time, and the oldest ones beyond the limit of bytes. */
   evict(now = realTime.now()): void {
     for (const [name, { expiresAt }] of this.#entries) {
-      if (expiresAt > now && this.#bytes <= MAX_BATCH_BYTES) return;
+      if (expiresAt > now && this.#bytes <= MAX_OWN_EVENT_BYTES) return;
       this.#delete(name);
     }
   }

@@ -34,8 +34,8 @@ const SUSPENSION_THRESHOLD_MS = 1250;
 /** Time since the last batch after which a file is not part of a burst, in milliseconds. */
 const IDLE_THRESHOLD_MS = 4;
 
-/** Maximum bytes of this process's events that a batch keeps in memory. */
-export const MAX_BATCH_BYTES = 4 * 1024 * 1024;
+/** Maximum bytes of this process's events that a batch keeps in memory, and that a follower keeps afterwards. */
+export const MAX_OWN_EVENT_BYTES = 4 * 1024 * 1024;
 
 /** A file that may be new in `events/`. */
 export interface AddedFile {
@@ -104,7 +104,7 @@ export class DirectoryWatcher {
     if (this.signal.aborted) return;
     this.#ownNames.add(event.id);
     this.#batch.bytes += estimateQueuedBytes(event);
-    this.#addFile({ name: event.id, stored, event: this.#batch.bytes <= MAX_BATCH_BYTES ? event : undefined });
+    this.#addFile({ name: event.id, stored, event: this.#batch.bytes <= MAX_OWN_EVENT_BYTES ? event : undefined });
   }
 
   /** Yields all files that have arrived since the last batch, until the watcher closes. For one reader. */

@@ -101,9 +101,9 @@ export class RecentChunks {
     return first;
   }
 
-  /** Forgets the chunks that are too far before the last one. */
-  advance(last: number): void {
-    this.#oldest = last - (MAX_RECENT_CHUNKS - 1) * CHUNK_SIZE;
+  /** Drops the chunks that are too far before the last one. */
+  dropOldChunks(lastChunk: number): void {
+    this.#oldest = lastChunk - (MAX_RECENT_CHUNKS - 1) * CHUNK_SIZE;
     for (const after of this.#chunks.keys()) if (after < this.#oldest) this.#chunks.delete(after);
   }
 
@@ -113,17 +113,17 @@ export class RecentChunks {
    * @param rows the rows that the search would read without them
    * @returns `undefined` if the chunk is too old, or has not been searched enough
    */
-  use(after: number, rows: number): ChunkLists | undefined {
+  requestLists(after: number, rows: number): ChunkLists | undefined {
     if (after < this.#oldest) return undefined;
     const chunk = this.#chunks.get(after) ?? 0;
     if (chunk instanceof ChunkLists) return chunk;
-    if (chunk >= MIN_SEARCHED_ROWS) return this.reset(after);
+    if (chunk >= MIN_SEARCHED_ROWS) return this.resetLists(after);
     this.#chunks.set(after, chunk + rows);
     return undefined;
   }
 
   /** Replaces the lists of a chunk with empty ones. */
-  reset(after: number): ChunkLists {
+  resetLists(after: number): ChunkLists {
     const chunk = new ChunkLists(after);
     this.#chunks.set(after, chunk);
     return chunk;

@@ -187,21 +187,22 @@ export class Summaries {
     // Other events also take the same numbers after another program has restored a backup into the open database.
     if (last < this.#seen.last || seenEpoch !== this.#seen.epoch) this.#recent = new RecentChunks();
     this.#seen = { last, epoch };
-    this.#recent.advance(tail);
+    this.#recent.dropOldChunks(tail);
     return { tail, last, recent: this.#recent };
   }
 
   #searchTail(search: Search, tail: number, upTo: number, recent: RecentChunks | undefined): FoundEvents[] {
     const after = Math.max(tail, search.after);
     if (after >= upTo) return [];
-    const chunk = recent?.use(tail, upTo - after);
+    const chunk = recent?.requestLists(tail, upTo - after);
     if (chunk === undefined) return selectFromSummary(search, this.#summarize(after, upTo, search.topics));
     if (chunk.upTo < upTo) chunk.add(this.#summarize(chunk.upTo, upTo), upTo);
     return selectFromChunk(search, chunk);
   }
 
-  #searchSummary(search: Search, { after, events, lists }: SummaryRow, recent: RecentChunks | undefined) {
-    let chunk = recent?.use(after, CHUNK_SIZE);
+  #searchSummary(search: Search, row: SummaryRow, recent: RecentChunks | undefined): FoundEvents[] {
+    const { after, events, lists } = row;
+    let chunk = recent?.requestLists(after, CHUNK_SIZE);
     if (recent === undefined || chunk === undefined) {
       const mayMatch = lists === null || toFloats(lists).some((list) => isWanted(search, list));
       const summary = mayMatch ? this.#read(after) : undefined;
@@ -209,7 +210,7 @@ export class Summaries {
     }
     // Each removed event in the lists would cost each search a look at the log.
     if (chunk.upTo < after + CHUNK_SIZE || chunk.events !== events) {
-      chunk = recent.reset(after);
+      chunk = recent.resetLists(after);
       chunk.add(this.#read(after), after + CHUNK_SIZE);
     }
     return selectFromChunk(search, chunk);

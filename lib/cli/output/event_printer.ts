@@ -95,7 +95,7 @@ export async function printEvents(
     },
   };
   const subscription = count === 1 && location !== undefined
-    ? await subscribeForOne(bus, filters, options)
+    ? await subscribeForOneEvent(bus, filters, options)
     : bus.subscribe(filters, options);
   await subscription.ready.finally(() => bar[Symbol.dispose]());
   warnIfWaitingForBus(commandName, location);
@@ -123,8 +123,8 @@ export async function printEvents(
   return isComplete ? status : EXIT_MISSED_EVENTS;
 }
 
-/** The members of a subscription that print its events. */
-type EventSource = Pick<RawSubscription, "ready" | "next" | "ack">;
+/** The members of a subscription that the print loop uses. */
+type PrintedSubscription = Pick<RawSubscription, "ready" | "next" | "ack">;
 
 /**
  * Subscribes for one event of a directory or a database, unless that event is stored already. A live subscription
@@ -133,11 +133,11 @@ type EventSource = Pick<RawSubscription, "ready" | "next" | "ack">;
  * The look at the stored events has no effect. If it finds none, or fails, the subscription begins as if the subcommand
  * had started a moment later, and reports what went wrong.
  */
-async function subscribeForOne(
+async function subscribeForOneEvent(
   bus: RawBus,
   filters: readonly string[],
   options: RawSubscribeOptions,
-): Promise<EventSource> {
+): Promise<PrintedSubscription> {
   const { from, until, cursor } = options;
   // A cursor would record the look.
   if (from !== "now" && until === undefined && cursor === undefined) {
@@ -192,7 +192,7 @@ interface PrintLoopOptions {
 }
 
 /** Prints events until it has printed `count` of them or the subscription ends. Returns the exit status. */
-async function runPrintLoop(subscription: EventSource, printing: PrintLoopOptions): Promise<number> {
+async function runPrintLoop(subscription: PrintedSubscription, printing: PrintLoopOptions): Promise<number> {
   const { count, output, writer, onIdle, signal, isDurable, verbose } = printing;
   let printed = 0;
   try {
@@ -235,7 +235,7 @@ async function isSettled(promise: Promise<unknown>): Promise<boolean> {
 }
 
 /** Waits for the next event. An event that is too long for memory is returned without its payload. */
-async function nextEvent(subscription: EventSource): Promise<RawEvent | EventHead | undefined> {
+async function nextEvent(subscription: PrintedSubscription): Promise<RawEvent | EventHead | undefined> {
   try {
     return (await subscription.next()).value;
   } catch (error) {

@@ -397,7 +397,8 @@ function collectMatches<Value>(node: TrieNode<Value>, start: number, search: Sea
   const depth = matchPatterns(node.patterns, segments, start);
   if (depth === undefined) return;
   if (depth === segments.length) {
-    if (node.values !== undefined) { for (const value of node.values) matches.add(value); }
+    if (node.values === undefined) return;
+    for (const value of node.values) matches.add(value);
     return;
   }
   const { literals, any, rest, ids } = node;

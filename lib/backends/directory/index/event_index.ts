@@ -128,9 +128,9 @@ export class EventIndex extends EventTable<IndexDatabase> {
       const files = this.filterUnindexed([...new Set(names)]).map((name) => {
         const [key, own] = [toSortKey(name), ownEvents?.get(name)];
         // Prune indexes an event before it removes it. So it has not removed one that is later than all rows.
-        const isCertain = own !== undefined && key > maxKey;
-        const info = isCertain ? undefined : this.#statEventFile(name);
-        return { name, key, own, info, bytes: isCertain ? own.payload.length : info?.size };
+        const isKnownToExist = own !== undefined && key > maxKey;
+        const info = isKnownToExist ? undefined : this.#statEventFile(name);
+        return { name, key, own, info, bytes: isKnownToExist ? own.payload.length : info?.size };
       });
       const unchecked = files.some(({ bytes }) => bytes === undefined) ? this.#refreshUncheckedPruned() : undefined;
       for (const { name, key, own, info, bytes } of files) {

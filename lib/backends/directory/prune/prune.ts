@@ -326,7 +326,7 @@ class DirectoryPruning extends Pruner {
     }
     const recordFailure = await this.#recordPruned(removals, index);
     const removed: Row[] = [];
-    const lacksTombstone = new Set(rows.map(({ id }) => id));
+    const idsWithoutTombstone = new Set(rows.map(({ id }) => id));
     try {
       for (const turn of divideIntoTurns(rows)) {
         this.options.signal?.throwIfAborted();
@@ -336,7 +336,7 @@ class DirectoryPruning extends Pruner {
         });
         // Write the tombstones before the yield. A follower in this process would otherwise check each file.
         if (index === this.#sharedIndex && await this.#tryUpdateSharedIndex((shared) => shared.removeRows(turn))) {
-          for (const { id } of turn) lacksTombstone.delete(id);
+          for (const { id } of turn) idsWithoutTombstone.delete(id);
         }
         await this.timeSlice.yieldIfExpired();
       }
@@ -347,7 +347,7 @@ class DirectoryPruning extends Pruner {
       if (recordFailure !== undefined) this.#recordFailureReason = await this.#recordPruned(removals, index);
       // If there is no space for the record, the next listing adds the tombstones.
       if (this.#sharedIndex !== undefined) {
-        await this.#tryUpdateSharedIndex((shared) => shared.remove([...lacksTombstone]));
+        await this.#tryUpdateSharedIndex((shared) => shared.remove([...idsWithoutTombstone]));
       }
     }
   }
