@@ -11,7 +11,7 @@ Deno.test("ollie from its source has the permissions of the executable", () => {
 });
 
 /** Returns the code of each file that Deno reads before it starts some modules of the bundle. */
-function readFiles(...entries: readonly string[]): string[] {
+function readLoadedFiles(...entries: readonly string[]): string[] {
   const names = new Set(entries);
   const files = [];
   for (const name of names) {
@@ -24,33 +24,36 @@ function readFiles(...entries: readonly string[]): string[] {
 
 Deno.test("ollie pub and ollie sub each load a few files of the bundle", () => {
   // They have 4 and 6.
-  assert(readFiles("cli.js").length <= 10);
-  assert(readFiles("cli.js", "lib-cli-commands-sub.js").length <= 15);
+  assert(readLoadedFiles("cli.js").length <= 10);
+  assert(readLoadedFiles("cli.js", "lib-cli-commands-sub.js").length <= 15);
 });
 
 Deno.test("ollie pub loads no code of ollie sub from the bundle", () => {
-  const hasPrinter = (...entries: string[]) => readFiles(...entries).join().includes("lib/cli/output/event_printer.ts");
+  const hasPrinter = (...entries: string[]) =>
+    readLoadedFiles(...entries).join().includes("lib/cli/output/event_printer.ts");
   assert.equal(hasPrinter("lib-cli-commands-sub.js"), true);
   assert.equal(hasPrinter("cli.js", "lib-cli-options-backend.js", "lib-backends-sqlite-single_publisher.js"), false);
 });
 
 Deno.test("ollie sub has one instance of each module of the bundle that it can load for its bus", () => {
-  const [sub] = readFiles("lib-cli-commands-sub.js").filter((code) => code.includes("function loadBackendOptions"));
+  const [sub] = readLoadedFiles("lib-cli-commands-sub.js").filter((code) =>
+    code.includes("function loadBackendOptions")
+  );
   const [, backends] = /function loadBackendOptions\d*\(\) {\n.*"\.\/(.+\.js)"/.exec(sub) ?? assert.fail();
-  const code = readFiles("cli.js", "lib-cli-commands-sub.js", backends).join();
+  const code = readLoadedFiles("cli.js", "lib-cli-commands-sub.js", backends).join();
   for (const name of ["BusError", "UsageError", "GapError", "RawEvent", "Sqlite"]) {
     assert.equal(code.match(new RegExp(`^var ${name}\\d* = class`, "gm"))?.length, 1, name);
   }
 });
 
 Deno.test("ollie pub and ollie sub load no package from the bundle", () => {
-  const hasPackage = (entry: string) => readFiles(entry).join().includes("// npm:");
+  const hasPackage = (entry: string) => readLoadedFiles(entry).join().includes("// npm:");
   assert.deepEqual(["cli.js", "lib-cli-commands-sub.js"].map(hasPackage), [false, false]);
   assert.deepEqual(["lib-backends-nats-mod.js", "lib-backends-redis-mod.js"].map(hasPackage), [true, true]);
 });
 
 /** Starts the bundle after a script that changes the runtime. */
-function startAfter(script: string, ...args: readonly string[]): Running {
+function startWithPreload(script: string, ...args: readonly string[]): Running {
   const preload = `--preload=data:text/javascript;base64,${btoa(script)}`;
   return new Running([Deno.execPath(), "run", "--quiet", preload, ...getBundleArguments(BUNDLE), ...args]);
 }
@@ -59,8 +62,8 @@ Deno.test("ollie sub starts a watch only if its event is not stored", async () =
   const script = `const { watchFs } = Deno; Deno.watchFs = (...args) => (console.error("watch"), watchFs(...args))`;
   using directory = temporaryDirectory();
   const { bus } = await createBus(directory.path, [["color", "red\n"]]);
-  await using stored = startAfter(script, "sub", "-e", "color", directory.path);
-  await using live = startAfter(script, "sub", "-e", "number", directory.path);
+  await using stored = startWithPreload(script, "sub", "-e", "color", directory.path);
+  await using live = startWithPreload(script, "sub", "-e", "number", directory.path);
   assert.deepEqual([await stored.stdout.rest(), await stored.stderr.rest()], [["red"], []]);
   assert.equal(await live.stderr.next(), "watch");
   await bus.publish("number", "one\n");
@@ -73,7 +76,7 @@ Deno.test("a subcommand on a directory takes SQLite without the global process",
   using directory = temporaryDirectory();
   const bus = directory.path;
   for (const args of [["pub", "--key=k", "-d", "red", bus], ["sub", bus], ["stat", `dir:${bus}`]]) {
-    await using running = startAfter(script, ...args);
+    await using running = startWithPreload(script, ...args);
     assert.equal((await running.status).code, 0, args[0]);
   }
 });
@@ -83,7 +86,7 @@ Deno.test("a stack trace of the bundle names the function, the file and the line
   using directory = temporaryDirectory();
   // `ollie events` runs on the copy of `ollie sub`.
   for (const subcommand of ["stat", "events"]) {
-    await using running = startAfter(fault, subcommand, directory.path);
+    await using running = startWithPreload(fault, subcommand, directory.path);
     const trace = (await running.stderr.rest()).join("\n");
     const [, path, line] = /at dropPermissionsExcept \(.*\/(lib\/.*\.ts):(\d+):/.exec(trace) ?? assert.fail(trace);
     assert.match(Deno.readTextFileSync(new URL(path, ROOT)).split("\n")[Number(line) - 1], /revokeSync/);

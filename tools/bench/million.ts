@@ -103,7 +103,7 @@ async function measureBursts(large: string, scratch: string): Promise<Row[]> {
     () => measureSubscriberOver9p(large),
     () => createSmall().then(measureSubscriberOver9p),
   );
-  const [many, few, manyBy9p, fewBy9p] = rounds.map(summarize);
+  const [many, few, manyBy9p, fewBy9p] = rounds.map(computeMedians);
   return [
     {
       label: "`sub -m`: delay in bursts, 99th percentile",
@@ -140,7 +140,7 @@ interface SubscriberStats {
 }
 
 /** Returns the median of each measurement. */
-function summarize(rounds: readonly SubscriberStats[]): SubscriberStats {
+function computeMedians(rounds: readonly SubscriberStats[]): SubscriberStats {
   const pick = (name: keyof SubscriberStats) => median(rounds.map((round) => round[name]));
   return { p99DelayMs: pick("p99DelayMs"), idleCpu: pick("idleCpu"), busyCpu: pick("busyCpu"), memory: pick("memory") };
 }

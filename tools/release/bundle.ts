@@ -28,15 +28,16 @@ const root = fileURLToPath(ROOT);
 
 const MAIN_MODULE = join(root, ENTRY);
 
-/** The subcommands that run on the copy. The first is `ollie sub`, and the others need most of its modules. */
+/** The subcommands that run on the copy: `ollie sub`, and those that need most of its modules. */
 const COPIED_COMMANDS = ["sub", "events", "topics"].map((name) => join(root, `lib/cli/commands/${name}.ts`));
+const [SUB_COMMAND] = COPIED_COMMANDS;
 
 /** Ends the path of a module of the copy. esbuild takes it for another module. */
 const COPY_SUFFIX = "?copy";
 
 /** The modules that Deno reads for `ollie pub`, and those that it reads for `ollie sub`. */
 const PUB_MODULES = findReachedModules([MAIN_MODULE], "static", "dynamic").difference(new Set([MAIN_MODULE]));
-const SUB_MODULES = findReachedModules([COPIED_COMMANDS[0]], "static", "dynamic");
+const SUB_MODULES = findReachedModules([SUB_COMMAND], "static", "dynamic");
 
 /** The modules that import all others of `ollie pub`. */
 const PUB_ROOTS = [...findReferencedPaths(MAIN_MODULE, "static"), ...findReferencedPaths(MAIN_MODULE, "dynamic")];
@@ -64,12 +65,12 @@ const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@
 export async function writeBundle(directory: string): Promise<void> {
   const modules = [...findReachedModules([MAIN_MODULE], "static", "dynamic", "url")];
   const copies = [...findReachedModules(COPIED_COMMANDS, "static", "dynamic", "url")];
-  const referenced = [MAIN_MODULE, ...findAll(modules, "url")];
+  const referenced = [MAIN_MODULE, ...findAllReferencedPaths(modules, "url")];
   const entryPoints = [
     ...referenced.filter(isModule).map((path) => toEntryPoint(path, false)),
-    ...findAll(copies, "url").filter(isModule).map((path) => toEntryPoint(path, true)),
+    ...findAllReferencedPaths(copies, "url").filter(isModule).map((path) => toEntryPoint(path, true)),
   ];
-  const entries = new Set([...referenced, ...findAll(modules, "dynamic")]);
+  const entries = new Set([...referenced, ...findAllReferencedPaths(modules, "dynamic")]);
   rmSync(directory, { recursive: true, force: true });
   const { outputFiles } = await build({
     entryPoints,
@@ -119,7 +120,7 @@ export function writeImportMap(directory: string): void {
   Deno.writeTextFileSync(join(directory, IMPORT_MAP), JSON.stringify({ imports }));
 }
 
-function findAll(modules: readonly string[], reference: Reference): string[] {
+function findAllReferencedPaths(modules: readonly string[], reference: Reference): string[] {
   return [...new Set(modules.flatMap((module) => findReferencedPaths(module, reference)))].sort();
 }
 
@@ -154,7 +155,7 @@ function createSourcesPlugin(entries: ReadonlySet<string>): Plugin {
 /** Returns a module with the names that other files have in the bundle, and with the imports that form one chunk. */
 function rewriteModule(module: string, isInCopy: boolean, isEntry: boolean): string {
   const chunk = isInCopy ? SUB_MODULES : PUB_MODULES;
-  const roots = isInCopy ? [COPIED_COMMANDS[0]] : PUB_ROOTS;
+  const roots = isInCopy ? [SUB_COMMAND] : PUB_ROOTS;
   const imports = isEntry && !chunk.has(module) ? roots.map((path) => `import ${JSON.stringify(path)};`) : [];
   const source = Deno.readTextFileSync(module).replace(REFERENCES.url, (path) => {
     return `./${toBundledName(resolve(dirname(module), path), isInCopy)}${path.endsWith("/") ? "/" : ""}`;

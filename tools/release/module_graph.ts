@@ -5,7 +5,7 @@
  */
 import { dirname, resolve } from "node:path";
 
-/** The ways in which a module names another file. The last group of each pattern is its path. */
+/** The ways in which a module names another file. The only group of each pattern is its path. */
 export const REFERENCES = {
   /** A static import of more than types. */
   static: /^(?:import|export) (?!type )(?:[^;]*?\bfrom )?"(\.[^"]+)"/gm,
