@@ -3,6 +3,7 @@ import { DirectoryBus } from "../../lib/backends/mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
 import {
   collectInterleaved,
+  compareWithEmptyProgram,
   DENO_RUN,
   EMPTY_PROGRAM,
   execute,
@@ -109,9 +110,7 @@ async function measureBulkPublish(scratch: string): Promise<Row> {
 /** Measures how long a script waits for an event that is stored already. */
 async function measureSingleRead(path: string): Promise<Row> {
   await fillBus(path, 1);
-  const time = (...command: string[]) => () => measureMs(() => execute(command));
-  const [value, empty] = await runInterleaved(51, time(...OLLIE, "sub", "-e", TOPIC, path), time(...EMPTY_PROGRAM));
-  return { label: "`ollie sub -e`, one stored event", unit: "ms", value, baseline: ["empty Deno program", empty] };
+  return await compareWithEmptyProgram("`ollie sub -e`, one stored event", [...OLLIE, "sub", "-e", TOPIC, path]);
 }
 
 /** Measures from the call of `publish` in one process to the line that another one prints. */

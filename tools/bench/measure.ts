@@ -92,6 +92,13 @@ export async function runInterleaved(
   return (await collectInterleaved(rounds, ...contenders)).map(median);
 }
 
+/** Times a short command in turn with a program that only starts Deno. */
+export async function compareWithEmptyProgram(label: string, command: readonly string[]): Promise<Row> {
+  const time = (args: readonly string[]) => () => measureMs(() => execute(args));
+  const [value, empty] = await runInterleaved(51, time(command), time(EMPTY_PROGRAM));
+  return { label, unit: "ms", value, baseline: ["empty Deno program", empty] };
+}
+
 /** Creates a temporary directory. It is removed at the end of the block. */
 export function createTemporaryDirectory(): Disposable & { readonly path: string } {
   const path = Deno.makeTempDirSync({ prefix: "ollie-bench-", dir: getScratchRoot() });

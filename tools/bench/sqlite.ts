@@ -9,7 +9,7 @@ import { connectHttp, connectSpoke, connectWebSocket, createToken, measureRate }
 import { sleep } from "./interrupt.ts";
 import {
   collectInterleaved,
-  EMPTY_PROGRAM,
+  compareWithEmptyProgram,
   execute,
   formatThousands,
   measureMs,
@@ -174,14 +174,9 @@ async function comparePrograms(disk: string, honker: readonly string[]): Promise
   ];
 }
 
-async function compareStart(disk: string): Promise<Row> {
-  const time = (...command: string[]) => () => measureMs(() => execute(command));
-  const [value, empty] = await runInterleaved(
-    51,
-    time(...OLLIE, "pub", "-d", "red", `sqlite:${disk}/single.db`, TOPIC),
-    time(...EMPTY_PROGRAM),
-  );
-  return { label: "`ollie pub`, one event", unit: "ms", value, baseline: ["empty Deno program", empty] };
+function compareStart(disk: string): Promise<Row> {
+  const command = [...OLLIE, "pub", "-d", "red", `sqlite:${disk}/single.db`, TOPIC];
+  return compareWithEmptyProgram("`ollie pub`, one event", command);
 }
 
 /** Inserts rows with indexes on topic and time, with a sync for each hundred. */
