@@ -1,6 +1,7 @@
 /** The calls to the file system for each event. Unlike times, these counts vary little between machines. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { realTime } from "../../../lib/platform/time/clock.ts";
 import { take } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -38,6 +39,9 @@ Deno.test("a process neither checks nor reads the files of its own live events",
   await bus.publish("first", "", { headers: { a: "b" } });
   await using events = bus.subscribe("n.*");
   await events.ready;
+  // An event stays in memory only for a moment, which a slow machine could exceed.
+  const now = realTime.now();
+  using _clock = replaceMethod(realTime, "now", () => now);
   const paths = await traceCalls(directory.path, () => Promise.all([take(events, EVENTS), publishAll(bus)]));
   // It checks that the name is free.
   const checks = paths.filter((path) => path.includes("/events/")).length / EVENTS;

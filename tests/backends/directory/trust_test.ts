@@ -103,24 +103,24 @@ Deno.test("prune removes nothing from a directory that another user swaps in dur
   assert.deepEqual(listNames(path), names);
 });
 
-Deno.test("prune moves no file through a link that another user puts in the place of its trash", async () => {
+Deno.test("prune keeps the content of a directory that another user gives the name of an event", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
-  const other = `${directory.path}/other`;
+  const swapped = `${path}/events/${names[3]}`;
   make(path, names);
-  Deno.mkdirSync(other);
   Deno.chmodSync(path, 0o775);
   trustPath(path);
-  await pruneDirectory(path, {
+  const pruning = pruneDirectory(path, {
     keep: 1,
     onProgress: ({ phase, done }) => {
       if (phase !== "removing" || done !== 2) return;
-      const [{ name }] = Deno.readDirSync(`${path}/tmp`);
-      Deno.renameSync(`${path}/tmp/${name}`, `${path}/before`);
-      Deno.symlinkSync(other, `${path}/tmp/${name}`);
+      Deno.removeSync(swapped);
+      Deno.mkdirSync(swapped);
+      Deno.writeTextFileSync(`${swapped}/file`, "kept");
     },
   });
-  assert.deepEqual([listNames(path), [...Deno.readDirSync(other)]], [names.slice(-1), []]);
+  await assert.rejects(pruning, /not empty/);
+  assert.equal(Deno.readTextFileSync(`${swapped}/file`), "kept");
 });
 
 Deno.test("an event file that is a link, a pipe or a socket is reported, and the next event is delivered", async () => {

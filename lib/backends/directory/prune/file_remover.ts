@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode, isSharedDirectory } from "../../../platform/files/regular_file.ts";
 import { caller } from "../../../platform/files/trust.ts";
 import { generateTemporaryPath, TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
@@ -15,14 +15,6 @@ import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
 import type { Row } from "../../store/event_table.ts";
 import { checkSubdirectory, type Subdirectory } from "../layout.ts";
-
-/** A private directory in `tmp/` that holds removed files until another thread frees their space. */
-interface Trash {
-  readonly path: string;
-  readonly info: FileInfo;
-  /** Whether other users can replace it, or the directory that its files come from. */
-  readonly isExposed: boolean;
-}
 
 /** Removes the files of one run of prune. */
 export class FileRemover {
@@ -55,15 +47,15 @@ export class FileRemover {
   removeAll(subdirectory: Subdirectory, rows: Iterable<Row>, onRemoved?: (row: Row) => void): void {
     const directory = ignoreNotFound(() => this.#checkUnchanged(subdirectory));
     if (directory === undefined) return;
-    // Landlock does not bind the other threads. On a full disk, there is no room for a trash directory.
-    const trash = caller.isConfined ? undefined : tryOrUndefined(() => this.#createTrash(directory));
+    // On a full disk, there is no room for a trash directory.
+    const trash = tryOrUndefined(() => this.#createTrash(directory));
     try {
       for (const row of rows) {
         const isMoved = trash !== undefined && this.#tryMove(subdirectory, row.id, trash);
         if (isMoved || this.remove(subdirectory, row.id)) onRemoved?.(row);
       }
     } finally {
-      if (trash !== undefined) this.#freeing.push(Deno.remove(trash.path, { recursive: true }).catch(() => {}));
+      if (trash !== undefined) this.#freeing.push(Deno.remove(trash, { recursive: true }).catch(() => {}));
     }
   }
 
@@ -72,24 +64,23 @@ export class FileRemover {
     await Promise.all(this.#freeing.splice(0));
   }
 
-  #createTrash(source: FileInfo): Trash {
-    const isExposed = [source, checkSubdirectory(this.#busPath, "tmp"), Deno.statSync(this.#busPath)]
-      .some(isSharedDirectory);
+  /**
+   * Creates a trash directory, unless other users can change the bus. They could give a directory the name of an event,
+   * which would then be removed with all its content.
+   */
+  #createTrash(source: FileInfo): string | undefined {
+    const directories = [source, checkSubdirectory(this.#busPath, "tmp"), Deno.statSync(this.#busPath)];
+    // Landlock does not bind the other threads.
+    if (caller.isConfined || directories.some(isSharedDirectory)) return undefined;
     const path = generateTemporaryPath(`${this.#busPath}/tmp/removed`);
     Deno.mkdirSync(path, { mode: 0o700 });
-    return { path, info: Deno.lstatSync(path), isExposed };
+    return path;
   }
 
   /** Moves a file into the trash. Returns `false` if that fails, for any reason: {@linkcode remove} reports it. */
-  #tryMove(subdirectory: Subdirectory, name: string, trash: Trash): boolean {
+  #tryMove(subdirectory: Subdirectory, name: string, trash: string): boolean {
     return tryOrUndefined(() => {
-      if (trash.isExposed) {
-        this.#checkUnchanged(subdirectory);
-        const info = lstatIfExists(trash.path);
-        if (!info?.isDirectory || !isSameInode(info, trash.info)) return false;
-      }
-      // If another user wins the race with a link, the file must not get a name of that user's choice.
-      Deno.renameSync(`${this.#busPath}/${subdirectory}/${name}`, generateTemporaryPath(`${trash.path}/file`));
+      Deno.renameSync(`${this.#busPath}/${subdirectory}/${name}`, `${trash}/${name}`);
       return true;
     }) ?? false;
   }

@@ -75,11 +75,11 @@ for (const [subcommand, args] of [["hub", ["-l", "0"]], ["serve9p", ["-l", "tcp:
 Deno.test("prune keeps the jobs of a group that is created between two of its transactions", async () => {
   const count = 5000;
   using directory = temporaryDirectory();
-  const address = `sqlite:${directory.path}/bus`;
-  await using bus = await openBus(address);
+  const path = `${directory.path}/bus`;
+  await using bus = await openBus(`sqlite:${path}`);
   await Promise.all(Array.from({ length: count }, () => bus.publish("job")));
-  const program = `import { openBus } from "${import.meta.resolve("../../../../mod.ts")}";
-    await using bus = await openBus(Deno.args[0]);
+  const program = `import { SqliteBus } from "${import.meta.resolve("../../../../lib/backends/mod.ts")}";
+    await using bus = new SqliteBus(Deno.args[0]);
     await using jobs = bus.work("late", "job");
     await jobs.ready;`;
   let leftAtCreation: number | undefined;
@@ -87,7 +87,7 @@ Deno.test("prune keeps the jobs of a group that is created between two of its tr
     keep: 0,
     onProgress: ({ phase, done }) => {
       if (phase !== "removing" || leftAtCreation !== undefined) return;
-      assert(new Deno.Command(Deno.execPath(), { args: ["eval", program, address] }).outputSync().success);
+      assert(new Deno.Command(Deno.execPath(), { args: ["eval", program, path] }).outputSync().success);
       leftAtCreation = count - done;
     },
   });
