@@ -23,12 +23,6 @@ const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
 /** Bounds of the events that one transaction removes. */
 const BATCH_ROWS = { min: 128, max: 4096 } as const;
 
-/** Bounds of the time between two pauses, in milliseconds. */
-const STEP_MS = { min: 1, max: 32 } as const;
-
-/** The length of a server's step, as a share of the pause before it. So a run keeps up when the pauses get long. */
-const STEP_TO_PAUSE_RATIO = 1 / 4;
-
 /** Number of pages that one transaction frees, and the number that fits into the reserve of a full disk. */
 const VACUUM_PAGES = 256;
 const FULL_DISK_VACUUM_PAGES = 32;
@@ -36,6 +30,9 @@ const FULL_DISK_VACUUM_PAGES = 32;
 /** The free pages that a server keeps for new events: a share of all pages, and a minimum. */
 const FREE_PAGE_RATIO = 0.25;
 const MIN_FREE_PAGES = 2048;
+
+/** Number of rows that a run reads in about a millisecond. A step lasts as long as the read of a batch. */
+const ROWS_PER_MS = 128;
 
 /** Pause after a step, in milliseconds. Other processes get the lock, and a server delivers the events that wait. */
 const STEP_PAUSE_MS = 1;
@@ -154,18 +151,26 @@ class DatabasePruning extends Pruner {
     }
   }
 
+  /** Whether a server's removals cannot wait: the run is late, the bus is very busy, or the disk is full. */
+  get #isUrgent(): boolean {
+    const { deadline = 0 } = this.options;
+    return realTime.now() + PACE.even.pauseMs > deadline || this.maxBatchRows === BATCH_ROWS.max ||
+      this.#connection.isLowOnSpace;
+  }
+
   /** Pauses a server between two removals, and sizes the next one by the events that have arrived since the last. */
   async #paceRemovals(): Promise<void> {
-    const { deadline = 0 } = this.options;
-    const isUrgent = realTime.now() > deadline || this.maxBatchRows === BATCH_ROWS.max || this.#connection.isLowOnSpace;
-    const { pauseMs, rowsPerNewEvent } = isUrgent ? PACE.urgent : PACE.even;
+    const { pauseMs, rowsPerNewEvent } = this.#isUrgent ? PACE.urgent : PACE.even;
     await this.#pause(pauseMs);
     const { seq } = this.#connection.table.head();
     // The removal itself has taken a number.
     const added = seq - this.#lastSeq - 1;
-    const rows = added > 0 ? Math.ceil(rowsPerNewEvent * added) : 2 * this.maxBatchRows;
-    this.maxBatchRows = Math.max(BATCH_ROWS.min, Math.min(BATCH_ROWS.max, rows));
+    this.#resizeBatch(added > 0 ? rowsPerNewEvent * added : 2 * this.maxBatchRows);
     this.#lastSeq = seq;
+  }
+
+  #resizeBatch(rows: number): void {
+    this.maxBatchRows = Math.max(BATCH_ROWS.min, Math.min(BATCH_ROWS.max, Math.ceil(rows)));
   }
 
   /** Removes the old epochs that have no row. A position in one of them then reports a gap, and replays all events. */
@@ -214,11 +219,13 @@ class DatabasePruning extends Pruner {
 
   /** Pauses, and begins the next step. */
   async #pause(delayMs: number): Promise<void> {
-    const pausedAt = realTime.now();
     await this.timeSlice.awaitUntimed(sleep(delayMs, this.options.signal));
-    const now = realTime.now();
-    const stepMs = this.#isServed ? (now - pausedAt) * STEP_TO_PAUSE_RATIO : STEP_MS.max;
-    this.#stepEnd = now + Math.max(STEP_MS.min, Math.min(STEP_MS.max, stepMs));
+    if (this.#isServed && this.#isUrgent) {
+      // On a busy server, each pause is long. Short steps would fall behind.
+      const added = this.#connection.table.head().seq - this.#lastSeq;
+      this.#resizeBatch(Math.max(this.maxBatchRows, PACE.urgent.rowsPerNewEvent * added));
+    }
+    this.#stepEnd = realTime.now() + this.maxBatchRows / ROWS_PER_MS;
   }
 
   #write<Result>(change: (table: DatabaseTable) => Result): Promise<Result> {

@@ -50,10 +50,6 @@ interface SummaryRow {
   readonly lists: Uint8Array | null;
 }
 
-/** Returns the start of the tail, the last number, its epoch, and the epoch of an earlier number. */
-const READ_END = `SELECT ${SUMMARIZED}, ${LAST_SEQ}, (SELECT id FROM epochs ORDER BY first DESC LIMIT 1),
-  (SELECT id FROM epochs WHERE first <= ? ORDER BY first DESC LIMIT 1)`;
-
 /** An order of sequence numbers or of keys. */
 export type Direction = "ASC" | "DESC";
 
@@ -97,8 +93,8 @@ export interface FoundEvents {
 export class Summaries {
   readonly #sql: Sqlite;
   #recent = new RecentChunks();
-  /** The end of the history that `#recent` belongs to: a committed number, and its epoch. */
-  #seen: { readonly last: number; readonly epoch: string | null } = { last: 0, epoch: null };
+  /** The schema cookie when `#recent` was last used. SQLite changes it when it restores a backup. */
+  #schemaCookie = 0;
 
   constructor(sql: Sqlite) {
     this.#sql = sql;
@@ -182,11 +178,11 @@ export class Summaries {
     if (this.#sql.isWriting || topics.size > MAX_COMPARED_TOPICS) {
       return { tail: this.#findTail(), last: Number.MAX_SAFE_INTEGER };
     }
-    type End = [tail: number, last: number, epoch: string | null, seenEpoch: string | null];
-    const [[tail, last, epoch, seenEpoch]] = this.#sql.allArrays<End>(READ_END, this.#seen.last);
+    const [[tail, last]] = this.#sql.allArrays<[number, number]>(`SELECT ${SUMMARIZED}, ${LAST_SEQ}`);
     // Other events also take the same numbers after another program has restored a backup into the open database.
-    if (last < this.#seen.last || seenEpoch !== this.#seen.epoch) this.#recent = new RecentChunks();
-    this.#seen = { last, epoch };
+    const schemaCookie = this.#sql.readPragma("schema_version");
+    if (schemaCookie !== this.#schemaCookie) this.#recent = new RecentChunks();
+    this.#schemaCookie = schemaCookie;
     this.#recent.dropOldChunks(tail);
     return { tail, last, recent: this.#recent };
   }

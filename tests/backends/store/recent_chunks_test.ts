@@ -159,7 +159,7 @@ testSharedLists("give a new topic no event of the deleted one whose id it takes"
   assert.deepEqual(own.search("b"), [-3001, 3003]);
 });
 
-testSharedLists("are dropped after a backup is restored into the open database", async (own, other, path) => {
+testSharedLists("are dropped after a backup is restored into the open database", async (own, _other, path) => {
   own.database.run("VACUUM INTO ?", `${path}.backup`);
   own.append("a", "filler");
   assert.deepEqual(own.search("a"), [3001, 3002]);
@@ -167,6 +167,6 @@ testSharedLists("are dropped after a backup is restored into the open database",
   // Deno has this function of Node 22.16, but not its type.
   await Reflect.get(sqlite, "backup")(saved, path);
   saved.close();
-  other.append("filler", "a");
+  own.append("filler", "a");
   assert.deepEqual(own.search("a"), [3001, 3003]);
 });

@@ -36,9 +36,6 @@ const URGENT_INTERVAL_FACTOR = 4;
 const MIN_INTERVAL_MS = 100;
 const MAX_INTERVAL_MS = 600_000;
 
-/** Minimum time over which a run may spread its removals, in milliseconds. It covers the excess after a burst. */
-const MIN_SPREAD_MS = 2000;
-
 /** Number of removed events from which a run is worth its fixed cost, so that the minimum time does not apply. */
 const FULL_RUN_EVENTS = 256;
 
@@ -203,9 +200,9 @@ export class RetentionLoop {
     // The rate of new events is not known yet.
     if (last === undefined) return removed.events;
 
-    // The times from the start of this run until a rule exceeds the overshoot tolerance, and that of a burst.
-    let [plannedMs, latestMs] = [this.#ageCheckIntervalMs, Infinity];
-    if (isFull) plannedMs = Math.min(plannedMs, FULL_CHECK_INTERVAL_MS);
+    // The times from the start of this run until a rule exceeds the overshoot tolerance, and that of a burst: at the
+    // current rate, and in a sudden burst.
+    let [plannedMs, latestMs, suddenMs] = [Infinity, Infinity, this.#ageCheckIntervalMs];
     for (const [index, { rule: { keep, maxBytes, isPerTopic }, total, remaining }] of rules.entries()) {
       if (keep === undefined && maxBytes === undefined) continue;
       // With limits per topic, the last run may have reported another topic.
@@ -217,15 +214,18 @@ export class RetentionLoop {
       const headroom = keep === undefined || maxBytes !== undefined ? 1 : Math.max(1, keep - remaining);
       const allowance = headroom + remaining * OVERSHOOT_TOLERANCE;
       const burstAllowance = headroom + remaining * BURST_TOLERANCE;
-      plannedMs = Math.min(plannedMs, allowance / eventsPerMs, burstAllowance * 1000 / BURST_EVENTS_PER_SECOND);
+      plannedMs = Math.min(plannedMs, allowance / eventsPerMs);
       latestMs = Math.min(latestMs, burstAllowance / eventsPerMs);
+      suddenMs = Math.min(suddenMs, burstAllowance * 1000 / BURST_EVENTS_PER_SECOND);
     }
+    plannedMs = Math.min(plannedMs, suddenMs, isFull ? FULL_CHECK_INTERVAL_MS : Infinity);
     // Other programs can make one run slow, which must not delay the next one.
     const [costMs, elapsedMs] = [Math.min(scanMs, last.scanMs), realTime.now() - startedAt];
     const restMs = Math.min(costMs * INTERVAL_FACTOR, latestMs - elapsedMs);
     this.#delayMs = Math.max(plannedMs - elapsedMs, restMs, costMs * URGENT_INTERVAL_FACTOR);
-    // Publishers wait for a full rule.
-    this.#spreadMs = isFull ? 0 : Math.max(MIN_SPREAD_MS, plannedMs, restMs);
+    // While a run removes the events of one rule, those of the others pile up. Publishers wait for a full rule.
+    const slackMs = latestMs - elapsedMs - this.#delayMs;
+    this.#spreadMs = isFull ? 0 : Math.max(0, Math.min(slackMs, Math.max(suddenMs, restMs)));
     return removed.events;
   }
 
