@@ -325,6 +325,13 @@ export function createPrivateDirectory(path: string, userId = probeUserId(getPar
   return isDirectory && (uid ?? 0) === userId && ((mode ?? 0) & 0o022) === 0;
 }
 
+/** Creates a private directory with an unused name beside a path, and returns its path. It does not sync. */
+export function createTemporaryDirectory(path: string): string {
+  const temporary = generateTemporaryPath(path);
+  system.mkdirSync(temporary, { mode: 0o700 });
+  return temporary;
+}
+
 /** Returns the owner of a file that this process creates in a directory. `Deno.uid` needs another permission. */
 export function probeUserId(directory: string): number {
   const probe = generateTemporaryPath(`${directory}/probe`);

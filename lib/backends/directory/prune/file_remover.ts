@@ -10,7 +10,7 @@
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode, isSharedDirectory } from "../../../platform/files/regular_file.ts";
 import { caller } from "../../../platform/files/trust.ts";
-import { generateTemporaryPath, TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
+import { createTemporaryDirectory, TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
 import type { Row } from "../../store/event_table.ts";
@@ -72,9 +72,7 @@ export class FileRemover {
     const directories = [source, checkSubdirectory(this.#busPath, "tmp"), Deno.statSync(this.#busPath)];
     // Landlock does not bind the other threads.
     if (caller.isConfined || directories.some(isSharedDirectory)) return undefined;
-    const path = generateTemporaryPath(`${this.#busPath}/tmp/removed`);
-    Deno.mkdirSync(path, { mode: 0o700 });
-    return path;
+    return createTemporaryDirectory(`${this.#busPath}/tmp/removed`);
   }
 
   /** Moves a file into the trash. Returns `false` if that fails, for any reason: {@linkcode remove} reports it. */

@@ -223,7 +223,9 @@ Deno.test("a hub that was behind reports a gap only to the clients that would ha
   await Promise.all([...subscriptions, missed, whole].map(({ ready }) => ready));
 
   const release = await bus.hold();
-  for (const topic of ["a", "direct:bob", "b"]) await bus.publish(topic, topic);
+  // The hub's bus would still have its own events in memory.
+  await using publisher = new DirectoryBus(directory.path);
+  for (const topic of ["a", "direct:bob", "b"]) await publisher.publish(topic, topic);
   await pruneDirectory(directory.path, { keep: 1 });
   await bus.publish("end", "end");
   release();

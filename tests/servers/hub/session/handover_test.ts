@@ -219,7 +219,9 @@ Deno.test("a replay does not join across an event that was removed before the hu
   hub.receive(live, '{"type":"__subscribe","payload":{"topic":"kept"}}');
   hub.receive(replay, '{"type":"__subscribe","payload":{"topic":">","replay":"all"},"ref":1}');
   await until("the replay", () => listTypes(replay).includes("__position"));
-  for (const topic of ["removed", "kept"]) await bus.publish(topic, "");
+  // The hub's bus would still have its own events in memory.
+  const publisher = stack.use(new DirectoryBus(path));
+  for (const topic of ["removed", "kept"]) await publisher.publish(topic, "");
   await pruneDirectory(path, { filter: "removed", keep: 0 });
   // The hub passes the gap, and only then does the replay reach the hub's position before it.
   bus.held.resolve();
