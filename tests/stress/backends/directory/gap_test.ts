@@ -10,12 +10,14 @@ Deno.test("a prune that is killed at any moment leaves exactly the right gaps", 
   using directory = temporaryDirectory();
   const program = `
     import { pruneDirectory } from ${JSON.stringify(new URL("../../../support/prune.ts", import.meta.url).href)};
-    const removeSync = Deno.removeSync;
     let left = Number(Deno.args[1]);
-    Deno.removeSync = (path) => {
-      if (path.includes("/events/") && left-- === 0) Deno.kill(Deno.pid, "SIGKILL");
-      removeSync(path);
-    };
+    for (const name of ["removeSync", "renameSync"]) {
+      const call = Deno[name];
+      Deno[name] = (path, other) => {
+        if (path.includes("/events/") && left-- === 0) Deno.kill(Deno.pid, "SIGKILL");
+        call(path, other);
+      };
+    }
     await pruneDirectory(Deno.args[0], { keep: 2 });`;
   const file = `${directory.path}/program.ts`;
   Deno.writeTextFileSync(file, program);

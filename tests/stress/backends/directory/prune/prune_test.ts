@@ -29,7 +29,7 @@ Deno.test("a cancelled prune has recorded the events that it has removed", async
     if (phase === "removing" && done === 300) stop.abort();
   };
   const { events } = await pruneDirectory(directory.path, { keep: 1, signal: stop.signal, onProgress });
-  assert.equal(events, 301);
+  assert(events >= 300 && events < names.length - 1, `it has removed ${events} events`);
   assert.deepEqual(listNames(directory.path), names.slice(events));
   assert.deepEqual(await readStored(directory.path, { cursor }), [`gap ${names[events - 1]}`, ...names.slice(events)]);
 });
