@@ -13,11 +13,15 @@ const SHOWN = "\\x1b]0;owned\\x07\\x1b[2J\\x9b31m\\u202eabc\\u2066\\x7f\\x08\\x0
 const IN_LINE = SHOWN.replace("\\x0d", "\\r");
 const OBEYED = /[^\t\n\P{Cc}]|[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/u;
 
+/** The bar that a command draws and clears on a slow machine. */
+// deno-lint-ignore no-control-regex
+const PROGRESS_BAR = /^(?:\r\x1b\[K(?:listing|indexing) [^\r]*)+\r\x1b\[K/;
+
 /** Returns what a command prints on a terminal, on standard output and standard error. */
 async function onTerminal(command: string, env: Record<string, string>): Promise<string> {
   const { stdout } = await shell(`script -qec '${OLLIE_IN_SHELL.replaceAll("'", "")} ${command}' /dev/null`, { env });
   // The terminal itself adds a carriage return to each newline.
-  return stdout.replaceAll("\r\n", "\n");
+  return stdout.replaceAll("\r\n", "\n").replace(PROGRESS_BAR, "");
 }
 
 Deno.test("ollie sub shows control characters escaped on a terminal, in every format but -f raw", async () => {

@@ -335,7 +335,10 @@ class DirectoryPruning extends Pruner {
           this.#countRemoved(row, total);
         });
         // Write the tombstones before the yield. A follower in this process would otherwise check each file.
-        if (index === this.#sharedIndex && await this.#tryUpdateSharedIndex((shared) => shared.removeRows(turn))) {
+        // But they wait for a failed record to be retried. Meanwhile another prune may record an earlier event, which
+        // would count as missed if its tombstone were gone.
+        const isEarly = recordFailure === undefined && index === this.#sharedIndex;
+        if (isEarly && await this.#tryUpdateSharedIndex((shared) => shared.removeRows(turn))) {
           for (const { id } of turn) idsWithoutTombstone.delete(id);
         }
         await this.timeSlice.yieldIfExpired();
