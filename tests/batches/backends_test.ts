@@ -1,4 +1,4 @@
-/** The tests of the backends, in one isolate. */
+/** The tests of the other backends, in one isolate. */
 import { importBatch } from "./batch.ts";
 
 await importBatch("backends");

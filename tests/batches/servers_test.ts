@@ -1,4 +1,4 @@
-/** The tests of the servers, in one isolate. */
+/** The tests of the other servers, in one isolate. */
 import { importBatch } from "./batch.ts";
 
 await importBatch("servers");

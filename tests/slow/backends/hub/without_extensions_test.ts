@@ -1,17 +1,17 @@
 /** Ollie's clients at a server that knows only the basic protocol, and how they tell it from a hub. */
 import assert from "node:assert/strict";
-import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
-import type { ClientTiming } from "../../../lib/backends/hub/hub_client.ts";
-import { createUrlTransport, type Transport } from "../../../lib/backends/hub/transport.ts";
-import { HubBus, MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
-import { Hub } from "../../../lib/servers/hub/mod.ts";
-import { Spoke } from "../../../lib/spoke/mod.ts";
-import { GapError } from "../../../mod.ts";
-import { BareServer } from "../../servers/hub/bare_server.ts";
-import { DEADLINE_MS, until, within } from "../../support/deadline.ts";
-import { OLLIE, ollie, Running } from "../../support/ollie.ts";
-import { REJECT_ON_LOSS, take } from "../../support/reading.ts";
-import { Recorder } from "./recorder.ts";
+import { parseHubAddress } from "../../../../lib/backends/hub/address.ts";
+import type { ClientTiming } from "../../../../lib/backends/hub/hub_client.ts";
+import { createUrlTransport, type Transport } from "../../../../lib/backends/hub/transport.ts";
+import { HubBus, MemoryBus, openRawBus } from "../../../../lib/backends/mod.ts";
+import { Hub } from "../../../../lib/servers/hub/mod.ts";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
+import { GapError } from "../../../../mod.ts";
+import { BareServer } from "../../../servers/hub/bare_server.ts";
+import { DEADLINE_MS, until, within } from "../../../support/deadline.ts";
+import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
+import { REJECT_ON_LOSS, take } from "../../../support/reading.ts";
+import { Recorder } from "../../../backends/hub/recorder.ts";
 
 const EVENT = '{"type":"n","id":"","payload":1}';
 

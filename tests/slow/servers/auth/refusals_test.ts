@@ -1,22 +1,22 @@
 /** One table of refusals, which holds for each interface that can express the request. */
 import assert from "node:assert/strict";
-import { HubBus, SqliteBus } from "../../../lib/backends/mod.ts";
-import type { BatchEvent, RawPublishOptions } from "../../../lib/core/bus/bus.ts";
-import { ALL_PERMISSIONS } from "../../../lib/servers/auth/access.ts";
+import { HubBus, SqliteBus } from "../../../../lib/backends/mod.ts";
+import type { BatchEvent, RawPublishOptions } from "../../../../lib/core/bus/bus.ts";
+import { ALL_PERMISSIONS } from "../../../../lib/servers/auth/access.ts";
 import {
   Access,
   type AccessOptions,
   ClientLimiter,
   type ClientLimits,
   serveHub,
-} from "../../../lib/servers/hub/mod.ts";
-import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
-import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
-import { Spoke } from "../../../lib/spoke/mod.ts";
-import type { ErrorCode } from "../../../mod.ts";
-import { take } from "../../support/reading.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { TestClient } from "../mqtt/mqtt_client.ts";
+} from "../../../../lib/servers/hub/mod.ts";
+import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
+import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
+import type { ErrorCode } from "../../../../mod.ts";
+import { take } from "../../../support/reading.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 
 type Outcome = ErrorCode | "allowed";
 

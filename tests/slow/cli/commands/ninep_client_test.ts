@@ -1,8 +1,8 @@
 /** `ollie 9p` as a client of `ollie serve9p`. */
 import assert from "node:assert/strict";
-import { until } from "../../support/deadline.ts";
-import { OLLIE, ollie, Running, shell, startServer } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { until } from "../../../support/deadline.ts";
+import { OLLIE, ollie, Running, shell, startServer } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 async function stat(address: string, name: string): Promise<number> {
   const { stdout } = await ollie(["9p", "-a", address, "read", "stats"]);

@@ -1,10 +1,10 @@
 /** The command line as a whole: help, versions, mistakes. */
 import assert from "node:assert/strict";
-import { ollie, shell, subcommandNames } from "../support/ollie.ts";
-import { callOllie } from "../support/shared_process.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
+import { ollie, shell, subcommandNames } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
-const { version } = JSON.parse(Deno.readTextFileSync(new URL("../../deno.json", import.meta.url)));
+const { version } = JSON.parse(Deno.readTextFileSync(new URL("../../../deno.json", import.meta.url)));
 
 Deno.test("ollie --help lists the subcommands", async () => {
   for (const args of [["--help"], ["-h"], ["help"]]) {

@@ -1,9 +1,9 @@
 /** `ollie work`: the input of a command, and how its exit status decides about the job. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import type { Running } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { jobThatIs, startWork } from "./working.ts";
+import { DirectoryBus } from "../../../../lib/backends/mod.ts";
+import type { Running } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { jobThatIs, startWork } from "../../../cli/commands/working.ts";
 
 async function interrupt(running: Running): Promise<void> {
   running.signal("SIGINT");

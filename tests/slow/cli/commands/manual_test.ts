@@ -1,8 +1,8 @@
 /** The manual page, as the programs that check and show manual pages read it. */
 import assert from "node:assert/strict";
-import { BACKENDS, listSchemes } from "../../../lib/backends/registry.ts";
-import { ollie, subcommandNames } from "../../support/ollie.ts";
-import { callOllie } from "../../support/shared_process.ts";
+import { BACKENDS, listSchemes } from "../../../../lib/backends/registry.ts";
+import { ollie, subcommandNames } from "../../../support/ollie.ts";
+import { callOllie } from "../../../support/shared_process.ts";
 
 Deno.test("the manual page describes every subcommand and option", async () => {
   const { stdout: page } = await ollie(["manual"]);

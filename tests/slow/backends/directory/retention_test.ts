@@ -5,7 +5,7 @@ import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { until } from "../../../support/deadline.ts";
 import { startListening } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { countListings, listNames, make, nameAt } from "../bus_files.ts";
+import { countListings, listNames, make, nameAt } from "../../../backends/directory/bus_files.ts";
 
 /** Records the delays of all timers but those of the scheduler, and replaces those of a second and more by 5 ms. */
 function hurry(): Disposable & { readonly waits: number[] } {

@@ -1,0 +1,4 @@
+/** The conformance tests, in one isolate. */
+import { importBatch } from "./batch.ts";
+
+await importBatch("conformance");

@@ -1,0 +1,12 @@
+/** The longer parts of the conformance suite on a directory and on a database. */
+import { testPeriods } from "../../lib/conformance/periods.ts";
+import { testRetainedAfterRemoval } from "../../lib/conformance/retained.ts";
+import { testGroupFilters, testOrderedWork } from "../../lib/conformance/work.ts";
+import { defineLocalStores } from "../conformance/local_stores.ts";
+
+for (const store of defineLocalStores()) {
+  testPeriods(store);
+  testGroupFilters(store);
+  testOrderedWork(store);
+  testRetainedAfterRemoval(store);
+}
