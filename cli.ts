@@ -61,6 +61,10 @@ const SUBCOMMANDS: Subcommands = {
     summary: "read and write files of a 9P server",
     load: () => importPath("./lib/cli/commands/ninep.ts"),
   },
+  move: {
+    summary: "move a bus, with its jobs and schedules, to a database or to NATS",
+    load: () => importPath("./lib/cli/commands/move.ts"),
+  },
   link: {
     summary: "copy events from one bus to another",
     load: () => importPath("./lib/cli/commands/link.ts"),

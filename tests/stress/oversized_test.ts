@@ -10,7 +10,7 @@ import {
   type RawBus,
   type RawSubscription,
 } from "../../lib/backends/mod.ts";
-import { formatName } from "../../lib/backends/directory/name.ts";
+import { formatName } from "../../lib/backends/store/event_name.ts";
 import { NinepClient } from "../../lib/backends/ninep/client.ts";
 import { NinepError } from "../../lib/protocols/ninep/error.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";

@@ -1,5 +1,5 @@
 /** A directory with many old events, for measurements that must not depend on their number. */
-import { formatName } from "../../lib/backends/directory/name.ts";
+import { formatName } from "../../lib/backends/store/event_name.ts";
 import { interruptSignal, sleep } from "./interrupt.ts";
 import { execute } from "./measure.ts";
 

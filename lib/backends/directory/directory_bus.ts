@@ -11,6 +11,7 @@
  * DIR/headers/  the headers of an event, if it has some
  * DIR/work/     the work groups, keys, producers and schedules
  * DIR/cursors/  the paths of the subscribers' cursors
+ * DIR/moved-to  the bus that this one has moved to
  * ```
  *
  * The layout and the names are those of the shell pair `inotify-pub` and `inotify-sub`. Each side receives the events
@@ -41,6 +42,7 @@ import type { Clock } from "../../platform/time/clock.ts";
 import { TableCatalog } from "../store/catalog.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
 import { type LoadEvent, parsePosition, SharedEventCache, TableLog } from "../store/log.ts";
+import { checkFence } from "../store/move/fence.ts";
 import { StoreUpkeep } from "../store/upkeep.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
@@ -57,7 +59,7 @@ import {
   tryOpenSharedIndex,
 } from "./index/open.ts";
 import { checkSubdirectory } from "./layout.ts";
-import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "./name.ts";
+import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "../store/event_name.ts";
 import { ensureBusDirectory } from "./presence.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
@@ -377,6 +379,7 @@ export class DirectoryBus extends AbstractBus {
     try {
       checkSubdirectory(this.#bus.path, "events");
       this.#hasExisted = true;
+      checkFence(this.#bus.path);
     } catch (error) {
       const isMissing = error instanceof Deno.errors.NotFound;
       if (isMissing && !this.#hasExisted) return;

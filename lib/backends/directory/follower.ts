@@ -39,6 +39,7 @@ import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sq
 import { realTime } from "../../platform/time/clock.ts";
 import { ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
 import { type Offset, readNewRows } from "../store/log.ts";
+import { checkFence } from "../store/move/fence.ts";
 import { UntrustedFileError } from "./database_file.ts";
 import { isSyncFailure } from "./event_files.ts";
 import { INDEX_LOCKED_MESSAGE } from "./index/database.ts";
@@ -304,6 +305,7 @@ export class DirectoryFollower {
     const directory = ignoreNotFound(() => checkSubdirectory(this.#bus.path, "events"));
     if (directory === undefined) return await this.#unwatch();
     const index = this.index ?? await this.#openIndex(directory);
+    checkFence(this.#bus.path);
     const watcher = this.#watcher;
     if (watcher !== undefined && !isSameInode(directory, watcher.directory)) watcher.close();
     try {

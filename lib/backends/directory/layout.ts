@@ -12,6 +12,7 @@ import { isSharedDirectory } from "../../platform/files/regular_file.ts";
 import { caller, checkPath, confirmPath, createCheckedDirectories } from "../../platform/files/trust.ts";
 import { createDirectory, inheritPermissions } from "../../platform/files/writer.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
+import { checkFence } from "../store/move/fence.ts";
 
 /** A subdirectory of a bus, or `.` for the bus itself. Check a parent before its children. */
 export type Subdirectory = "." | "events" | "tmp" | "via" | "headers" | "cursors" | "index" | "work" | "work/workers";
@@ -40,7 +41,10 @@ export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): 
   if (info.isSymlink) {
     throw new Error(`${path} is a symbolic link, which is not followed; link the bus's directory instead`);
   }
-  if (!info.isDirectory) throw new Deno.errors.NotADirectory(`${path} is not a directory`);
+  if (!info.isDirectory) {
+    checkFence(busPath);
+    throw new Deno.errors.NotADirectory(`${path} is not a directory`);
+  }
   const key = `${info.ino} ${info.uid} ${info.mode} ${path}`;
   if (!checkedDirectories.has(key)) {
     confirmPath(busPath);

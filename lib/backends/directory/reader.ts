@@ -15,7 +15,7 @@ import type { TableHead } from "../store/event_table.ts";
 import type { Offset, TableReader } from "../store/log.ts";
 import { DirectoryFollower, type FollowerOptions } from "./follower.ts";
 import type { EventIndex } from "./index/event_index.ts";
-import { FILE_NAME_ID_FORMAT } from "./name.ts";
+import { FILE_NAME_ID_FORMAT } from "../store/event_name.ts";
 
 /** Reads a directory through one index. */
 export class DirectoryReader implements TableReader {

@@ -20,7 +20,7 @@ import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from ".
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { realTime } from "../../platform/time/clock.ts";
-import { isEventName } from "./name.ts";
+import { isEventName } from "../store/event_name.ts";
 
 /** Time after which a barrier counts as dropped, in milliseconds. */
 const BARRIER_TIMEOUT_MS = 1000;

@@ -14,7 +14,7 @@ import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
 import { formatMetadata, measureStoredEvent, type NewRow, readHeaderColumns } from "../store/event_table.ts";
 import { Ledger, type NewEvent } from "../store/ledger.ts";
-import { Producers, type Receipt } from "../store/producers.ts";
+import { Producers, type Receipt, type SavedProducer } from "../store/producers.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
 
 /** How far one query searches for the end of a series of equal copies, in nanoseconds. */
@@ -136,7 +136,8 @@ export class Appender {
     const [low, high] = [DATABASE_ID_FORMAT.toKeyPrefix(earliest), `${DATABASE_ID_FORMAT.toKeyPrefix(latest)}~`];
     if (this.#rows.some(({ key }) => key >= low && key <= high)) this.#insertRows();
     const values = [low, high, encodeTopic(topic), payload];
-    return this.#sql.get<{ key: string }>(FIND_LAST_EQUAL, ...values)?.key;
+    const key = this.#sql.get<{ key: string }>(FIND_LAST_EQUAL, ...values)?.key;
+    return key && DATABASE_ID_FORMAT.toId(key);
   }
 
   /** Records that the last row is an event of a producer. */
@@ -176,6 +177,11 @@ class LoggedProducers extends Producers {
   override find(producer: ProducerSequence): Receipt | undefined {
     this.#catchUp();
     return super.find(producer);
+  }
+
+  override list(): SavedProducer[] {
+    this.#catchUp();
+    return super.list();
   }
 
   /** Writes the progress up to the end of the log into the table. Call it before events are removed, too. */

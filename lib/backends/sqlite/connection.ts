@@ -42,12 +42,14 @@ import {
 import { realTime } from "../../platform/time/clock.ts";
 import type { Row } from "../store/event_table.ts";
 import { addAuthorIndex, releaseKeys } from "../store/ledger.ts";
+import { checkFence } from "../store/move/fence.ts";
+import type { SavedProducer } from "../store/producers.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
 import { addExpiredJobs } from "../store/work/group_position.ts";
 import { releaseForgotten } from "../store/work/job_store.ts";
 import { type AppendedEvents, Appender } from "./appender.ts";
 import { CommitSignal, type SignalFiles } from "./commit_signal.ts";
-import { checkSchema, prepareFiles, prepareRunDirectory } from "./files.ts";
+import { checkFinished, checkSchema, prepareFiles, prepareRunDirectory } from "./files.ts";
 import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
 import { identifyFiles, type Inodes, StampChecker, verifyIfUnused, writeStamp } from "./stamp.ts";
 
@@ -79,6 +81,12 @@ const MAX_OPEN_ATTEMPTS = 5;
 
 const FAILED_SYNC_REASON =
   "the disk has failed to sync, so the event may or may not be stored; check the disk and its space";
+
+/**
+ * The use of a connection. A bus creates a missing database, and completes the commit of a killed process. Only a move
+ * may open a database that has moved, or that it has yet to fill.
+ */
+type Purpose = "bus" | "maintenance" | "move";
 
 /** The files of a connection that may write. */
 interface WriteAccess {
@@ -119,6 +127,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   /** Called after each commit that has moved the end of the log, with the events if it has added any. */
   onCommit: ((appended: AppendedEvents | undefined) => void) | undefined;
   readonly #queue = new CommitQueue<ChangeKind>((changes) => this.#commit(changes));
+  readonly #purpose: Purpose;
   readonly #appender: Appender;
   /** The files for writing, or the reason why this process may only read. */
   readonly #writeAccess: WriteAccess | Error;
@@ -139,12 +148,11 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   /** When a worker or prune last found the disk full, on the clock of `realTime.now()`. */
   #diskFullAt = -Infinity;
 
-  /** @param purpose A bus creates a missing database, and completes the commit of a killed process. */
-  static open(path: string, purpose: "bus" | "maintenance"): Promise<DatabaseConnection> {
+  static open(path: string, purpose: Purpose): Promise<DatabaseConnection> {
     return retryWhileLocked(() => {
       for (let attempt = 1;; attempt++) {
         try {
-          return new DatabaseConnection(prepareFiles(path, purpose === "bus"), purpose === "bus");
+          return new DatabaseConnection(prepareFiles(path, purpose === "bus"), purpose);
         } catch (error) {
           // Until this connection has its lock, another program that closes the database may remove the side files.
           const isRemoved = error instanceof ReplacedFilesError || isSystemError(error, "NotFound");
@@ -154,9 +162,11 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     });
   }
 
-  private constructor(path: string, recovers: boolean) {
+  private constructor(path: string, purpose: Purpose) {
     using resources = new DisposableStack();
     this.path = path;
+    this.#purpose = purpose;
+    this.#checkFence();
     // On an overlay file system, this gives the WAL its final inode.
     tryOrUndefined(() => openRegularFile(`${path}-wal`, { write: true }).close());
     // SQLite names no reason if it cannot open a file.
@@ -173,12 +183,13 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     // A snapshot cannot be retried. It waits only while a connection recovers the WAL. This is Deno's default.
     this.readOnlySql.exec("PRAGMA busy_timeout = 5000");
     checkSchema(this.readOnlySql);
+    if (purpose !== "move") checkFinished(this.readOnlySql);
     checkFilesInPlace(path, this.#files);
     const access = this.#writeAccess = openForWriting(path, resources);
     this.sql = isError(access) ? this.readOnlySql : access.sql;
     this.sql.exec("PRAGMA cache_size = -8000; PRAGMA temp_store = MEMORY");
     this.commitSignal = new CommitSignal(path, isError(access) ? undefined : access.signalFiles);
-    if (!isError(access)) this.#joinWriters(access, recovers, resources);
+    if (!isError(access)) this.#joinWriters(access, purpose === "bus", resources);
     const table = this.table = new DatabaseTable(this.sql);
     this.#appender = new Appender(table);
     // A program may exit without closing its bus.
@@ -234,12 +245,27 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     try {
       const { wal } = checkFilesInPlace(this.path, this.#files);
       this.#writerFiles?.check();
+      this.#checkFence();
       if (this.#stamps?.verify() === false) throw new ReplacedFilesError("database");
       return { walBytes: wal.size };
     } catch (error) {
       this.#lastCheck = undefined;
       throw error;
     }
+  }
+
+  #checkFence(): void {
+    if (this.#purpose !== "move") checkFence(`${this.path}-run`);
+  }
+
+  /** Keeps each other connection that may write out, until this one closes. Returns `false` while there is one. */
+  tryExcludeWriters(): boolean {
+    return this.#requireWriteAccess().lock.tryLock("exclusive");
+  }
+
+  /** Lists the producers, the one that has been idle longest first. */
+  listProducers(): SavedProducer[] {
+    return this.#appender.producers.list();
   }
 
   /** Checks the files after a commit. It reads them only if the database's has been written. */

@@ -9,6 +9,7 @@
  * FILE-run/failed     has a byte from an I/O error until the next checkpoint
  * FILE-run/leader     is locked by the connection that signals through `followers/`
  * FILE-run/lock       has a shared lock from each connection that may write
+ * FILE-run/moved-to   names the bus that this one has moved to
  * FILE-run/reserve    reserved disk space
  * FILE-run/all/       has a file that changes after a commit of events, to wake the subscribers of other connections
  * FILE-run/followers/ has such a file, too: see `commit_signal.ts`
@@ -36,6 +37,7 @@ import {
   inheritPermissions,
   isMountPoint,
   OTHERS_WRITE,
+  type Permissions,
   PRIVATE_FILE,
   removeQuietly,
   STICKY_BIT,
@@ -54,21 +56,27 @@ import {
 } from "../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { AUTHOR_INDEX } from "../store/ledger.ts";
-import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
+import {
+  APPLICATION_ID,
+  DATABASE_SCHEMA,
+  EVENTS_VIEW,
+  PAGE_BYTES,
+  SCHEMA_VERSION,
+  UNFINISHED_APPLICATION_ID,
+} from "./schema.ts";
 
 /** Maximum time for which a process that creates or checks a file gives it a second name, in milliseconds. */
 const TEMPORARY_LINK_MS = 3000;
 
-const FOREIGN_DATABASE_MESSAGE = "it is the database of another program; name another file";
-
 /**
  * Checks a database, and creates its side files.
  *
+ * @param permissions those of a new database, in place of the ones that its directory suggests
  * @returns the path of the database, without symbolic links
  */
-export function prepareFiles(requestedPath: string, create: boolean): string {
+export function prepareFiles(requestedPath: string, create: boolean, permissions?: Permissions): string {
   resolveTrustedSymlink(requestedPath);
-  if (create) createDatabase(requestedPath);
+  if (create) createDatabase(requestedPath, permissions);
   const path = system.realPathSync(requestedPath);
   // Another user may have taken the name since the first check.
   confirmPath(requestedPath);
@@ -128,7 +136,7 @@ export function prepareRunDirectory(path: string): void {
 }
 
 /** Builds a missing database under another name. So no process opens one without tables, even after a power cut. */
-function createDatabase(path: string): void {
+function createDatabase(path: string, requested: Permissions | undefined): void {
   // Check the WAL first, since another process may create both files meanwhile.
   const hasWal = Boolean(lstatIfExists(`${path}-wal`)?.size);
   if (lstatIfExists(path) !== undefined) return;
@@ -138,7 +146,7 @@ function createDatabase(path: string): void {
   checkLocalFileSystem(path, getParentDirectory(path), parent);
   // Each user who can open a database can lock it. The users of a directory such as /tmp do not trust each other.
   const permissions = ((parent.mode ?? 0) & STICKY_BIT) === 0
-    ? inheritPermissions(parent, "writers' file")
+    ? requested ?? inheritPermissions(parent, "writers' file")
     : PRIVATE_FILE;
   const temporary = generateTemporaryPath(path);
   try {
@@ -190,10 +198,23 @@ function checkApplication(path: string): void {
   // In this mode, a connection that can only read fails at a database with a WAL, and creates no file.
   sql.exec("PRAGMA busy_timeout = 0; PRAGMA locking_mode = EXCLUSIVE");
   try {
-    if (sql.readPragma("application_id") !== APPLICATION_ID) throw new Error(FOREIGN_DATABASE_MESSAGE);
+    checkApplicationId(sql);
   } catch (error) {
     if (!isIoError(error) && !isLocked(error)) throw error;
   }
+}
+
+function checkApplicationId(sql: Sqlite): void {
+  const id = sql.readPragma("application_id");
+  if (id === APPLICATION_ID || id === UNFINISHED_APPLICATION_ID) return;
+  throw new Error("it is the database of another program; name another file");
+}
+
+/** @throws {Error} If a move has yet to fill the database. */
+export function checkFinished(sql: Sqlite): void {
+  if (sql.readPragma("application_id") !== UNFINISHED_APPLICATION_ID) return;
+  const message = "a move into it has not ended; wait for ollie move, or run that again if it was interrupted";
+  throw Object.assign(new Error(message), { code: "unavailable" });
 }
 
 /** Checks that this user can create the side files. Those of a user who may only read would lock out the owner. */
@@ -228,14 +249,15 @@ function isOwnedByWriter({ uid, gid }: FileInfo, database: FileInfo): boolean {
 
 /** Checks that a database has the tables of this version of Ollie. It may have others, such as a user's own views. */
 export function checkSchema(sql: Sqlite): void {
-  if (sql.readPragma("application_id") !== APPLICATION_ID) throw new Error(FOREIGN_DATABASE_MESSAGE);
+  checkApplicationId(sql);
   const version = sql.readPragma("user_version");
   if (version !== SCHEMA_VERSION) {
     const remedy = version > SCHEMA_VERSION ? "upgrade Ollie" : "export its events with the Ollie that has made it";
     throw new Error(`its schema has version ${version}, and this Ollie knows version ${SCHEMA_VERSION}; ${remedy}`);
   }
   const actualSchema = sql.readSchema();
-  if (!DATABASE_SCHEMA.every((statement) => statement === AUTHOR_INDEX || actualSchema.includes(statement))) {
+  const required = DATABASE_SCHEMA.filter((statement) => statement !== AUTHOR_INDEX && statement !== EVENTS_VIEW);
+  if (!required.every((statement) => actualSchema.includes(statement))) {
     throw new CorruptDatabaseError("its tables were changed");
   }
 }

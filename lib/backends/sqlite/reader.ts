@@ -22,7 +22,7 @@ import { type LoadEvent, type Offset, readNewRows, SharedEventCache, type TableR
 import type { AppendedEvents } from "./appender.ts";
 import type { DatabaseConnection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
-import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
+import { DATABASE_ID_FORMAT, type DatabaseTable, isFileName } from "./schema.ts";
 
 /** Time between two polls in milliseconds. They find the commit of a killed publisher, and replace a missing watch. */
 const POLL_INTERVAL_MS = 500;
@@ -113,7 +113,7 @@ export class DatabaseReader implements TableReader {
   }
 }
 
-/** The events of a database by day and by name. A name is `TIME_TOPIC_ID`. */
+/** The events of a database by day and by name. A name is `TIME_TOPIC_ID`, or that of a file which has moved here. */
 export class DatabaseCatalog extends TableCatalog {
   readonly #name: string;
   readonly #connect: () => Promise<DatabaseConnection>;
@@ -135,7 +135,7 @@ export class DatabaseCatalog extends TableCatalog {
   }
 
   async find(name: string): Promise<CatalogEntry | undefined> {
-    const row = await this.queryTable((table) => table.find(name.slice(name.lastIndexOf("_") + 1)));
+    const row = await this.queryTable((table) => table.find(name) ?? table.find(name.slice(name.lastIndexOf("_") + 1)));
     const entry = row && this.toEntry(row);
     return entry?.name === name && !hasPassed(row?.expires) ? entry : undefined;
   }
@@ -151,7 +151,7 @@ export class DatabaseCatalog extends TableCatalog {
 
   protected toEntry({ id, topic = "", bytes }: Row): CatalogEntry {
     const time = DATABASE_ID_FORMAT.parseTime(id);
-    return { id, time, topic, bytes, name: `${time}_${encodeTopic(topic)}_${id}` };
+    return { id, time, topic, bytes, name: isFileName(id) ? id : `${time}_${encodeTopic(topic)}_${id}` };
   }
 
   protected wrapError(error: unknown): BusError {

@@ -3,9 +3,11 @@
  *
  * @module
  */
+import { isIdentity } from "../../core/bus/identity.ts";
 import { RawEvent } from "../../core/event/event.ts";
-import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { CorruptDatabaseError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS, parseEpochMs } from "../../platform/time/clock.ts";
+import { isEventName, parseNameTime } from "../store/event_name.ts";
 import {
   EventTable,
   type IdFormat,
@@ -20,13 +22,24 @@ import { JOB_SCHEMA } from "../store/work/job_store.ts";
 /** `Olli` in ASCII, in the header of the file. See https://sqlite.org/pragma.html#pragma_application_id. */
 export const APPLICATION_ID = 0x4f6c6c69;
 
+/** `Ollm` in ASCII: the application id of a database that a move has yet to fill. */
+export const UNFINISHED_APPLICATION_ID = 0x4f6c6c6d;
+
 /**
  * The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables.
- * A file of version 7 may lack the index `by_author`, which its first writer adds.
+ * A file of version 7 may lack the index `by_author`, which its first writer adds. Its view `events` may show keys in place of ids, which differ only after a move.
  */
 export const SCHEMA_VERSION = 7;
 
 export const PAGE_BYTES = 4096;
+
+/** The events for other programs: docs/reference/sqlite.md. */
+export const EVENTS_VIEW = `CREATE VIEW events AS SELECT seq, substr(key, instr(key, '/') + 1) AS id,
+    printf('%.4s-%.2s-%.2sT%.2s:%.2s:%.2s.%.9sZ', key, substr(key, 5), substr(key, 7), substr(key, 9), substr(key, 11),
+      substr(key, 13), substr(key, 15)) AS time,
+    replace(replace(name, '%2F', '/'), '%25', '%') AS topic, json_extract(metadata, '$.headers') AS headers,
+    CAST(payload AS TEXT) AS payload, payload AS payload_blob
+    FROM log JOIN topics ON topics.id = log.topic WHERE removed = 0 ORDER BY seq`;
 
 /** The tables. Times that are numbers are milliseconds since 1970. */
 export const DATABASE_SCHEMA: readonly string[] = [
@@ -39,13 +52,7 @@ export const DATABASE_SCHEMA: readonly string[] = [
   ...LEDGER_SCHEMA,
   // The table `producers` has been written `saves` times, and covers the log up to `seq`.
   "CREATE TABLE saved_producers (id INTEGER PRIMARY KEY, saves INTEGER NOT NULL, seq INTEGER NOT NULL) STRICT",
-  // For other programs: docs/reference/sqlite.md.
-  `CREATE VIEW events AS SELECT seq, key AS id,
-    printf('%.4s-%.2s-%.2sT%.2s:%.2s:%.2s.%.9sZ', key, substr(key, 5), substr(key, 7), substr(key, 9), substr(key, 11),
-      substr(key, 13), substr(key, 15)) AS time,
-    replace(replace(name, '%2F', '/'), '%25', '%') AS topic, json_extract(metadata, '$.headers') AS headers,
-    CAST(payload AS TEXT) AS payload, payload AS payload_blob
-    FROM log JOIN topics ON topics.id = log.topic WHERE removed = 0 ORDER BY seq`,
+  EVENTS_VIEW,
 ];
 
 const ID_PATTERN = /^\d{23}Z(?:-[0-9a-z]{8,11})?$/;
@@ -53,14 +60,18 @@ const ID_PATTERN = /^\d{23}Z(?:-[0-9a-z]{8,11})?$/;
 /**
  * The ids of a database. An id is the digits of its time and a Z, and is its own key. It is short because the table has
  * each key twice.
+ *
+ * An event that has moved here from a directory keeps the name of its file as its id. Its key is the id that its time
+ * would have, a slash, and that name.
  */
 export const DATABASE_ID_FORMAT: IdFormat = {
   store: "a database",
   example: "20260508123456123456789Z",
-  isId: (text) => ID_PATTERN.test(text),
-  toKey: (id) => id,
-  toId: (key) => key,
+  isId: (text) => ID_PATTERN.test(text) || isEventName(text),
+  toKey: (id) => isFileName(id) ? `${formatId(parseNameTime(id))}/${id}` : id,
+  toId: (key) => key.slice(key.indexOf("/") + 1),
   parseTime(id) {
+    if (isFileName(id)) return parseNameTime(id);
     const day = `${id.slice(0, 4)}-${id.slice(4, 6)}-${id.slice(6, 8)}`;
     return `${day}T${id.slice(8, 10)}:${id.slice(10, 12)}:${id.slice(12, 14)}.${id.slice(14, 23)}Z`;
   },
@@ -80,7 +91,12 @@ export function formatCopyId(time: string, seq: number): string {
   return `${formatId(time)}-${seq.toString(36).padStart(8, "0")}`;
 }
 
-/** Whether {@linkcode formatCopyId} has made an id. */
+/** Whether the id of an event is from a directory. */
+export function isFileName(id: string): boolean {
+  return id[4] === "-";
+}
+
+/** Whether an id, or its key, is that of an event from another bus: a copy, or one that has moved here. */
 export function isCopyId(id: string): boolean {
   return id.includes("-");
 }
@@ -89,6 +105,13 @@ export function isCopyId(id: string): boolean {
 export class DatabaseTable extends EventTable {
   constructor(sql: Sqlite) {
     super(sql, DATABASE_ID_FORMAT);
+  }
+
+  /** Returns the identity of the bus. */
+  readIdentity(): string {
+    const { id } = this.database.get<{ id: string }>("SELECT id FROM identity") ?? {};
+    if (!isIdentity(id)) throw new CorruptDatabaseError("it has no identity");
+    return id;
   }
 
   findFutureKey(): string {

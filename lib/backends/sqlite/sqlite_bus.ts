@@ -9,7 +9,6 @@ import type { Published, RawBus, RawPublishOptions, RawSubscribeOptions, RawSubs
 import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import type { BusSummary, EventCatalog } from "../../core/bus/catalog.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
-import { isIdentity } from "../../core/bus/identity.ts";
 import {
   type BatchEvent,
   type BatchOptions,
@@ -28,7 +27,7 @@ import { toError, warn } from "../../platform/runtime/errors.ts";
 import { system } from "../../platform/runtime/system.ts";
 import { catchRefusal, CHANGE_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { ReplacedFilesError } from "../../platform/sqlite/replaced_files.ts";
-import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
+import { isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import { realTime, systemClock, type Timer } from "../../platform/time/clock.ts";
 import "../../platform/time/register_croner.ts";
 import { checkEvent, type NewEvent } from "../store/ledger.ts";
@@ -263,11 +262,7 @@ export class SqliteBus extends AbstractBus {
 
   /** Returns the identity, which the file has had since it was created. */
   override identity(): Promise<string> {
-    return this.#catalog.queryTable(({ database }) => {
-      const { id } = database.get<{ id: string }>("SELECT id FROM identity") ?? {};
-      if (!isIdentity(id)) throw new CorruptDatabaseError("it has no identity");
-      return id;
-    });
+    return this.#catalog.queryTable((table) => table.readIdentity());
   }
 
   /** Checks that the open files still exist and are readable, and that no damage has stopped the writes. */

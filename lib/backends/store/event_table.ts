@@ -158,6 +158,9 @@ export interface NewRow extends RowContent {
   producer?: string;
 }
 
+/** A row of another table, with the key that it has in this one. */
+export type CopiedRow = Omit<NewRow, "topic"> & Pick<Row, "topic" | "removed">;
+
 /** An event in the table, or its tombstone. */
 export interface Row extends Omit<NewRow, "topic" | "producer"> {
   /** The event's id, which has been checked. */
@@ -342,6 +345,36 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const newest = runToEnd(this.#findEnds(new Set(topics), "afterKey", future, { upTo: MAX_SEQ }));
     const sql = "UPDATE topics SET skewed = ?, future = ? WHERE id IN (SELECT value FROM json_each(?))";
     this.database.run(sql, last.seq, future, formatList(newest.keys()));
+  }
+
+  /** Adds the next rows of another table, with their numbers. {@linkcode adoptHistory} completes the copy. */
+  insertCopies(rows: readonly CopiedRow[]): void {
+    const before = this.readEnd().upTo;
+    this.insert(rows.map((row) => ({ ...row, topic: row.topic ?? "" })));
+    for (const { seq, topic, removed } of rows.filter(({ removed }) => removed > 0)) {
+      const sql = "UPDATE log SET removed = ?, topic = iif(?, 0, topic) WHERE seq = ?";
+      this.database.run(sql, removed, Number(topic === undefined), seq);
+    }
+    this.#summaries.extend(before, this.readEnd().upTo);
+  }
+
+  /**
+   * Takes over what a table knows beside its rows: its epochs, and the topics that had an event dated in the future.
+   *
+   * @param lastSeq the last number that was assigned
+   */
+  adoptHistory(source: EventTable, lastSeq: number): void {
+    const before = this.readEnd().upTo;
+    for (const epoch of source.database.allArrays<[number, string]>("SELECT first, id FROM epochs")) {
+      this.database.run("INSERT INTO epochs VALUES (?, ?)", ...epoch);
+    }
+    const select = "SELECT name, skewed, future FROM topics WHERE skewed NOT NULL";
+    for (const [name, skewed, future] of source.database.allArrays<[string, number, string]>(select)) {
+      const update = "UPDATE topics SET skewed = ?, future = ? WHERE name = ?";
+      this.database.run(update, skewed, respellKeyPrefix(future, this.ids), name);
+    }
+    this.#recordLastSeq(lastSeq);
+    this.#summaries.extend(before, lastSeq);
   }
 
   /**
@@ -798,6 +831,12 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       payload,
     };
   }
+}
+
+/** Converts the result of `toKeyPrefix` of any store to that of one store. Each has the same digits. */
+export function respellKeyPrefix(prefix: string, ids: IdFormat): string {
+  const digits = prefix.replace(/\D/g, "");
+  return ids.toKeyPrefix(digits.replace(/^(.{4})(..)(..)(..)(..)(..)(.*)/, "$1-$2-$3T$4:$5:$6.$7Z"));
 }
 
 /** Whether SQLite orders a key after another. It compares UTF-8, so JavaScript may disagree where a topic decides. */

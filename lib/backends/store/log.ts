@@ -18,7 +18,15 @@ import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { isOutOfDescriptors } from "../../platform/runtime/errors.ts";
 import { formatTime, realTime, systemClock } from "../../platform/time/clock.ts";
-import { type EventTable, type IdFormat, MAX_KEY, type Row, ROWS_PER_PAGE, type TableHead } from "./event_table.ts";
+import {
+  type EventTable,
+  type IdFormat,
+  MAX_KEY,
+  respellKeyPrefix,
+  type Row,
+  ROWS_PER_PAGE,
+  type TableHead,
+} from "./event_table.ts";
 
 /** The access to a table that the subscriptions of a bus share. */
 export interface TableReader {
@@ -408,7 +416,8 @@ export function formatPosition({ epoch, seq, selection, isBeforeTombstone }: Off
  *
  * @throws {BusError} If the text is not a position.
  */
-export function parsePosition(text: string, { store, example }: IdFormat): Offset {
+export function parsePosition(text: string, ids: IdFormat): Offset {
+  const { store, example } = ids;
   const [, epoch, seq, upTo, latest, floorSeq, time] = POSITION_PATTERN.exec(text) ?? [];
   if (epoch === undefined) {
     throw new BusError(
@@ -418,7 +427,8 @@ export function parsePosition(text: string, { store, example }: IdFormat): Offse
     );
   }
   if (upTo === undefined || upTo === "0") return { epoch, seq: Number(seq), isBeforeTombstone: upTo === "0" };
-  const floor = time === undefined ? undefined : { time, seq: Number(floorSeq) };
+  // The position may be from the directory that has moved here.
+  const floor = time === undefined ? undefined : { time: respellKeyPrefix(time, ids), seq: Number(floorSeq) };
   return { epoch, seq: Number(seq), selection: { upTo: Number(upTo), isLatest: latest !== undefined, floor } };
 }
 

@@ -23,6 +23,14 @@ const COUNT_INTERVAL_ROWS = 256;
 /** The result of an event. The id alone stands for a new event, since it contains the time. */
 export type Receipt = string | Published;
 
+/** A row of the table. */
+export interface SavedProducer {
+  readonly id: string;
+  readonly saved: number;
+  /** The oldest number that the producer awaits, and then each number with its {@linkcode Receipt}, as a JSON array. */
+  readonly progress: string;
+}
+
 interface Progress {
   oldest: number;
   readonly receipts: Map<number, Receipt>;
@@ -85,13 +93,25 @@ export class Producers {
   /** Writes the progress into the table. Each row removes up to two expired ones, so the table needs no other upkeep. */
   save(now: number): void {
     if (this.recent.size === 0) return;
-    for (const [id, { oldest, receipts }] of this.recent) {
-      const progress = JSON.stringify([oldest, ...receipts.entries().filter(([sequence]) => sequence >= oldest)]);
-      const row = this.sql.insert("INSERT OR REPLACE INTO producers VALUES (?, ?, ?)", id, now, progress);
+    for (const [id, progress] of this.recent) {
+      const row = this.sql.insert(
+        "INSERT OR REPLACE INTO producers VALUES (?, ?, ?)",
+        id,
+        now,
+        formatProgress(progress),
+      );
       if (row % COUNT_INTERVAL_ROWS === 0) this.#removeOldest(Math.max(0, this.#count() - MAX_PRODUCERS), now, 0);
     }
     this.#removeOldest(2 * this.recent.size, now, PRODUCER_MEMORY_MS);
     this.recent.clear();
+  }
+
+  /** Returns the rows that the table would have after {@linkcode save}, in their order. */
+  list(): SavedProducer[] {
+    return [
+      ...this.sql.all<SavedProducer>("SELECT * FROM producers ORDER BY rowid").filter(({ id }) => !this.recent.has(id)),
+      ...this.recent.entries().map(([id, progress]) => ({ id, saved: Date.now(), progress: formatProgress(progress) })),
+    ];
   }
 
   /** Removes some of the first rows. A time far in the future is from a wrong clock, and counts as old. */
@@ -99,4 +119,8 @@ export class Producers {
     const oldest = "SELECT rowid FROM producers ORDER BY rowid LIMIT ? + 0";
     this.sql.run(`DELETE FROM producers WHERE rowid IN (${oldest}) AND abs(? - saved) >= ?`, limit, now, minAgeMs);
   }
+}
+
+function formatProgress({ oldest, receipts }: Progress): string {
+  return JSON.stringify([oldest, ...receipts.entries().filter(([sequence]) => sequence >= oldest)]);
 }

@@ -11,7 +11,12 @@ import { ensureSubdirectory } from "../../backends/directory/layout.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { findExistingPath, getParentDirectory } from "../../platform/files/paths.ts";
 import { caller, inspectPath } from "../../platform/files/trust.ts";
-import { createDirectories, createPrivateDirectory, probeUserId } from "../../platform/files/writer.ts";
+import {
+  createDirectories,
+  createPrivateDirectory,
+  type Permissions,
+  probeUserId,
+} from "../../platform/files/writer.ts";
 import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { CommandError } from "../errors.ts";
 import { restrictAccess } from "./landlock.ts";
@@ -23,6 +28,8 @@ export interface WrittenFile {
   readonly path: string;
   /** Whether the subcommand creates a missing bus. `@default {false}` */
   readonly creates?: boolean;
+  /** The permissions of a database that is created, in place of the ones that its directory suggests. */
+  readonly permissions?: Permissions;
   /** Whether the file is the bus FROM of `ollie link`. `@default {false}` */
   readonly isSource?: boolean;
   /** The directory of the bus that a cursor belongs to. */
@@ -62,7 +69,7 @@ export async function confine(namedFiles: readonly WrittenFile[]): Promise<void>
 }
 
 /** Creates a file if it is missing, and returns the paths that its use changes. */
-async function prepareFile({ kind, path, creates = false, busPath }: WrittenFile): Promise<string[]> {
+async function prepareFile({ kind, path, creates = false, permissions, busPath }: WrittenFile): Promise<string[]> {
   switch (kind) {
     case "directory":
       if (creates) tryOrUndefined(() => createDirectories(path));
@@ -70,7 +77,7 @@ async function prepareFile({ kind, path, creates = false, busPath }: WrittenFile
     case "database": {
       const { prepareFiles, createRunDirectory } = await import("../../backends/sqlite/files.ts");
       const { retryWhileLocked } = await import("../../platform/sqlite/sqlite.ts");
-      await retryWhileLocked(() => createRunDirectory(prepareFiles(path, creates))).catch(() => {});
+      await retryWhileLocked(() => createRunDirectory(prepareFiles(path, creates, permissions))).catch(() => {});
       return ["", "-wal", "-shm", "-run"].map((suffix) => path + suffix);
     }
     case "cursor": {

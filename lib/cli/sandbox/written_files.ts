@@ -5,23 +5,26 @@
  */
 import { isPath, parseDatabasePath } from "../../core/bus/address.ts";
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
-import { checkPath, inspectPath, UntrustedPathError } from "../../platform/files/trust.ts";
+import { caller, checkPath, inspectPath, UntrustedPathError } from "../../platform/files/trust.ts";
 import { hasPermission } from "../../platform/runtime/system.ts";
 import { CommandError } from "../errors.ts";
 import { importModule } from "../modules.ts";
 import type { WrittenFile } from "./confine.ts";
 
 /** How a subcommand uses the files of its bus. */
-export interface FileUsage extends Pick<WrittenFile, "creates" | "isSource"> {
+export interface FileUsage extends Pick<WrittenFile, "creates" | "isSource" | "permissions"> {
   /** The file of `--cursor`. */
   readonly cursor?: string;
 }
 
 /** Returns the files of a bus and of its cursor. */
-export function listWrittenFiles(address: string, { cursor, creates, isSource }: FileUsage = {}): WrittenFile[] {
+export function listWrittenFiles(
+  address: string,
+  { cursor, creates, isSource, permissions }: FileUsage = {},
+): WrittenFile[] {
   const files: WrittenFile[] = [];
   if (address.startsWith("sqlite:")) {
-    files.push({ kind: "database", path: parseDatabasePath(address), creates, isSource });
+    files.push({ kind: "database", path: parseDatabasePath(address), creates, isSource, permissions });
   } else if (isPath(address) || address.startsWith("dir:")) {
     files.push({ kind: "directory", path: address.replace(/^dir:/, ""), creates, isSource });
   }
@@ -36,6 +39,20 @@ export function listWrittenFiles(address: string, { cursor, creates, isSource }:
  */
 export function hasExposedFile(files: readonly WrittenFile[]): boolean {
   return files.map((file) => inspectFile(file, inspectPath)).includes(true);
+}
+
+/**
+ * Whether a user who can change the files of one bus, but not those of another, could redirect the writes of this thread
+ * into the other. Landlock cannot keep the two apart.
+ */
+export function mayRedirectWrites(address: string, otherAddress: string): boolean {
+  const [files, otherFiles] = [address, otherAddress].map((address) => listWrittenFiles(address));
+  if (!caller.isConfined || otherFiles.length === 0 || !hasExposedFile(files)) return false;
+  const [first, second] = [files, otherFiles].map(([{ path }]) => inspectPath(path).info);
+  if (first === undefined || second === undefined || !hasExposedFile(otherFiles)) return true;
+  const writeBits = (first.mode ?? 0) & 0o022;
+  if (writeBits === 0) return first.uid !== second.uid;
+  return first.gid !== second.gid || ((second.mode ?? 0) & writeBits) !== writeBits;
 }
 
 /**

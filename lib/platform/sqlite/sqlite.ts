@@ -228,6 +228,14 @@ export class Sqlite {
     return this.all(sql, ...values);
   }
 
+  /** Yields the rows of a query as arrays, for a result that may not fit in memory. */
+  *iterateArrays<Row extends readonly SQLInputValue[]>(sql: string, ...values: SQLInputValue[]): Generator<Row> {
+    for (const row of this.#connection.prepare(sql).iterate(...toBindable(values))) {
+      // The tables are strict, so the query decides the types.
+      yield Object.values(row) as unknown as Row;
+    }
+  }
+
   /** Runs a transaction that writes. If anything throws, nothing has changed. */
   transaction<Result>(change: () => Result): Result {
     this.run("BEGIN IMMEDIATE");

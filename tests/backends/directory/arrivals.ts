@@ -1,7 +1,7 @@
 /** Events that arrive with old names, and a client that resumes among them. */
 import assert from "node:assert/strict";
 import type { DirectoryBus, RawSubscribeOptions } from "../../../lib/backends/mod.ts";
-import { formatName } from "../../../lib/backends/directory/name.ts";
+import { formatName } from "../../../lib/backends/store/event_name.ts";
 import { systemClock } from "../../../lib/platform/time/clock.ts";
 import { within } from "../../support/deadline.ts";
 import { resumeAt } from "./reported_gaps.ts";

@@ -1,7 +1,7 @@
 /** The order of live events when watch events come late, come twice or are dropped. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { formatName } from "../../../lib/backends/directory/name.ts";
+import { formatName } from "../../../lib/backends/store/event_name.ts";
 import { systemClock } from "../../../lib/platform/time/clock.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

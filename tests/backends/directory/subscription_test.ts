@@ -1,7 +1,7 @@
 /** How a subscription to a directory ends, and which events it leaves out. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { formatName, parseNameTime } from "../../../lib/backends/directory/name.ts";
+import { formatName, parseNameTime } from "../../../lib/backends/store/event_name.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

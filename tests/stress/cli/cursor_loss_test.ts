@@ -3,7 +3,7 @@
  * names.
  */
 import assert from "node:assert/strict";
-import { formatName } from "../../../lib/backends/directory/name.ts";
+import { formatName } from "../../../lib/backends/store/event_name.ts";
 import { systemClock } from "../../../lib/platform/time/clock.ts";
 import { ollie, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -4,7 +4,7 @@
  */
 import { DatabaseSync } from "node:sqlite";
 import { SHARED_INDEX_FILE } from "../../../lib/backends/directory/index/database.ts";
-import { parseName, sortKeyToName } from "../../../lib/backends/directory/name.ts";
+import { parseName, sortKeyToName } from "../../../lib/backends/store/event_name.ts";
 import { isLocked } from "../../../lib/platform/sqlite/sqlite.ts";
 
 /** One event. */

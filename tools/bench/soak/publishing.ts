@@ -10,7 +10,7 @@
  *                      begins with the age of its event in milliseconds
  * ```
  */
-import { formatName } from "../../../lib/backends/directory/name.ts";
+import { formatName } from "../../../lib/backends/store/event_name.ts";
 import { createIncreasingClock, systemClock } from "../../../lib/platform/time/clock.ts";
 import { openRawBus } from "../../../lib/backends/mod.ts";
 import { readLines } from "../lines.ts";

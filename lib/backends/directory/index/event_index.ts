@@ -36,7 +36,7 @@ import {
   sortKeyToName,
   toLowerBoundKey,
   toSortKey,
-} from "../name.ts";
+} from "../../store/event_name.ts";
 import { isAwaited, readSidecars, type Sidecars } from "../sidecars.ts";
 import type { IndexDatabase } from "./database.ts";
 import { parsePrunedNames, type PrunedName, readPrunedFile } from "./last_pruned.ts";

@@ -19,7 +19,7 @@ import {
 import { isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { EventTable } from "../../store/event_table.ts";
 import { ensureSubdirectory } from "../layout.ts";
-import { isEventName, parseNameTopic } from "../name.ts";
+import { isEventName, parseNameTopic } from "../../store/event_name.ts";
 
 /** Maximum number of topics with a record of their own. Prune writes the file for each slice of events. */
 const MAX_TOPICS = 500;

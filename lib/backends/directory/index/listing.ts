@@ -11,7 +11,7 @@ import { isLocked, isOutOfSpaceError, retryWhileLocked } from "../../../platform
 import { formatEpochMs, formatTime, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { ROWS_PER_PAGE } from "../../store/event_table.ts";
 import { checkSubdirectory, MTIME_GRANULARITY_MS } from "../layout.ts";
-import { isEventName, sortKeyToName, toLowerBoundKey, toSortKey } from "../name.ts";
+import { isEventName, sortKeyToName, toLowerBoundKey, toSortKey } from "../../store/event_name.ts";
 import { awaitSidecars } from "../sidecars.ts";
 import type { EventIndex, Freshness } from "./event_index.ts";
 import { NameSet } from "./name_set.ts";

@@ -17,6 +17,7 @@ import { errorReason, isDiskFull, tryOrUndefined, warn } from "../../../platform
 import { loadNodeFs } from "../../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../../platform/time/clock.ts";
+import { checkFence } from "../../store/move/fence.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
 import { releaseKeys, sweepKeys } from "../../store/ledger.ts";
 import { Pruner, type PruneRun, type RunOptions } from "../../store/retention/pruning.ts";
@@ -37,7 +38,7 @@ import { recordPruned, type Removal } from "../index/last_pruned.ts";
 import { refreshIndex, writeWhenUnlocked } from "../index/listing.ts";
 import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../index/open.ts";
 import { checkSubdirectory, isNameInUse, MTIME_GRANULARITY_MS, statEvent, type Subdirectory } from "../layout.ts";
-import { isEventName, mayBeCopiedByLink, mayHaveHeaders } from "../name.ts";
+import { isEventName, mayBeCopiedByLink, mayHaveHeaders } from "../../store/event_name.ts";
 import { StagedEvents } from "../publish/staged_events.ts";
 import { SharedDatabase } from "../work/database.ts";
 import { FileRemover } from "./file_remover.ts";
@@ -96,6 +97,7 @@ export async function pruneOnce(
     if (ignoreNotFound(() => checkSubdirectory(bus.path, "events")) === undefined) {
       throw new Error("it is not a bus, since it has no events/");
     }
+    checkFence(bus.path);
     // Remove the orphans first. They may take the space that the index needs.
     if (!options.isQuick) await pruning.removeOrphans();
     await pruning.removeEvents(rules, indexCache);
@@ -170,6 +172,8 @@ class DirectoryPruning extends Pruner {
     let index: EventIndex | undefined;
     try {
       index = findFollowedIndex(indexCache) ?? await this.timeSlice.awaitUntimed(this.#openFreshIndex());
+      // From now on, a move waits for the open index.
+      checkFence(this.#busPath);
       if (indexCache !== undefined) indexCache.usedAt = realTime.dateNow();
       await this.applyRules(index, rules);
       if (this.#recordFailureReason !== undefined && !indexCache?.hasWarned) {

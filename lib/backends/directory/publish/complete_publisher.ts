@@ -20,7 +20,7 @@ import { parseEpochNs } from "../../../platform/time/parse.ts";
 import { checkEvent, needsLedger, type NewEvent } from "../../store/ledger.ts";
 import { Schedules } from "../../store/schedules.ts";
 import { statEvent } from "../layout.ts";
-import { formatName, ORIGINS } from "../name.ts";
+import { formatName, ORIGINS } from "../../store/event_name.ts";
 import { SharedDatabase } from "../work/database.ts";
 import { ABANDONED_FILE_AGE_MS, type EventFile, findOrigin, isBeingWritten } from "./event_writer.ts";
 import { DirectoryPublisher, type DirectoryPublisherOptions } from "./publisher.ts";

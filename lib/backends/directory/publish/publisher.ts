@@ -12,7 +12,7 @@ import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { type Clock, createIncreasingClock, systemClock } from "../../../platform/time/clock.ts";
-import { formatName, parseNameTime } from "../name.ts";
+import { formatName, parseNameTime } from "../../store/event_name.ts";
 import { type BatchLedger, type EventFile, EventWriter, findOrigin } from "./event_writer.ts";
 
 /** Options of a {@linkcode DirectoryPublisher}. */

@@ -20,7 +20,7 @@ import { type Clock, systemClock, toEpochMs } from "../../../platform/time/clock
 import { Ledger } from "../../store/ledger.ts";
 import { Producers } from "../../store/producers.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
-import { isEventName, parseNameTime } from "../name.ts";
+import { isEventName, parseNameTime } from "../../store/event_name.ts";
 import type { DirectoryDatabase, SharedDatabase } from "../work/database.ts";
 import { type BatchLedger, type Decision, type Failure, isBeingWritten, type StagedWrite } from "./event_writer.ts";
 

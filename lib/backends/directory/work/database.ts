@@ -35,6 +35,7 @@ import {
 } from "../../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { addAuthorIndex, AUTHOR_INDEX, LEDGER_SCHEMA } from "../../store/ledger.ts";
+import { checkFence } from "../../store/move/fence.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
 import { JOB_SCHEMA } from "../../store/work/job_store.ts";
 import {
@@ -46,7 +47,8 @@ import {
 } from "../database_file.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 
-const DATABASE_FILE = "groups.db";
+/** The name of the database in `DIR/work/`. */
+export const DATABASE_FILE = "groups.db";
 
 /** The tables. `publish/staged_events.ts` explains the last one. */
 const SCHEMA = [
@@ -78,10 +80,13 @@ export class SharedDatabase implements AsyncDisposable {
   current: DirectoryDatabase | undefined;
   /** Opens and closes the database one call at a time. */
   readonly #openCloseQueue = new SingleFlight();
+  readonly #purpose: "bus" | "move";
   #isOnNetwork: boolean | undefined;
 
-  constructor(bus: PinnedPath) {
+  /** @param purpose Only a move may open the database of a bus that has moved. */
+  constructor(bus: PinnedPath, purpose: "bus" | "move" = "bus") {
     this.bus = bus;
+    this.#purpose = purpose;
   }
 
   /** Whether the directory is on a network file system, or will be once it is created. It then has no database. */
@@ -110,13 +115,23 @@ export class SharedDatabase implements AsyncDisposable {
     return this.#openCloseQueue.runExclusive(async () => {
       if (this.current?.isRemoved) this.#close();
       if (this.current !== undefined) return this.current;
+      this.#checkFence();
       if (!create) Deno.lstatSync(`${this.bus.path}/work/${DATABASE_FILE}`);
       if (this.isOnNetwork) {
         throw Object.assign(new Error(describeNetworkFileSystem(this.bus.name)), { code: "unsupported" });
       }
       if (create) { for (const part of ["events", "work"] as const) ensureSubdirectory(this.bus.path, part); }
-      return this.current = await DirectoryDatabase.open(this.bus, create);
+      using resources = new DisposableStack();
+      const database = resources.use(await DirectoryDatabase.open(this.bus, create));
+      // A move sets its fence, and then waits for the open connections. This one may have come too late for that.
+      this.#checkFence();
+      resources.move();
+      return this.current = database;
     });
+  }
+
+  #checkFence(): void {
+    if (this.#purpose !== "move") checkFence(this.bus.path);
   }
 
   /** Returns the reason of an error of the database, with a remedy if there is one. */

@@ -22,7 +22,7 @@ import { isSyncFailure } from "../event_files.ts";
 import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
-import { FILE_NAME_ID_FORMAT, isEventName } from "../name.ts";
+import { FILE_NAME_ID_FORMAT, isEventName } from "../../store/event_name.ts";
 import type { DirectoryDatabase, SharedDatabase } from "./database.ts";
 
 const WORK_SUBDIRECTORIES = ["work", "work/workers"] as const;

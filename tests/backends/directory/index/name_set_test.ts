@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { NameSet } from "../../../../lib/backends/directory/index/name_set.ts";
-import { formatName } from "../../../../lib/backends/directory/name.ts";
+import { formatName } from "../../../../lib/backends/store/event_name.ts";
 
 Deno.test("property: a name set contains what a Set contains", () => {
   const name = fc.oneof(

@@ -1,7 +1,7 @@
 /** Prune after a clock was ahead. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { formatName, parseNameTime } from "../../../../lib/backends/directory/name.ts";
+import { formatName, parseNameTime } from "../../../../lib/backends/store/event_name.ts";
 import type { PruneLimits } from "../../../../mod.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

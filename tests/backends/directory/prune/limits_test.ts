@@ -1,6 +1,6 @@
 /** The events that each limit of prune selects. */
 import assert from "node:assert/strict";
-import { formatName } from "../../../../lib/backends/directory/name.ts";
+import { formatName } from "../../../../lib/backends/store/event_name.ts";
 import type { PruneLimits } from "../../../../mod.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { formatName } from "../../../../lib/backends/directory/name.ts";
+import { formatName } from "../../../../lib/backends/store/event_name.ts";
 import { BusError } from "../../../../mod.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

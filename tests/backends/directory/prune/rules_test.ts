@@ -1,7 +1,7 @@
 /** Rules by topic: the events that they select, and the subscribers that get a gap error. */
 import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus, type RawBus, type RawSubscribeOptions } from "../../../../lib/backends/mod.ts";
-import { parseNameTime } from "../../../../lib/backends/directory/name.ts";
+import { parseNameTime } from "../../../../lib/backends/store/event_name.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import type { PrunePolicy } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { parseNameTime, parseNameTopic } from "../../../../lib/backends/directory/name.ts";
+import { parseNameTime, parseNameTopic } from "../../../../lib/backends/store/event_name.ts";
 import type { RawSubscribeOptions } from "../../../../lib/core/bus/bus.ts";
 import { listNames } from "../../../backends/directory/bus_files.ts";
 import { until, within } from "../../../support/deadline.ts";

@@ -1,6 +1,6 @@
 /** The events that clients of a hub receive when events have old names, connections are lost, and the hub is killed. */
 import assert from "node:assert/strict";
-import { formatName } from "../../../../lib/backends/directory/name.ts";
+import { formatName } from "../../../../lib/backends/store/event_name.ts";
 import { systemClock } from "../../../../lib/platform/time/clock.ts";
 import { HubBus } from "../../../../lib/backends/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";

@@ -1,7 +1,7 @@
 /** Sets of very many similar names. */
 import assert from "node:assert/strict";
 import { NameSet } from "../../../../../lib/backends/directory/index/name_set.ts";
-import { formatName } from "../../../../../lib/backends/directory/name.ts";
+import { formatName } from "../../../../../lib/backends/store/event_name.ts";
 
 Deno.test("a name set distinguishes 300,000 names of one second", () => {
   const set = new NameSet();

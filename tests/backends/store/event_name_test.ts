@@ -7,7 +7,7 @@ import {
   parseName,
   parseNameTime,
   toSortKey,
-} from "../../../lib/backends/directory/name.ts";
+} from "../../../lib/backends/store/event_name.ts";
 import { isNewer } from "../../../lib/core/event/event.ts";
 
 const NS = 1_777_777_777_123_456_789n;

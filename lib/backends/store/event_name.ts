@@ -1,12 +1,12 @@
 /**
  * The names of event files in a directory: `<time>_<topic>`, as the shell pair `inotify-pub` and `inotify-sub` writes
- * them. A name is the event's id.
+ * them. A name is the event's id, also after a move to a database.
  *
  * @module
  */
 import { decodeTopic, encodeTopic } from "../../core/event/topic.ts";
 import { formatTime } from "../../platform/time/clock.ts";
-import type { IdFormat } from "../store/event_table.ts";
+import type { IdFormat } from "./event_table.ts";
 
 /** The parts of a name. */
 export interface EventName {

@@ -1,0 +1,163 @@
+/**
+ * A directory as the old bus of a move.
+ *
+ * Its fence has two parts. `DIR/moved-to` stops each process that opens the index or the ledger. A plain publisher and
+ * a script open neither, but need `tmp/`. So a file with the same sentence takes the place of that directory.
+ *
+ * @module
+ */
+import { ignoreNotFound, lstatIfExists } from "../../platform/files/paths.ts";
+import type { LockTable } from "../../platform/files/lock_holders.ts";
+import { PinnedPath } from "../../platform/files/pinned_path.ts";
+import {
+  generateTemporaryPath,
+  inheritPermissions,
+  probeUserId,
+  removeQuietly,
+  writeFileAtomically,
+} from "../../platform/files/writer.ts";
+import { isCorrupt, runIfUnused, Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { isEventName } from "../store/event_name.ts";
+import { LEDGER_SCHEMA } from "../store/ledger.ts";
+import { awaitUnused, lockAgainstMoves } from "../store/move/exclusion.ts";
+import { FENCE_FILE, formatFence, readFence } from "../store/move/fence.ts";
+import type { MoveOrigin } from "../store/move/move.ts";
+import type { SourceStore } from "../store/move/source.ts";
+import { Producers } from "../store/producers.ts";
+import { JOB_SCHEMA } from "../store/work/job_store.ts";
+import { checkDatabaseFiles, claimDatabase } from "./database_file.ts";
+import { readOrCreateIdentity } from "./identity.ts";
+import { SHARED_INDEX_FILE } from "./index/database.ts";
+import type { EventIndex } from "./index/event_index.ts";
+import { type ListingOptions, refreshIndex } from "./index/listing.ts";
+import { createMemoryIndex, openSharedIndex } from "./index/open.ts";
+import { checkSubdirectory } from "./layout.ts";
+import { StagedEvents } from "./publish/staged_events.ts";
+import { DATABASE_FILE, SharedDatabase } from "./work/database.ts";
+
+/** One directory, for the time of its move. Its methods throw the errors of SQLite and of the system. */
+export class DirectoryOrigin implements MoveOrigin {
+  readonly name: string;
+  readonly identity: string;
+  readonly movedTo: string | undefined;
+  readonly #bus: PinnedPath;
+  readonly #locks: LockTable;
+  readonly #onProgress: ListingOptions["onProgress"];
+  readonly #moveLock: Disposable;
+
+  constructor(path: string, locks: LockTable, onProgress?: ListingOptions["onProgress"]) {
+    const bus = this.#bus = new PinnedPath(path);
+    this.name = path;
+    this.#locks = locks;
+    this.#onProgress = onProgress;
+    checkSubdirectory(bus.path, "events");
+    // A user who cannot write the fence must fail before the new bus is claimed.
+    probeUserId(bus.path);
+    using resources = new DisposableStack();
+    resources.use(lockAgainstMoves(path, bus.path));
+    this.identity = readOrCreateIdentity(bus);
+    this.movedTo = readFence(bus.path);
+    this.#moveLock = resources.move();
+  }
+
+  async open(): Promise<SourceStore> {
+    await this.#awaitUnused();
+    await using resources = new AsyncDisposableStack();
+    const database = resources.use(new SharedDatabase(this.#bus, "move"));
+    await this.#finishStagedEvents(database);
+    const sql = (await database.open())?.sql ?? resources.adopt(createEmptyLedger(), (sql) => sql.close());
+    const index = resources.adopt(await this.#openIndex(), ({ database }) => database.close());
+    await refreshIndex(index, { onProgress: this.#onProgress });
+    const held = resources.move();
+    return {
+      table: index,
+      sql,
+      load({ id }) {
+        const event = index.files.read(id);
+        return typeof event === "string" ? undefined : event;
+      },
+      listProducers: () => new Producers(sql).list(),
+      listForeignFiles: () =>
+        Deno.readDirSync(`${this.#bus.path}/events`)
+          // Deno replaces invalid UTF-8 in a name.
+          .filter(({ name, isDirectory }) =>
+            isDirectory || !isEventName(name) || (name.includes("\ufffd") && !index.has(name))
+          )
+          .map(({ name }) => `${this.name}/events/${name}`),
+      [Symbol.asyncDispose]: () => held.disposeAsync(),
+    };
+  }
+
+  async fence(address: string): Promise<void> {
+    const { path } = this.#bus;
+    const permissions = inheritPermissions(Deno.statSync(path), "file");
+    const writeFence = (name: string, disposition: "create" | "replace") =>
+      writeFileAtomically(`${path}/${name}`, formatFence(address), permissions, disposition).close();
+    if (this.movedTo === undefined) writeFence(FENCE_FILE, "create");
+    await this.#awaitUnused();
+    {
+      await using database = new SharedDatabase(this.#bus, "move");
+      await this.#finishStagedEvents(database);
+    }
+    // No file that is left in `tmp/` has been acknowledged, and its publisher now gets an error.
+    while (!lstatIfExists(`${path}/tmp`)?.isFile) {
+      const oldPath = generateTemporaryPath(`${path}/tmp`);
+      ignoreNotFound(() => Deno.renameSync(`${path}/tmp`, oldPath));
+      try {
+        writeFence("tmp", "replace");
+      } catch (error) {
+        // A publisher has created the directory again.
+        if (!(error instanceof Deno.errors.IsADirectory)) throw error;
+      } finally {
+        removeQuietly(oldPath);
+      }
+    }
+  }
+
+  #awaitUnused(): Promise<void> {
+    const paths = [`${this.#bus.path}/index/${SHARED_INDEX_FILE}`, `${this.#bus.path}/work/${DATABASE_FILE}`];
+    return awaitUnused({ name: this.name, paths, isUnused }, this.#locks);
+  }
+
+  /** Publishes the files in `tmp/` that the ledger has accepted. Otherwise their keys would stand for no event. */
+  async #finishStagedEvents(database: SharedDatabase): Promise<void> {
+    if (!lstatIfExists(`${this.#bus.path}/tmp`)?.isDirectory) return;
+    const staged = new StagedEvents(database);
+    await staged.finish();
+    staged.checkFinished();
+  }
+
+  /** Opens the index that the positions of subscribers refer to. A network file system has none. */
+  async #openIndex(): Promise<EventIndex> {
+    const index = await openSharedIndex(this.#bus);
+    if (index !== undefined) return index;
+    if (lstatIfExists(`${this.#bus.path}/index/${SHARED_INDEX_FILE}`) === undefined) {
+      return createMemoryIndex(this.#bus);
+    }
+    throw new Error(
+      "this user cannot open its index, which has the positions of its subscribers; run this as its owner",
+    );
+  }
+
+  [Symbol.dispose](): void {
+    this.#moveLock[Symbol.dispose]();
+  }
+}
+
+/** Whether no process has a database open. One that is missing, damaged or another bus's is dealt with when it is opened. */
+function isUnused(path: string): boolean {
+  if (!checkDatabaseFiles(path)[0]?.size || !claimDatabase(path)) return true;
+  try {
+    return runIfUnused(path, () => true) ?? false;
+  } catch (error) {
+    if (isCorrupt(error)) return true;
+    throw error;
+  }
+}
+
+/** Returns the tables of a directory that has never had a group, a key or a schedule. */
+function createEmptyLedger(): Sqlite {
+  const sql = new Sqlite(":memory:");
+  sql.exec([...JOB_SCHEMA, ...LEDGER_SCHEMA].join(";"));
+  return sql;
+}

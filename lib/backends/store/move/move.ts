@@ -1,0 +1,123 @@
+/**
+ * Moves a directory or a database into a new store, with all its state.
+ *
+ * 1. Read the old bus, and list what would be lost. Nothing has been written yet.
+ * 2. Claim the new bus, which then refuses use.
+ * 3. Fence the old bus, which then refuses use, too, and names the new one.
+ * 4. Copy. The last change makes the new bus usable.
+ *
+ * Each step is durable before the next, and can be repeated. So at most one of the buses accepts events at any time,
+ * and an interrupted move starts again with step 1.
+ *
+ * @module
+ */
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { MoveSource, type SourceListener, type SourceStore } from "./source.ts";
+
+/** The old bus of a move, which no other move can have until it is disposed. */
+export interface MoveOrigin extends Disposable {
+  /** Names the bus in errors. */
+  readonly name: string;
+  readonly identity: string;
+  /** The address that the fence names; `undefined` without a fence. */
+  readonly movedTo: string | undefined;
+  /**
+   * Opens the files of the bus, and finishes the writes of killed processes.
+   *
+   * @throws {BusError} If another process has the bus open.
+   */
+  open(): Promise<SourceStore>;
+  /**
+   * Makes the bus refuse use, also after a power cut. When it resolves, no process can change the bus any more.
+   *
+   * @throws {BusError} If another process has the bus open.
+   */
+  fence(address: string): Promise<void>;
+}
+
+/** The new bus of a move. */
+export interface MoveTarget extends AsyncDisposable {
+  /** The address of the bus, without secrets. It is the same in any working directory. */
+  readonly address: string;
+  /**
+   * Returns how far the move of a bus has come here. It writes nothing.
+   *
+   * @returns `new` if this bus is missing or has never been used, and `other` if it holds another bus or a part of one
+   */
+  readState(identity: string): Promise<"new" | "unfinished" | "finished" | "other">;
+  /** Reads all pages of a bus, and reports each loss that {@linkcode copy} would report. It writes nothing. */
+  findLosses(source: MoveSource): Promise<void>;
+  /**
+   * Creates the bus if it is missing, and makes it refuse use. Its state is then `unfinished`, also after a power cut.
+   *
+   * @throws {BusError} If the bus has been used since {@linkcode readState}.
+   */
+  claim(identity: string): Promise<void>;
+  /** Replaces the content of the claimed bus, and then makes its state `finished`. */
+  copy(source: MoveSource): Promise<void>;
+}
+
+/** Options of {@linkcode moveBus}. */
+export interface MoveOptions {
+  /** Whether to go on without the things that would be lost. */
+  readonly force: boolean;
+  /** Receives each thing that does not reach the new bus, once. */
+  onLoss(description: string): void;
+  onProgress(phase: "checking" | "copying", done: number, total: number): void;
+}
+
+/**
+ * Moves a bus, or finishes its move.
+ *
+ * @returns the number of the moved events; `undefined` if the move had ended before
+ * @throws {BusError} If either bus is in use, or something would be lost without `force`.
+ */
+export async function moveBus(
+  origin: MoveOrigin,
+  target: MoveTarget,
+  { force, onLoss, onProgress }: MoveOptions,
+): Promise<number | undefined> {
+  const refuse = (reason: string) =>
+    new BusError("conflict", `cannot move ${origin.name} to ${target.address}: ${reason}`);
+  const { identity, movedTo } = origin;
+  if (movedTo !== undefined && movedTo !== target.address) {
+    throw refuse(`it has moved to ${movedTo}; name that, or return to it first, as ollie help move describes`);
+  }
+  const state = await target.readState(identity);
+  if (state === "finished" && movedTo !== undefined) return undefined;
+  if (state === "finished") throw refuse("that has an earlier state of the same bus; name a new one");
+  if (state === "other") throw refuse("that is another bus; name a new one, or copy the events with ollie link");
+
+  const losses = new Set<string>();
+  const recordLoss = (description: string) => {
+    if (!losses.has(description)) onLoss(description);
+    losses.add(description);
+  };
+  const checkLosses = () => {
+    if (losses.size > 0 && !force) throw refuse("some things would be lost; to move the rest, add --force");
+  };
+  {
+    await using store = await origin.open();
+    const listener: SourceListener = {
+      onLoss: recordLoss,
+      onProgress: (...counts) => onProgress("checking", ...counts),
+    };
+    await target.findLosses(new MoveSource(store, listener));
+    checkLosses();
+  }
+
+  await target.claim(identity);
+  await origin.fence(target.address);
+  await using store = await origin.open();
+  await target.copy(
+    new MoveSource(store, {
+      // An event may have arrived between the check and the fence.
+      onLoss(description) {
+        recordLoss(description);
+        checkLosses();
+      },
+      onProgress: (...counts) => onProgress("copying", ...counts),
+    }),
+  );
+  return store.table.readTotals().events;
+}

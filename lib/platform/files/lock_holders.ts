@@ -1,0 +1,57 @@
+/**
+ * Names the processes that hold locks on some files, for an error. Each connection of SQLite holds one on its file.
+ *
+ * @see proc_locks(5)
+ * @module
+ */
+import { tryOrUndefined } from "../runtime/errors.ts";
+import { O_CLOEXEC, openLibc, toCString } from "../runtime/libc.ts";
+import { system } from "../runtime/system.ts";
+
+/** A line of `/proc/locks`, with the process and the inode. */
+const LOCK_PATTERN = /^\d+: POSIX +\w+ +\w+ +(\d+) \w+:\w+:(\d+) /gm;
+
+/** The words with which Deno starts a script. They say nothing about the process, and can be hundreds of characters. */
+const RUNTIME_PATTERN = /^\S*deno run (?:-\S+ )*(?:\S+\.json )?\S*cli\.[jt]s\b/;
+
+const MAX_COMMAND_LENGTH = 200;
+
+/** The locks of this machine. Create it before the process drops the permission to load a library. */
+export class LockTable implements Disposable {
+  // Deno itself reads `/proc` only with all permissions.
+  readonly #libc = openLibc();
+
+  /**
+   * Describes the other processes that have locked one of some files.
+   *
+   * @returns texts such as `process 4711 (ollie hub /tmp/a)`; none without Linux, or if the system hides them
+   */
+  describeHolders(paths: readonly string[]): string[] {
+    // The device is left out, since an overlay and Btrfs report another one here than to `stat`.
+    const inodes = paths.map((path) => `${tryOrUndefined(() => system.lstatSync(path).ino)}`);
+    const locks = [...this.#read("/proc/locks").matchAll(LOCK_PATTERN)];
+    const pids = new Set(locks.flatMap(([, pid, inode]) => inodes.includes(inode) ? Number(pid) : []));
+    return [...pids].filter((pid) => pid > 0 && pid !== Deno.pid).sort((a, b) => a - b).map((pid) => {
+      const words = this.#read(`/proc/${pid}/cmdline`).replaceAll("\0", " ").trim();
+      const command = words.replace(RUNTIME_PATTERN, "ollie").replace(/\/\/[^/\s]*@/g, "//");
+      return command === "" ? `process ${pid}` : `process ${pid} (${command.slice(0, MAX_COMMAND_LENGTH)})`;
+    });
+  }
+
+  #read(path: string): string {
+    const libc = this.#libc?.symbols;
+    const descriptor = libc?.open(toCString(path), O_CLOEXEC) ?? -1;
+    if (libc === undefined || descriptor < 0) return "";
+    const [buffer, decoder] = [new Uint8Array(4096), new TextDecoder()];
+    let text = "";
+    for (let bytes; (bytes = Number(libc.read(descriptor, buffer, BigInt(buffer.length)))) > 0;) {
+      text += decoder.decode(buffer.subarray(0, bytes), { stream: true });
+    }
+    libc.close(descriptor);
+    return text;
+  }
+
+  [Symbol.dispose](): void {
+    this.#libc?.close();
+  }
+}
