@@ -10,8 +10,8 @@ import type { SQLInputValue } from "node:sqlite";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { LockTable } from "../../platform/files/lock_holders.ts";
 import { lstatIfExists } from "../../platform/files/paths.ts";
-import { inspectPath } from "../../platform/files/trust.ts";
-import type { Permissions } from "../../platform/files/writer.ts";
+import { caller, inspectPath } from "../../platform/files/trust.ts";
+import { hasModeBit, type Permissions, probeUserId } from "../../platform/files/writer.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import {
   type CopiedRow,
@@ -86,10 +86,22 @@ export class DatabaseTarget implements MoveTarget {
     if (!["new", "unfinished"].includes(await this.readState(identity))) {
       throw new BusError("conflict", `cannot move a bus to ${this.address}: it has just been used; name a new one`);
     }
+    this.#checkOwner(path);
     await this.#write((sql) => {
       sql.run("UPDATE identity SET id = ?", identity);
       sql.exec(`PRAGMA application_id = ${UNFINISHED_APPLICATION_ID}`);
     });
+  }
+
+  /** Refuses a file that admits other users than the old bus does. One of them may have created it, to read the events. */
+  #checkOwner(path: string): void {
+    const { uid, gid, mode } = this.#options.permissions;
+    const file = Deno.lstatSync(path);
+    const allowedMode = file.gid === gid ? mode : mode & 0o606 | (mode & 0o006) << 3;
+    const isOwn = file.uid === uid || file.uid === 0 || file.uid === (caller.uid ?? probeUserId(`${path}-run`));
+    if (isOwn && !hasModeBit(file, 0o066 & ~allowedMode)) return;
+    const reason = "it admits other users than the old bus does; remove it with the files beside it, or name a new one";
+    throw new BusError("forbidden", `cannot move a bus to ${this.address}: ${reason}`);
   }
 
   async copy(source: MoveSource): Promise<void> {

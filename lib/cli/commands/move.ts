@@ -25,7 +25,7 @@ import { importSqlite } from "../options/sqlite.ts";
 import { print } from "../output/stdout.ts";
 import { ProgressBar } from "../output/terminal.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permissions.ts";
-import { confineIfExposed, listWrittenFiles, mayRedirectWrites } from "../sandbox/written_files.ts";
+import { confineIfExposed, listWrittenFiles } from "../sandbox/written_files.ts";
 
 const FROM_BACKENDS = ["directory", "sqlite"];
 const TO_BACKENDS = ["sqlite"];
@@ -80,12 +80,6 @@ export async function run(args: readonly string[]): Promise<number> {
   const isDirectory = findBackend(from).name === "directory";
   const permissions = choosePermissions(location, isDirectory);
   await confineIfExposed([...listWrittenFiles(from), ...listWrittenFiles(to, { creates: true, permissions })]);
-  if (mayRedirectWrites(from, to) || mayRedirectWrites(to, from)) {
-    throw new CommandError(
-      `cannot move ${from} to ${to}: other users can write to one of them, and could redirect writes into the other; ` +
-        "give both the same owner, group and mode",
-    );
-  }
   using locks = new LockTable();
   dropPermissionsExcept("read", "write", ...listRequiredPermissions(await findBackend(to).access(to)));
 

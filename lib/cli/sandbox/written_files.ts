@@ -5,7 +5,7 @@
  */
 import { isPath, parseDatabasePath } from "../../core/bus/address.ts";
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
-import { caller, checkPath, inspectPath, UntrustedPathError } from "../../platform/files/trust.ts";
+import { checkPath, inspectPath, UntrustedPathError } from "../../platform/files/trust.ts";
 import { hasPermission } from "../../platform/runtime/system.ts";
 import { CommandError } from "../errors.ts";
 import { importModule } from "../modules.ts";
@@ -39,20 +39,6 @@ export function listWrittenFiles(
  */
 export function hasExposedFile(files: readonly WrittenFile[]): boolean {
   return files.map((file) => inspectFile(file, inspectPath)).includes(true);
-}
-
-/**
- * Whether a user who can change the files of one bus, but not those of another, could redirect the writes of this thread
- * into the other. Landlock cannot keep the two apart.
- */
-export function mayRedirectWrites(address: string, otherAddress: string): boolean {
-  const [files, otherFiles] = [address, otherAddress].map((address) => listWrittenFiles(address));
-  if (!caller.isConfined || otherFiles.length === 0 || !hasExposedFile(files)) return false;
-  const [first, second] = [files, otherFiles].map(([{ path }]) => inspectPath(path).info);
-  if (first === undefined || second === undefined || !hasExposedFile(otherFiles)) return true;
-  const writeBits = (first.mode ?? 0) & 0o022;
-  if (writeBits === 0) return first.uid !== second.uid;
-  return first.gid !== second.gid || ((second.mode ?? 0) & writeBits) !== writeBits;
 }
 
 /**

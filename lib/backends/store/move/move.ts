@@ -69,7 +69,7 @@ export interface MoveOptions {
 /**
  * Moves a bus, or finishes its move.
  *
- * @returns the number of the moved events; `undefined` if the move had ended before
+ * @returns the number of the events that it has read; `undefined` if the move had ended before
  * @throws {BusError} If either bus is in use, or something would be lost without `force`.
  */
 export async function moveBus(
@@ -109,15 +109,14 @@ export async function moveBus(
   await target.claim(identity);
   await origin.fence(target.address);
   await using store = await origin.open();
-  await target.copy(
-    new MoveSource(store, {
-      // An event may have arrived between the check and the fence.
-      onLoss(description) {
-        recordLoss(description);
-        checkLosses();
-      },
-      onProgress: (...counts) => onProgress("copying", ...counts),
-    }),
-  );
-  return store.table.readTotals().events;
+  const source = new MoveSource(store, {
+    // An event may have arrived between the check and the fence.
+    onLoss(description) {
+      recordLoss(description);
+      checkLosses();
+    },
+    onProgress: (...counts) => onProgress("copying", ...counts),
+  });
+  await target.copy(source);
+  return source.loadedEvents;
 }

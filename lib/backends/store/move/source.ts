@@ -47,6 +47,8 @@ export interface SourceListener {
 /** One pass over a bus. */
 export class MoveSource {
   readonly store: SourceStore;
+  /** Number of the events that the last complete {@linkcode readPages} has returned. */
+  loadedEvents = 0;
   readonly #listener: SourceListener;
 
   constructor(store: SourceStore, listener: SourceListener) {
@@ -69,15 +71,18 @@ export class MoveSource {
     for (const path of this.store.listForeignFiles?.() ?? []) this.reportLoss(`the file ${path}: it is not an event`);
     const query = { filters: [">"], upTo: table.head().seq, removedAfter: 0, limit: PAGE.rows, withContent: true };
     const total = table.readTotals().events;
-    let done = 0;
+    let [done, loaded] = [0, 0];
     for (let rows: Row[] = []; (rows = table.readPage("afterSeq", rows.at(-1)?.seq ?? 0, query)).length > 0;) {
       for (const page of divideByBytes(rows)) {
-        yield page.map((row) => ({ row, event: row.removed > 0 ? undefined : this.#load(row) }));
+        const entries = page.map((row) => ({ row, event: row.removed > 0 ? undefined : this.#load(row) }));
+        yield entries;
+        loaded += entries.filter(({ event }) => event !== undefined).length;
         done += page.filter(({ removed }) => removed === 0).length;
         this.#listener.onProgress(done, total);
         await yieldToEventLoop();
       }
     }
+    this.loadedEvents = loaded;
   }
 
   #load(row: Row): RawEvent | undefined {

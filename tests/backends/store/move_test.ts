@@ -1,0 +1,270 @@
+/** A move from a directory or a database into a database keeps the answers of the bus, its positions and its jobs. */
+import assert from "node:assert/strict";
+import { DirectoryOrigin } from "../../../lib/backends/directory/move_origin.ts";
+import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
+import { openDatabaseOrigin } from "../../../lib/backends/sqlite/move_origin.ts";
+import { DatabaseTarget } from "../../../lib/backends/sqlite/move_target.ts";
+import { moveBus, type MoveOptions } from "../../../lib/backends/store/move/move.ts";
+import { LockTable } from "../../../lib/platform/files/lock_holders.ts";
+import { PRIVATE_FILE } from "../../../lib/platform/files/writer.ts";
+import { replaceMethod } from "../../support/replace.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { make, nameAt } from "../directory/bus_files.ts";
+
+/** Moves a bus into a database, as `ollie move` does. */
+async function move(from: string, to: string, options: Partial<MoveOptions> = {}): Promise<number | undefined> {
+  const [fromPath, toPath] = [from, to].map((address) => address.replace(/^sqlite:/, ""));
+  using locks = new LockTable();
+  using origin = from === fromPath ? new DirectoryOrigin(from, locks) : await openDatabaseOrigin(from, fromPath, locks);
+  await using target = new DatabaseTarget(toPath, { locks, permissions: PRIVATE_FILE });
+  return await moveBus(origin, target, { force: false, onLoss() {}, onProgress() {}, ...options });
+}
+
+/** Runs a task with a bus, and closes that. */
+async function use<Result>(address: string, task: (bus: RawBus) => Promise<Result>): Promise<Result> {
+  await using bus = await openRawBus(address);
+  return await task(bus);
+}
+
+/** Reads the stored events and the gaps, and the position after each event. */
+async function read(bus: RawBus, filter: string, options: RawSubscribeOptions) {
+  const [entries, positions]: [unknown[], string[]] = [[], []];
+  const onGap = ({ until }: { until: unknown }) => void entries.push({ gap: until });
+  await using events = bus.subscribe(filter, { ...options, until: "now", onGap });
+  for await (const event of events) {
+    const { id, time, topic, headers, via, payload } = event;
+    entries.push({ id, time, topic, headers, via, payload: [...payload] });
+    if (events.position !== undefined) positions.push(events.position);
+  }
+  return { entries, positions };
+}
+
+/** Takes and finishes the waiting jobs of a group, up to the one with the payload `end`, which it publishes. */
+async function drain(bus: RawBus, group: string): Promise<string[]> {
+  await bus.publish("job", "end");
+  const texts = [];
+  await using jobs = bus.work(group);
+  for await (const job of jobs) {
+    await job.ack();
+    if (job.text() === "end") break;
+    texts.push(job.text());
+  }
+  return texts;
+}
+
+for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+  const toAddresses = ({ path }: { path: string }) => [`${scheme}${path}/old`, `sqlite:${path}/new.db`];
+
+  Deno.test(`each question and each position of ${store} has the same answer after a move`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    const starts: NonNullable<RawSubscribeOptions["from"]>[] = ["start", "latest", "retained", { last: 3 }];
+    const ask = (bus: RawBus) =>
+      Array.fromAsync(
+        [">", "a", "b.*"].flatMap((filter) => starts.map((from) => ({ filter, from }))),
+        async ({ filter, from }) => (await read(bus, filter, { from })).entries,
+      );
+    const before = await use(from, async (bus) => {
+      const { time } = await bus.publish("a", "pruned");
+      await bus.publish("b.1", "", { headers: { "content-type": "text/plain" } });
+      const second = await bus.publish("a", "also pruned");
+      await bus.publish("b.2", Uint8Array.of(0, 255), {
+        time: "2020-01-01T00:00:00.000000000Z",
+        via: ["0".repeat(32)],
+      });
+      await bus.publish("lamp", "on", { headers: { retain: "true" } });
+      await bus.publish("lamp", "off", { headers: { retain: "true" }, ttlMs: 1 });
+      await bus.publish("a", "x".repeat(2000));
+      await bus.publish("a/%", "last");
+      for (const from of ["start", "latest", { since: second.time }] as const) {
+        const { positions } = await read(bus, ">", { from, resumable: true });
+        starts.push(...positions.map((after) => ({ after })));
+      }
+      starts.push({ since: time }, { after: second.id });
+      await bus.prune?.({ filter: "a", keep: 1 });
+      return { answers: await ask(bus), identity: await bus.identity(), summary: await bus.summary?.() };
+    });
+    assert(JSON.stringify(before.answers).includes('"gap"') && starts.length > 15);
+    assert.equal(await move(from, to), 6);
+    await use(to, async (bus) => {
+      assert.deepEqual(
+        { answers: await ask(bus), identity: await bus.identity(), summary: await bus.summary?.() },
+        before,
+      );
+      const last = (await read(bus, ">", { from: "start", resumable: true })).positions.at(-1) ?? "";
+      const { id } = await bus.publish("a", "new");
+      assert.partialDeepStrictEqual((await read(bus, ">", { from: { after: last } })).entries, [{ id }]);
+    });
+  });
+
+  Deno.test(`the groups of ${store} run only their unfinished jobs after a move`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    const describe = async (
+      { groups }: RawBus,
+    ) => [await groups?.list(), await groups?.jobs("all", ["dead", "retrying"])];
+    const before = await use(from, async (bus) => {
+      for (const text of ["done", "done", "dead", "retrying"]) await bus.publish("job", text);
+      {
+        await using jobs = bus.work("all", "job", { order: "none", history: 1, backoffMs: [3_600_000, 3_600_000] });
+        await using late = bus.work("late", "job", { from: "now" });
+        await late.ready;
+        for (const answer of ["ack", "ack", "fail", "retry"] as const) await (await jobs.next()).value?.[answer]();
+      }
+      await bus.publish("job", "waiting");
+      await bus.publish("job", "urgent", { priority: 5 });
+      await bus.groups?.pause("all");
+      return await describe(bus);
+    });
+    await move(from, to);
+    await use(to, async (bus) => {
+      assert.deepEqual(await describe(bus), before);
+      assert.deepEqual((await drain(bus, "late")).sort(), ["urgent", "waiting"]);
+      await bus.groups?.resume("all");
+      assert.deepEqual(await drain(bus, "all"), ["urgent", "waiting"]);
+    });
+  });
+
+  Deno.test(`the keys, producers and schedules of ${store} go on after a move`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    const producer = { id: "client", sequence: 1, oldest: 1 };
+    const copy = { time: "2020-01-01T00:00:00.000000000Z", via: ["0".repeat(32)] };
+    const publish = async (bus: RawBus) => [
+      (await bus.publish("a", "keyed", { key: "k" })).id,
+      (await bus.publish("a", "retried", { producer })).id,
+      (await bus.publish("a", "copied", copy)).id,
+      (await bus.publish("a", "later", { key: "reminder", due: "2999-01-01T00:00:00.000000000Z" })).id,
+      (await bus.publish("a", "nightly", { cron: "0 3 * * *", timeZone: "Europe/Berlin" })).id,
+      await bus.later?.list(),
+    ];
+    const before = await use(from, publish);
+    await move(from, to);
+    assert.deepEqual(await use(to, publish), before);
+    assert.equal((await use(to, (bus) => read(bus, "a", { from: "start" }))).entries.length, 3);
+  });
+
+  Deno.test(`neither ${store} nor its new bus takes an event until an interrupted move is finished`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    const publish = (address: string) => use(address, (bus) => bus.publish("a", "x"));
+    await publish(from);
+    const onProgress: MoveOptions["onProgress"] = (phase) => assert.notEqual(phase, "copying");
+    await assert.rejects(move(from, to, { onProgress }), assert.AssertionError);
+    const moved = { code: "conflict", message: /: it has moved to sqlite:\/\S+\/new\.db; use that address$/ };
+    await assert.rejects(publish(from), moved);
+    await assert.rejects(use(from, (bus) => read(bus, ">", { from: "start" })), moved);
+    await assert.rejects(use(from, async (bus) => await bus.prune?.({ keep: 0 })), moved);
+    await assert.rejects(use(from, async (bus) => await bus.later?.list()), moved);
+    await assert.rejects(publish(to), { code: "unavailable", message: /a move into it has not ended/ });
+    await assert.rejects(move(from, `${to}2`), /it has moved to \S+new\.db; name that/);
+    await assert.rejects(move(to, `${to}2`), /a move into it has not ended/);
+
+    assert.equal(await move(from, to), 1);
+    await publish(to);
+    assert.equal(await move(from, to), undefined);
+    assert.equal((await use(to, (bus) => read(bus, ">", { from: "start" }))).entries.length, 2);
+  });
+
+  Deno.test(`${store} works again without its fence, but does not replace the bus that it has moved to`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    await use(from, (bus) => bus.publish("a", "1"));
+    await move(from, to);
+    for (const name of scheme ? ["old-run/moved-to"] : ["old/moved-to", "old/tmp"]) {
+      Deno.removeSync(`${directory.path}/${name}`);
+    }
+    await use(from, (bus) => bus.publish("a", "2"));
+    await assert.rejects(move(from, to), /has an earlier state of the same bus/);
+    assert.equal(await move(from, `${to}2`), 2);
+  });
+
+  Deno.test(`a move from ${store} refuses a database that has been used`, async () => {
+    using directory = temporaryDirectory();
+    const [from, to] = toAddresses(directory);
+    await use(from, (bus) => bus.publish("a", "1"));
+    await use(to, (bus) => bus.publish("a", "later", { due: "2999-01-01T00:00:00.000000000Z" }));
+    await assert.rejects(move(from, to), /that is another bus/);
+    await use(from, (bus) => bus.publish("a", "2"));
+  });
+}
+
+Deno.test("the groups of a directory whose index is gone run no job again after a move", async () => {
+  using directory = temporaryDirectory();
+  const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
+  await use(from, async (bus) => {
+    await bus.publish("job", "old");
+    {
+      await using late = bus.work("late", "job", { from: "now" });
+      await using all = bus.work("all", "job", { history: 0 });
+      await Promise.all([late.ready, all.ready]);
+    }
+    await drain(bus, "all");
+    // Its date puts it before the start of the late group, although it has arrived afterwards.
+    await bus.publish("job", "copied", { time: "2020-01-01T00:00:00.000000000Z" });
+    Deno.utimeSync(`${from}/events/2020-01-01T00:00:00,000000000+00:00_job`, new Date(), new Date(Date.now() + 1000));
+  });
+  Deno.removeSync(`${from}/index`, { recursive: true });
+  await move(from, to);
+  await use(to, async (bus) => {
+    assert.deepEqual(await drain(bus, "late"), ["copied"]);
+    assert.deepEqual(await drain(bus, "all"), ["copied"]);
+  });
+});
+
+Deno.test("a move lists the unreadable files before it writes, and with force leaves a gap for each event", async () => {
+  using directory = temporaryDirectory();
+  const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
+  const names = [0, 1, 2].map((at) => nameAt(at));
+  make(from, [names[0], names[2], "notes.txt"], "x");
+  Deno.symlinkSync("/dev/null", `${from}/events/${names[1]}`);
+  const losses: string[] = [];
+  const onLoss = (loss: string) => void losses.push(loss);
+  await assert.rejects(move(from, to, { onLoss }), /add --force/);
+  assert.deepEqual(losses.map((loss) => [loss.includes("notes.txt"), loss.includes(names[1])]), [[true, false], [
+    false,
+    true,
+  ]]);
+  assert.deepEqual([...Deno.readDirSync(directory.path)].map(({ name }) => name), ["old"]);
+
+  assert.equal(await move(from, to, { onLoss, force: true }), 2);
+  assert.equal(losses.length, 4);
+  const { entries } = await use(to, (bus) => read(bus, ">", { from: { after: names[0] } }));
+  assert.partialDeepStrictEqual(entries, [{ gap: { id: names[1] } }, { id: names[2] }]);
+});
+
+Deno.test("a move stops for an unreadable file that arrives after its check", async () => {
+  using directory = temporaryDirectory();
+  const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
+  make(from, [nameAt(0)]);
+  const onProgress = () => Deno.symlinkSync("/dev/null", `${from}/events/${nameAt(1)}`);
+  await assert.rejects(move(from, to, { onProgress }), /add --force/);
+  assert.equal(await move(from, to, { force: true }), 1);
+});
+
+Deno.test("a move publishes the event that the ledger of a killed publisher has accepted", async () => {
+  using directory = temporaryDirectory();
+  const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
+  const publish = (bus: RawBus) => bus.publish("a", "x", { key: "k" });
+  await use(from, async (bus) => {
+    await bus.publish("first", "", { key: "k" });
+    using _rename = replaceMethod(Deno, "renameSync", () => assert.fail("killed"));
+    await assert.rejects(publish(bus), { code: "unknown-outcome" });
+  });
+  assert.equal(await move(from, to), 2);
+  assert((await use(to, publish)).duplicate);
+});
+
+Deno.test("a database lists a moved event under the name of its file", async () => {
+  using directory = temporaryDirectory();
+  const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
+  const name = "2026-05-08T12:34:56.5Z_a_b";
+  make(from, [name], "x");
+  await move(from, to);
+  await use(to, async ({ catalog }) => {
+    const entry = { id: name, name, time: "2026-05-08T12:34:56.500000000Z", topic: "a_b", bytes: 1 };
+    assert.deepEqual(await Array.fromAsync(catalog?.listEvents("2026-05-08") ?? []), [[entry]]);
+    assert.deepEqual(await catalog?.find(name), entry);
+    assert.equal((await catalog?.read(entry))?.text(), "x");
+  });
+});
