@@ -23,7 +23,7 @@
  * | `@ollie/ollie/mqtt` | `serveMqtt`: a bus for MQTT clients | Deno |
  * | `@ollie/ollie/ntfy` | `serveNtfy`: a bus for ntfy clients | Deno |
  * | `@ollie/ollie/iroh` | `serveIroh` and `irohTransport`: a hub for clients that cannot reach its address | Deno |
- * | `@ollie/ollie/nats` | the driver with which `openBus` opens `nats://…` | Deno |
+ * | `@ollie/ollie/nats` | the driver with which `openBus` opens `nats://…` | servers |
  * | `@ollie/ollie/redis` | the driver with which `openBus` opens `redis://…` | Deno |
  * | `@ollie/ollie/unstable/backend` | `RawBus`, the backends, and the parts of a backend of your own | servers |
  * | `@ollie/ollie/unstable/conformance` | `testBackend`: the tests that a backend must pass | servers |

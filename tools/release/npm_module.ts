@@ -38,7 +38,7 @@ export interface BuiltPackage {
   readonly files: ArchivedFile[];
 }
 
-const DENO_EXPORTS = ["./ninep", "./nats", "./redis", "./iroh", "./mqtt", "./ntfy"];
+const DENO_EXPORTS = ["./ninep", "./redis", "./iroh", "./mqtt", "./ntfy"];
 
 /** `@ollie/ollie`. In an older Node, `node:sqlite` cannot bind numbered parameters such as `?1`. */
 export const LIBRARY: ModulePackage = {
@@ -64,10 +64,10 @@ export const CLIENT: ModulePackage = {
 export const CLIENT_FILE = "ollie-client.tgz";
 
 /**
- * Only the conformance suite needs this package, so its users install it themselves. It has no range of versions, since
- * npm would refuse Ollie in each project that uses another version for its own tests.
+ * Only the conformance suite and NATS need these packages, so their users install them. They have no range of versions,
+ * since npm would refuse Ollie in each project that uses another version for its own purposes.
  */
-const OPTIONAL_PEER = "fast-check";
+const OPTIONAL_PEERS = ["fast-check", "@nats-io/nats-core", "@nats-io/jetstream"];
 
 /** Bun replaces a package named `ws` with a module of its own, which lacks the frame encoder. */
 const WS_ALIAS = "ollie-ws";
@@ -100,10 +100,11 @@ export async function buildModules(
     exports[subpath] = `./${path}`;
     files.push(toArchivedFile(path, `throw new Error(${JSON.stringify(message)});\n`));
   }
-  const { [OPTIONAL_PEER]: peerRange, ...dependencies } = packages;
-  const peers = peerRange === undefined ? {} : {
-    peerDependencies: { [OPTIONAL_PEER]: "*" },
-    peerDependenciesMeta: { [OPTIONAL_PEER]: { optional: true } },
+  const dependencies = Object.fromEntries(Object.entries(packages).filter(([name]) => !OPTIONAL_PEERS.includes(name)));
+  const peerNames = OPTIONAL_PEERS.filter((name) => name in packages);
+  const peers = peerNames.length === 0 ? {} : {
+    peerDependencies: Object.fromEntries(peerNames.map((name) => [name, "*"])),
+    peerDependenciesMeta: Object.fromEntries(peerNames.map((name) => [name, { optional: true }])),
   };
   return {
     manifest: {
@@ -143,6 +144,10 @@ async function bundleModules(source: ModulePackage) {
       if (source === CLIENT) {
         onLoad({ filter: /ws_loader\.ts$/ }, () => ({ contents: "export async function loadWs() {}" }));
       }
+      onLoad({ filter: /backends\/nats\/mod\.ts$/ }, () => ({
+        contents: 'import "./tools/release/npm/nats.js";',
+        resolveDir: root,
+      }));
       // With `inject`, each export would load the polyfills, also in a page.
       onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => {
         const text = Deno.readTextFileSync(path);

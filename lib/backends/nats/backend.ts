@@ -26,7 +26,7 @@ subscribers receive only new events.
 
 When ollie link copies from NATS to NATS, --stream, --create-stream and --nats-creds apply to TO. For FROM, use
 --from-stream and --from-creds.`,
-  runsOn: "Deno",
+  runsOn: "servers",
   isShared: true,
   options: {
     stream: {

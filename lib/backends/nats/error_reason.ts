@@ -6,7 +6,7 @@
 import { type ErrorCode, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { explainCertificateError } from "../../platform/network/certificates.ts";
 import { NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
-import { errorReason } from "../../platform/runtime/errors.ts";
+import { errorReason, hasCode, isSystemError } from "../../platform/runtime/errors.ts";
 import { errors, JetStreamApiError } from "./library.ts";
 
 /** Returns the reason in an error of the NATS client. */
@@ -14,7 +14,9 @@ export function describeNatsError(error: unknown): string {
   if (error instanceof errors.AuthorizationError) return "it refuses this login, or requires one";
   if (error instanceof errors.UserAuthenticationExpiredError) return "the credentials have expired";
   if (error instanceof errors.TimeoutError) return "it does not answer";
-  if (error instanceof Deno.errors.NotCapable) return "Deno does not allow it: it takes --allow-net";
+  if (isSystemError(error, "NotCapable")) return "the runtime does not allow it: it takes --allow-net";
+  // Node reports this as a code, and without a message if the host has several addresses.
+  if (hasCode(error, "ECONNREFUSED")) return "connection refused";
   const reason = errorReason(error);
   if (reason === "unable to parse credentials") return "the credentials are not in the format of a credentials file";
   if (reason === "server does not support 'tls'") return "it does not speak TLS; if that is intended, write nats://";
@@ -43,7 +45,7 @@ export function classifyNatsError(error: unknown): ErrorCode {
     error instanceof errors.UserAuthenticationExpiredError;
   if (isLoginRefused || isForbidden(error)) return "forbidden";
   if (isJetStreamDisabled(error)) return "unsupported";
-  const isPermanent = error instanceof Deno.errors.NotCapable || explainCertificateError(error) !== undefined ||
+  const isPermanent = isSystemError(error, "NotCapable") || explainCertificateError(error) !== undefined ||
     (error instanceof JetStreamApiError && error.status !== 503);
   return toErrorCode(error, isPermanent ? "failed" : "unavailable");
 }

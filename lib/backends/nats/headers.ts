@@ -21,6 +21,7 @@
 import { parseVia } from "../../core/bus/identity.ts";
 import type { EventHeaders } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
+import { decodeBase64 } from "../../platform/encoding/base64.ts";
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
@@ -217,7 +218,7 @@ export function parseMessageHeaders(message: Msg): HeaderLine[] {
 export function parseStoredHeaders(message: StoredMsg): HeaderLine[] {
   // The client's type lacks the server's answer, which has the headers in base64.
   const { smr } = message as StoredMsg & { readonly smr: { readonly message: { readonly hdrs?: string } } };
-  return parseHeaders(Uint8Array.fromBase64(smr.message.hdrs ?? ""));
+  return parseHeaders(decodeBase64(smr.message.hdrs ?? ""));
 }
 
 /**

@@ -1,6 +1,7 @@
 /**
  * The parts of the NATS client that Ollie uses. In lib, only this module names its release, and only a NATS bus
- * loads it. The release is exact, since `transport.ts` replaces a private method of the client.
+ * loads it. The release is exact, since `transport.ts` replaces a private method of the client. The npm package names
+ * it, too, in `tools/release/npm/nats.js`.
  *
  * @module
  */

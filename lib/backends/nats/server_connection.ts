@@ -13,7 +13,7 @@ import { isUnavailable } from "./cluster.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
 import { type ConnectionOptions, credsAuthenticator, errors, type NatsConnection, type Server } from "./library.ts";
 import type { NatsOptions } from "./options.ts";
-import { connect, DenoTransport } from "./transport.ts";
+import { connect, TcpTransport } from "./transport.ts";
 
 /** Maximum time for connecting to one server, in milliseconds. It leaves time for another server of the address. */
 const CONNECT_TIMEOUT_MS = RESPONSE_TIMEOUT_MS / 2;
@@ -109,7 +109,7 @@ export class ServerConnection {
       ...address.login ?? {},
       ...credentials === undefined ? {} : { authenticator: credsAuthenticator(new TextEncoder().encode(credentials)) },
     };
-    const createTransport = () => new DenoTransport(ca);
+    const createTransport = () => new TcpTransport(ca);
     const connectTo = (node: string) =>
       connect(
         {

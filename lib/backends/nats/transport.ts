@@ -9,7 +9,9 @@
  */
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
-import { closeStream } from "../../platform/network/byte_stream.ts";
+import type { ByteStream } from "../../platform/network/byte_stream.ts";
+import { connectTcp } from "../../platform/network/tcp_client.ts";
+import { VERSION } from "../../platform/runtime/version.ts";
 import {
   checkOptions,
   type ConnectionOptions,
@@ -38,18 +40,17 @@ interface ServerInfo {
 }
 
 /** A connection to one server. */
-export class DenoTransport implements Transport {
-  /** The client's language, which it sends to the server. */
-  readonly lang = "deno";
-  /** The version of the runtime. */
-  readonly version = Deno.version.deno;
+export class TcpTransport implements Transport {
+  /** The client's language and version, which it sends to the server. */
+  readonly lang = "ollie";
+  readonly version = VERSION;
   /** The reason why the connection was closed, if known. */
   closeError: Error | undefined;
   readonly #closed = Promise.withResolvers<void | Error>();
   readonly #buffer = new Uint8Array(CHUNK_BYTES);
-  #connection: Deno.Conn | undefined;
+  #connection: ByteStream | undefined;
   #isEncrypted = false;
-  #isClosed = false;
+  readonly #discarded = new AbortController();
   /** Chunks that were read while connecting. The client reads them first. */
   #handshakeChunks: Uint8Array[] = [];
   #outgoingFrames: Uint8Array[] = [];
@@ -63,7 +64,7 @@ export class DenoTransport implements Transport {
   }
 
   get isClosed(): boolean {
-    return this.#isClosed;
+    return this.#discarded.signal.aborted;
   }
 
   isEncrypted(): boolean {
@@ -72,16 +73,13 @@ export class DenoTransport implements Transport {
 
   async connect({ hostname, port }: Server, options: ConnectionOptions): Promise<void> {
     try {
-      const connection = await Deno.connect({ hostname, port });
-      this.#adoptConnection(connection);
-      connection.setNoDelay();
+      const { stream, startTls } = await connectTcp(hostname, port, this.#discarded.signal);
+      this.#connection = stream;
       const info = await this.#readInfo();
       // The client's own check. Its rule is to encrypt whenever the server supports it.
       checkOptions(info as Parameters<typeof checkOptions>[0], options);
       if (info.tls_required || info.tls_available) {
-        const encrypted = await Deno.startTls(connection, { hostname, caCerts: this.#caCerts });
-        this.#adoptConnection(encrypted);
-        await encrypted.handshake();
+        this.#connection = await startTls(this.#caCerts);
         this.#isEncrypted = true;
       }
       this.#isConnected = true;
@@ -104,7 +102,7 @@ export class DenoTransport implements Transport {
   }
 
   send(frame: Uint8Array): void {
-    if (this.#isClosed) return;
+    if (this.isClosed) return;
     this.#outgoingFrames.push(frame);
     this.#sending ??= this.#sendAll();
   }
@@ -124,18 +122,8 @@ export class DenoTransport implements Transport {
 
   /** Closes the connection without notifying the client. */
   discard(): void {
-    this.#isClosed = true;
-    closeStream(this.#connection);
+    this.#discarded.abort();
     this.#connection = undefined;
-  }
-
-  /** Stores the connection, unless this was closed meanwhile. */
-  #adoptConnection(connection: Deno.Conn): void {
-    if (this.#isClosed) {
-      connection.close();
-      throw new Error("the attempt was cancelled");
-    }
-    this.#connection = connection;
   }
 
   async #readInfo(): Promise<ServerInfo> {
@@ -174,7 +162,7 @@ export class DenoTransport implements Transport {
   }
 
   #end(error?: Error): void {
-    if (this.#isClosed) return;
+    if (this.isClosed) return;
     this.closeError = error;
     this.discard();
     // The client waits for the end only after it has connected.

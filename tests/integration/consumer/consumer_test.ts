@@ -53,7 +53,7 @@ const HEARD_ANYWHERE = [
 ] as const;
 const IN_DENO = [...HEARD_ANYWHERE, "directory DirectoryBus", "end"];
 const NO_DIRECTORY = 'directory cannot open "somewhere": such a bus needs Deno; use one of';
-const IN_NODE = [...HEARD_ANYWHERE, `${NO_DIRECTORY} sqlite:, mem:, ws://, wss://`, "end"];
+const IN_NODE = [...HEARD_ANYWHERE, `${NO_DIRECTORY} sqlite:, mem:, ws://, wss://, nats://, tls://`, "end"];
 const IN_PAGE = [...HEARD_ANYWHERE, `${NO_DIRECTORY} mem:, ws://, wss://`, "end"];
 
 function getHost({ url }: RunningHub): string {

@@ -42,8 +42,8 @@ Deno.test("the types of the package and the guide's service check without those 
   await succeed(project, `${tsc} --module preserve --moduleResolution bundler --lib es2023,dom`);
 });
 
-Deno.test("the package does not install fast-check", () => {
-  assert(!exists(`${project}/node_modules/fast-check`));
+Deno.test("the package does not install fast-check or the NATS client", () => {
+  for (const name of ["fast-check", "@nats-io"]) assert(!exists(`${project}/node_modules/${name}`), name);
 });
 
 /** Starts hub_service.js. Returns its first line, which is the hub's URL or an error. */
@@ -158,9 +158,9 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
   });
 
   Deno.test(`${runtime} gets a sentence for a module that needs Deno`, async () => {
-    Deno.writeTextFileSync(`${project}/nats.js`, 'import "@ollie/ollie/nats";');
-    const { output } = await run(project, `${executable} nats.js`);
-    assert.match(output, /^error: cannot load @ollie\/ollie\/nats: it needs Deno; /im);
+    Deno.writeTextFileSync(`${project}/redis.js`, 'import "@ollie/ollie/redis";');
+    const { output } = await run(project, `${executable} redis.js`);
+    assert.match(output, /^error: cannot load @ollie\/ollie\/redis: it needs Deno; /im);
   });
 
   Deno.test(`${runtime} gets a sentence for a backend that needs Deno`, async () => {

@@ -14,6 +14,7 @@ import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts"
 import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { warn } from "../../../platform/runtime/errors.ts";
+import { system } from "../../../platform/runtime/system.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
@@ -140,7 +141,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     { filters, options }: WorkRequest,
   ) {
     const { connection } = context.consumer.stream;
-    this.options = { worker: `process ${Deno.pid}`, ...options };
+    this.options = { worker: `process ${system.pid}`, ...options };
     this.#jobs = jobs;
     this.#matchesFilters = filters && compileFilters(filters);
     this.#context = context;

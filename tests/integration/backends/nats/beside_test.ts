@@ -65,7 +65,7 @@ for (const way of WAYS) {
       const gap = assert.rejects(within(events.next(), "the bus's reconnection"), GapError);
       await server.restart();
       await Promise.all([within(reconnected, "the program's reconnection"), gap]);
-      assert.deepEqual((await server.connections()).map(({ lang }) => lang).sort(), ["deno", way.lang]);
+      assert.deepEqual((await server.connections()).map(({ lang }) => lang).sort(), [way.lang, "ollie"]);
       await bus.publish("color", "after");
       assert.deepEqual([await takeTexts(events, 1), await next()], [["after"], "after"]);
     });

@@ -1,7 +1,7 @@
 /** Runs a real `nats-server` on a free port. It can be killed and restarted with its data. */
 import { jetstreamManager, type NatsConnection } from "../../../../lib/backends/nats/library.ts";
 import "../../../../lib/backends/nats/mod.ts";
-import { connect, DenoTransport } from "../../../../lib/backends/nats/transport.ts";
+import { connect, TcpTransport } from "../../../../lib/backends/nats/transport.ts";
 import { until } from "../../../support/deadline.ts";
 import { freePort } from "../../../support/ports.ts";
 import { ServerProcess } from "../../../support/server_process.ts";
@@ -67,7 +67,7 @@ export class NatsServer extends ServerProcess {
 
   /** Connects a client that is not Ollie's. */
   connect(): Promise<NatsConnection> {
-    return connect({ servers: `127.0.0.1:${this.port}` }, () => new DenoTransport());
+    return connect({ servers: `127.0.0.1:${this.port}` }, () => new TcpTransport());
   }
 
   /** Runs a function that changes its streams. */

@@ -1,0 +1,48 @@
+/**
+ * Connects to a server over TCP in Deno, Node and Bun, for a protocol that begins TLS after its greeting.
+ *
+ * @module
+ */
+import { isDeno } from "../runtime/system.ts";
+import { stripBrackets } from "./address.ts";
+import { type ByteStream, closeStream } from "./byte_stream.ts";
+
+/** A connection without Nagle's algorithm. */
+export interface TcpConnection {
+  /** The unencrypted stream. */
+  readonly stream: ByteStream;
+  /**
+   * Begins TLS, and returns the stream that replaces {@linkcode stream}. No read may be pending.
+   *
+   * @param caCerts additional certificates to trust, in PEM format
+   * @throws {Error} If the server's certificate is not trusted, or is not for the host.
+   */
+  startTls(caCerts: string[]): Promise<ByteStream>;
+}
+
+/**
+ * Connects to a server.
+ *
+ * @param signal aborts the attempt, or closes the connection
+ */
+export async function connectTcp(host: string, port: number, signal: AbortSignal): Promise<TcpConnection> {
+  const hostname = stripBrackets(host);
+  if (!isDeno) return await (await import("./node_tcp_client.ts")).connectOnNode(hostname, port, signal);
+  const stream = closeOnAbort(await Deno.connect({ hostname, port, signal }), signal);
+  stream.setNoDelay();
+  return {
+    stream,
+    async startTls(caCerts) {
+      const encrypted = closeOnAbort(await Deno.startTls(stream, { hostname, caCerts }), signal);
+      await encrypted.handshake();
+      return encrypted;
+    },
+  };
+}
+
+function closeOnAbort<Stream extends ByteStream>(stream: Stream, signal: AbortSignal): Stream {
+  if (signal.aborted) closeStream(stream);
+  signal.throwIfAborted();
+  signal.addEventListener("abort", () => closeStream(stream));
+  return stream;
+}
