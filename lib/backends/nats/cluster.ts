@@ -19,9 +19,12 @@ export const CLUSTER_UNAVAILABLE = 10_008;
 /** JetStream's error code for a stream whose nodes are all offline. */
 export const STREAM_OFFLINE = 10_118;
 
-/** The error for a node that has answered for a stream without being its leader, so that the answer may be stale. */
-class NoLeaderError extends Error {
-  override message = "the stream has no leader; check that most of its nodes run and reach each other";
+/** `REASON; REMEDY` for a cluster that does not answer. */
+export const NO_LEADER_REASON = "no leader of JetStream answers; check that most nodes run and reach each other";
+
+/** The error for a request that no leader has answered. The answer of another node may be stale. */
+export class NoLeaderError extends Error {
+  override message = NO_LEADER_REASON;
 }
 
 /** @throws {Error} If the state of a stream is not from a leader that a quorum has recently confirmed. */
@@ -47,4 +50,9 @@ export function isUnavailable(error: unknown): boolean {
   // The client reports a lost connection without a cause.
   if (error instanceof errors.RequestError) return error.cause === undefined;
   return error instanceof NoLeaderError || error instanceof errors.TimeoutError;
+}
+
+/** Whether no node listens for a request. Only a leader listens for acknowledgements, and a node that stops for none. */
+export function hasNoResponders(error: unknown): boolean {
+  return error instanceof errors.NoRespondersError || (error instanceof Error && hasNoResponders(error.cause));
 }

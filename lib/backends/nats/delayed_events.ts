@@ -103,9 +103,9 @@ export class NatsDelayedEvents implements DelayedEvents {
     const when = typeof dueOrRecurrence === "string" ? "later" : "repeatedly";
     const action = `publish ${JSON.stringify(event.topic)} ${when}`;
     if (!this.isSupported) {
-      const { address, nats } = this.#busStream.connection;
+      const { address, info } = this.#busStream.connection;
       throw new RefusedEventError(
-        `cannot ${action}: ${address} runs NATS ${nats.info?.version}; use NATS 2.${MIN_MINOR_VERSION} or later`,
+        `cannot ${action}: ${address} runs NATS ${info?.version}; use NATS 2.${MIN_MINOR_VERSION} or later`,
         { code: "unsupported" },
       );
     }
@@ -271,7 +271,7 @@ export class NatsDelayedEvents implements DelayedEvents {
 
   #fetchSchedule(stream: Stream, id: string): Promise<StoredMsg | null> {
     const query = { last_by_subj: this.#formatSubjectFilter("event", id) };
-    return stream.withReadSlot(() => stream.manager.streams.getMessage(stream.name, query));
+    return stream.withReadSlot(() => stream.fetchMessage(query));
   }
 
   /** Returns the stream of the schedules, if it may have one with this id. */
@@ -291,12 +291,13 @@ export class NatsDelayedEvents implements DelayedEvents {
       if (stream === undefined) return false;
       const message = await this.#fetchSchedule(stream, id);
       const due = message === null ? undefined : findHeaderValue(parseStoredHeaders(message), DUE_HEADER);
-      if (due === undefined) return await this.#remove(stream, "*", id);
+      const remove = async () => await this.#remove(stream, "*", id) ?? message !== null;
+      if (due === undefined) return await remove();
 
       const startedAt = realTime.now();
-      const { ts: serverTime } = await stream.manager.streams.info(stream.name);
+      const { ts: serverTime } = await stream.fetchInfo();
       const remainingMs = parseEpochMs(due) - Date.parse(`${serverTime}`);
-      if (remainingMs < CANCEL_MARGIN_MS || !await this.#remove(stream, "*", id)) return false;
+      if (remainingMs < CANCEL_MARGIN_MS || !await remove()) return false;
       if (realTime.now() - startedAt < remainingMs) return true;
       throw new BusError(
         "unknown-outcome",
@@ -305,10 +306,9 @@ export class NatsDelayedEvents implements DelayedEvents {
     });
   }
 
-  /** Removes schedules. Returns whether there were any. */
-  async #remove({ manager, name }: Stream, kind: ScheduleKind | "*", id: string): Promise<boolean> {
-    const { purged } = await manager.streams.purge(name, { filter: this.#formatSubjectFilter(kind, id) });
-    return purged > 0;
+  /** Removes schedules. Returns whether there were any; `undefined` if that is unknown. */
+  #remove(stream: Stream, kind: ScheduleKind | "*", id: string): Promise<boolean | undefined> {
+    return stream.purge({ filter: this.#formatSubjectFilter(kind, id) });
   }
 
   /** Returns the subject that matches schedules of this bus. Several buses may share a stream. */
@@ -336,7 +336,7 @@ async function toDelayedEvent(schedule: Schedule): Promise<DelayedEvent> {
  */
 async function addSource(stream: Stream, source: string, filter: string): Promise<StreamConfig> {
   const hasSource = ({ sources = [] }: StreamConfig) => sources.some(({ name }) => name === source);
-  const { config } = await stream.manager.streams.info(stream.name);
+  const { config } = await stream.fetchInfo();
   if (hasSource(config)) return config;
   const added = { name: source, subject_transforms: [{ src: filter, dest: ">" }] };
   return await updateConfig(

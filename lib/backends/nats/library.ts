@@ -6,7 +6,14 @@
  * @module
  */
 export { credsAuthenticator, errors, headers } from "npm:@nats-io/nats-core@3.4.0";
-export type { ConnectionOptions, Msg, MsgHdrs, NatsConnection, Subscription } from "npm:@nats-io/nats-core@3.4.0";
+export type {
+  ConnectionOptions,
+  Msg,
+  MsgHdrs,
+  NatsConnection,
+  ServerInfo,
+  Subscription,
+} from "npm:@nats-io/nats-core@3.4.0";
 // For the transport, its connection, and the bytes of a message. These are internal, so only releases that are known to
 // have them are accepted.
 export {
@@ -31,7 +38,9 @@ export type {
   ConsumerConfig,
   ConsumerInfo,
   JetStreamManager,
+  MsgRequest,
   PeerInfo,
+  PurgeOpts,
   StoredMsg,
   StreamConfig,
   StreamInfo,

@@ -76,7 +76,7 @@ export async function fetchStoredEvent(
   stream: Stream,
   query: { readonly seq: number; readonly next_by_subj?: string } | { readonly last_by_subj: string },
 ): Promise<RawEvent | undefined> {
-  const message = await stream.manager.streams.getMessage(stream.name, query);
+  const message = await stream.fetchMessage(query);
   if (message === null) return undefined;
   const { seq, timestamp } = message;
   const lines = parseStoredHeaders(message);

@@ -352,7 +352,7 @@ export class NatsBus extends AbstractBus {
       throw new BusError("unavailable", `${errorPrefix}: the connection is lost; check the servers of NATS`);
     }
     try {
-      await (stream === undefined ? awaitResponse(connection.nats.flush()) : stream.fetchState());
+      await (stream === undefined ? awaitResponse(connection.nats.flush()) : stream.probeState());
     } catch (error) {
       throw new BusError(classifyNatsError(error), `${errorPrefix}: ${describeNatsError(error)}`, { cause: error });
     }

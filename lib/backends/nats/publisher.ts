@@ -64,7 +64,7 @@ const STEPPING_DOWN_PATTERN = /store is closed|stream closed|^raft:/;
 const MESSAGE_TOO_LARGE = 10_054;
 
 /** JetStream's error codes for a subject whose last sequence is not the expected one. */
-export const WRONG_LAST_SEQUENCE = [10_071, 10_164];
+const WRONG_LAST_SEQUENCE = [10_071, 10_164];
 
 /** Options of {@linkcode NatsPublisher.publish}. */
 export interface NatsPublishOptions extends QueueOptions {
@@ -318,7 +318,7 @@ export class NatsPublisher {
     this.#isPaused = true;
     const lastBeforePause = this.#lastAcknowledged;
     try {
-      const { last } = await stream.fetchState();
+      const { last } = await stream.probeState();
       // The server has lost its last events, unless it has acknowledged a newer one meanwhile.
       if (this.#lastAcknowledged === lastBeforePause && last < (lastBeforePause?.sequence ?? 0)) {
         this.#lastAcknowledged = undefined;
@@ -421,9 +421,7 @@ export class NatsPublisher {
     // The event is stored even if this request fails.
     const { hasKey, producer } = pending;
     const isNamed = hasKey || producer !== undefined;
-    const first = isNamed
-      ? await stream.manager.streams.getMessage(stream.name, { seq: sequence }).catch(() => null)
-      : null;
+    const first = isNamed ? await stream.fetchMessage({ seq: sequence }).catch(() => null) : null;
     const lines = first === null ? [] : parseStoredHeaders(first);
     const time = isNamed ? readHeaders(lines).time : pending.time;
     if (isOutOfOrder && time === pending.time) {

@@ -125,9 +125,7 @@ export class NatsRetainedEvents {
     const requestWithRetry = <Result>(request: () => Promise<Result>) =>
       stream.requestWithRetry(request, () => realTime.now() < deadline);
     for (;;) {
-      const last = await requestWithRetry(() =>
-        stream.manager.streams.getMessage(stream.name, { last_by_subj: subject })
-      );
+      const last = await requestWithRetry(() => stream.fetchMessage({ last_by_subj: subject }));
       const [otherId] = ((last && findHeaderValue(parseStoredHeaders(last), ORIGINAL_HEADER)) ?? "").split(" ");
       // After a power cut, the stream of the bus may lack that event, and use earlier numbers again.
       if (

@@ -75,7 +75,7 @@ export class ScheduleIndex {
 
   /** Reads the new schedules. With `all`, it also forgets all that have ended. */
   async #update(stream: Stream, scope: "new" | "all"): Promise<void> {
-    const { created, state: { last_seq: sequence, messages } } = await stream.manager.streams.info(stream.name);
+    const { created, state: { last_seq: sequence, messages } } = await stream.fetchInfo();
     const newCount = this.#readUpTo?.created === created ? sequence - this.#readUpTo.sequence : Infinity;
     if (sequence - messages !== this.#removedCount) this.#confirmed = new WeakSet();
     this.#removedCount = sequence - messages;
@@ -94,7 +94,9 @@ export class ScheduleIndex {
 
   /** Makes the index agree with the subjects of the stream, which the server lists without reading the messages. */
   async #compareSubjects(stream: Stream): Promise<void> {
-    const { state } = await stream.manager.streams.info(stream.name, { subjects_filter: this.#subjectFilter });
+    const { state } = await stream.request(() =>
+      stream.manager.streams.info(stream.name, { subjects_filter: this.#subjectFilter })
+    );
     const subjects = new Set(Object.keys(state.subjects ?? {}));
     for (const subject of this.#schedules.keys()) if (!subjects.delete(subject)) this.#schedules.delete(subject);
     await this.#add(stream, [...subjects].map((subject) => ({ last_by_subj: subject })));
@@ -106,7 +108,7 @@ export class ScheduleIndex {
   }
 
   async #read(stream: Stream, query: MessageQuery): Promise<[subject: string, Schedule] | undefined> {
-    const message = await stream.withReadSlot(() => stream.manager.streams.getMessage(stream.name, query));
+    const message = await stream.withReadSlot(() => stream.fetchMessage(query));
     if (message === null) return undefined;
     const schedule = this.#parse(message);
     return schedule && [message.subject, schedule];

@@ -4,15 +4,27 @@
  *
  * @module
  */
-import { sleep, waitAtMost } from "../../platform/async/timers.ts";
+import { sleep } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
+import {
+  NO_RESPONSE_REASON,
+  PUBLISH_TIMEOUT_MS,
+  RESPONSE_TIMEOUT_MS,
+} from "../../platform/network/response_timeout.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import type { NatsAddress } from "./address.ts";
-import { isUnavailable } from "./cluster.ts";
+import { hasNoResponders, isUnavailable, NO_LEADER_REASON, NoLeaderError } from "./cluster.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
-import { type ConnectionOptions, credsAuthenticator, errors, type NatsConnection, type Server } from "./library.ts";
+import {
+  type ConnectionOptions,
+  credsAuthenticator,
+  errors,
+  type NatsConnection,
+  type Server,
+  type ServerInfo,
+} from "./library.ts";
 import type { NatsOptions } from "./options.ts";
+import { CHEAP, REPEAT_INTERVAL_MS, type RepeatOptions, repeatRequest } from "./repeat_request.ts";
 import { connect, TcpTransport } from "./transport.ts";
 
 /** Maximum time for connecting to one server, in milliseconds. It leaves time for another server of the address. */
@@ -23,6 +35,8 @@ const RETRY_DELAY_MS = 250;
 const PING_INTERVAL_MS = 10_000;
 /** Time between two health checks of a cluster's node, and the timeout of one, in milliseconds. */
 const HEALTH_CHECK_INTERVAL_MS = 2000;
+/** Maximum time for opening a stream, in milliseconds. A command must get the reason before its own timeout. */
+const OPEN_TIMEOUT_MS = RESPONSE_TIMEOUT_MS - 2 * REPEAT_INTERVAL_MS;
 
 /**
  * The server's error for a subscription beyond the limit of the server or the account. It does not name the subject.
@@ -31,6 +45,9 @@ const SUBSCRIPTION_LIMIT_PATTERN = /maximum subscriptions exceeded/i;
 
 /** An idempotent request to JetStream, which can be sent on the connection to any node. */
 type JetStreamRequest<Result = unknown> = (nats: NatsConnection) => Promise<Result>;
+
+/** The result of the search for a node that answers. */
+type HealthyNode = "current" | "none" | { readonly other: string };
 
 /** Callbacks of a {@linkcode ServerConnection}. */
 export interface ConnectionListener {
@@ -56,6 +73,7 @@ export class ServerConnection {
    */
   waitForPropagation: (() => Promise<void>) | undefined;
   readonly #listeners = new Set<ConnectionListener>();
+  #info: ServerInfo | undefined;
   #isConnected = true;
   #connectedAt = Date.now();
   readonly #closed = new AbortController();
@@ -63,7 +81,7 @@ export class ServerConnection {
   readonly #connectTo: (node: string) => Promise<NatsConnection>;
   /** The nodes that the cluster announced when one last joined. A node that is cut off withdraws its peers. */
   #announcedNodes: readonly string[];
-  #failover: Promise<void> | undefined;
+  #failover: Promise<boolean> | undefined;
   /** The node for the next attempt to reconnect. Otherwise, the client tries them round-robin. */
   #nextNode: string | undefined;
 
@@ -76,7 +94,7 @@ export class ServerConnection {
     this.address = address.redacted;
     this.#seedServers = address.servers;
     this.#connectTo = connectTo;
-    this.#announcedNodes = nats.info?.connect_urls ?? [];
+    this.#announcedNodes = this.info?.connect_urls ?? [];
     this.#watchStatus();
     nats.closed().then((error) => this.#handleClosed(error));
   }
@@ -145,42 +163,81 @@ export class ServerConnection {
     return this.#connectedAt;
   }
 
+  /** The description of the server. While the client reconnects it has none, so this is that of the last server. */
+  get info(): ServerInfo | undefined {
+    return this.#info = this.nats.info ?? this.#info;
+  }
+
   /** Maximum size of a message with its headers, in bytes. */
   get maxPayload(): number {
-    return this.nats.info?.max_payload ?? Infinity;
+    return this.info?.max_payload ?? Infinity;
   }
 
   /** Whether the server itself runs JetStream. */
   get hasJetStream(): boolean {
-    return this.nats.info?.jetstream === true;
+    return this.info?.jetstream === true;
   }
 
   /** Whether the server is a node of a cluster. */
   get isClustered(): boolean {
-    return this.nats.info?.cluster !== undefined;
+    return this.info?.cluster !== undefined;
   }
 
   /** Whether the server is NATS 2.9, the oldest supported release, which needs some workarounds. */
   get isVersion29(): boolean {
-    return this.nats.info?.version.startsWith("2.9.") ?? false;
+    return this.info?.version.startsWith("2.9.") ?? false;
   }
 
   /**
    * Sends a request that opens a stream. In a cluster, it waits for an election and tries other nodes. NATS 2.9
    * sometimes drops a request if several clients begin at once, so it is retried there, too.
+   *
+   * @param options without `isCheap`, the request is repeated only after it has failed
    */
-  async requestJetStream<Result>(request: JetStreamRequest<Result>): Promise<Result> {
-    const mayRecover = this.hasJetStream && (this.isClustered || this.isVersion29);
-    // The last refusal must reach a command before its own timeout hides the reason.
-    const deadline = realTime.now() + RESPONSE_TIMEOUT_MS - HEALTH_CHECK_INTERVAL_MS;
-    for (;;) {
-      try {
-        return await request(this.nats);
-      } catch (error) {
-        if (!mayRecover || !isUnavailable(error) || realTime.now() > deadline) throw error;
-      }
-      if (this.isClustered) await this.#failOver(request);
-      await sleep(RETRY_DELAY_MS);
+  requestJetStream<Result>(
+    request: JetStreamRequest<Result>,
+    { timeoutMs = OPEN_TIMEOUT_MS, isCheap = true }: { readonly timeoutMs?: number; readonly isCheap?: boolean } = {},
+  ): Promise<Result> {
+    if (!this.hasJetStream || !(this.isClustered || this.isVersion29)) return request(this.nats);
+    const failOverAt = realTime.now() + HEALTH_CHECK_INTERVAL_MS;
+    const isLost = () => {
+      if (!isCheap || !this.isClustered) return false;
+      if (realTime.now() >= failOverAt) this.#failOver(request);
+      return true;
+    };
+    return repeatRequest(() => request(this.nats), { timeoutMs, isTemporary: isUnavailable, isLost });
+  }
+
+  /**
+   * Sends an idempotent request to JetStream. In a cluster, it repeats the request during an election and after a
+   * reconnect, for as long as a publisher would.
+   *
+   * @throws {BusError} If no leader answers in that time. Other errors are those of `send`.
+   */
+  async request<Result>(
+    send: () => Promise<Result>,
+    { isLost, shouldRetry }: Partial<Pick<RepeatOptions, "isLost" | "shouldRetry">> = {},
+  ): Promise<Result> {
+    if (!this.isClustered) return await send();
+    const isTemporary = (error: unknown) =>
+      !this.#closed.signal.aborted && (isUnavailable(error) || hasNoResponders(error));
+    let sentOn = this.#connectedAt;
+    const sendIfConnected = () => {
+      sentOn = this.#connectedAt;
+      // The client would buffer the request, and then either drop it or send it late.
+      return this.#isConnected || this.nats.isClosed() ? send() : Promise.reject(new NoLeaderError());
+    };
+    try {
+      return await repeatRequest(sendIfConnected, {
+        timeoutMs: PUBLISH_TIMEOUT_MS,
+        isTemporary,
+        isLost: async () => (await isLost?.() ?? false) || sentOn !== this.#connectedAt,
+        shouldRetry,
+      });
+    } catch (error) {
+      if (!isTemporary(error)) throw error;
+      const cause = isUnavailable(error) ? error : new NoLeaderError();
+      throw new BusError("unavailable", `cannot use ${this.address}: ${NO_LEADER_REASON}`, { cause });
     }
   }
 
@@ -188,25 +245,28 @@ export class ServerConnection {
   async monitorHealth(request: JetStreamRequest): Promise<void> {
     if (!this.isClustered) return;
     const { signal } = this.#closed;
-    for (let failures = 0;;) {
-      await sleep(failures === 0 ? HEALTH_CHECK_INTERVAL_MS : RETRY_DELAY_MS, signal);
+    for (;;) {
+      await sleep(HEALTH_CHECK_INTERVAL_MS, signal);
       if (signal.aborted) return;
-      failures = await respondsInTime(request(this.nats)) ? 0 : failures + 1;
-      if (failures > 1) await this.#failOver(request);
+      let isHealthy = await respondsInTime(() => request(this.nats));
+      while (!isHealthy && !signal.aborted) isHealthy = await this.#failOver(request);
     }
   }
 
   /**
-   * Moves to a node that answers a request. During an election none does, and an unchecked reconnect could pick the
-   * failed node.
+   * Moves to a node that answers a request, unless the current one does. During an election none does, and an unchecked
+   * reconnect could pick the failed node.
+   *
+   * @returns whether any node has answered
    */
-  #failOver(request: JetStreamRequest): Promise<void> {
+  #failOver(request: JetStreamRequest): Promise<boolean> {
     const nodes = [...new Set([...this.#seedServers, ...this.#announcedNodes])];
-    return this.#failover ??= this.#findHealthyNode(nodes, request).then(async (node) => {
-      if (node === undefined || this.nats.isClosed()) return;
+    return this.#failover ??= this.#findHealthyNode(nodes, request).then(async (found) => {
+      if (typeof found === "string" || this.nats.isClosed()) return found === "current";
       this.nats.setServers(nodes);
-      this.#nextNode = node;
+      this.#nextNode = found.other;
       await this.nats.reconnect();
+      return true;
     }).finally(() => this.#failover = undefined);
   }
 
@@ -216,25 +276,29 @@ export class ServerConnection {
     return next ?? null;
   }
 
-  /** Returns the first node to answer a request; `undefined` if that is the current one, or if none answers. */
-  #findHealthyNode(nodes: readonly string[], request: JetStreamRequest): Promise<string | undefined> {
-    const { promise, resolve } = Promise.withResolvers<string | undefined>();
-    const probeCurrent = async () => {
-      if (await respondsInTime(request(this.nats))) resolve(undefined);
+  /** Finds a node that answers a request, and prefers the current one. */
+  #findHealthyNode(nodes: readonly string[], request: JetStreamRequest): Promise<HealthyNode> {
+    const { promise, resolve } = Promise.withResolvers<HealthyNode>();
+    const probeCurrent = async (timeoutMs?: number) => {
+      if (await respondsInTime(() => request(this.nats), timeoutMs)) resolve("current");
     };
     const probe = async (node: string) => {
       const nats = await this.#connectTo(node);
       const isCurrent = nats.info?.server_id === this.nats.info?.server_id;
-      if (await respondsInTime(request(nats))) resolve(isCurrent ? undefined : node);
+      const responds = await respondsInTime(() => request(nats));
       await nats.close();
+      if (!responds) return;
+      // After an election all nodes answer again, and a reconnect would only interrupt subscribers and workers.
+      await probeCurrent(REPEAT_INTERVAL_MS);
+      resolve(isCurrent ? "current" : { other: node });
     };
-    Promise.allSettled([probeCurrent(), ...nodes.map(probe)]).then(() => resolve(undefined));
+    Promise.allSettled([probeCurrent(), ...nodes.map(probe)]).then(() => resolve("none"));
     return promise;
   }
 
   /** The name of the cluster, or of a server without one. */
   get serverName(): string {
-    const { cluster, server_name, server_id } = this.nats.info ?? {};
+    const { cluster, server_name, server_id } = this.info ?? {};
     return cluster ?? server_name ?? server_id ?? "";
   }
 
@@ -294,11 +358,7 @@ export class ServerConnection {
 }
 
 /** Whether a cluster answers in time. A refusal is an answer, too. */
-async function respondsInTime(request: Promise<unknown>): Promise<boolean> {
-  let isAvailable = false;
-  await waitAtMost(
-    HEALTH_CHECK_INTERVAL_MS,
-    request.then(() => isAvailable = true, (error) => isAvailable = !isUnavailable(error)),
-  );
-  return isAvailable;
+function respondsInTime(send: () => Promise<unknown>, timeoutMs = HEALTH_CHECK_INTERVAL_MS): Promise<boolean> {
+  return repeatRequest(send, { ...CHEAP, timeoutMs, isTemporary: isUnavailable })
+    .then(() => true, (error) => !isUnavailable(error));
 }

@@ -29,7 +29,7 @@ export async function updateConfig(
   change: (info: StreamInfo) => Partial<StreamConfig>,
   signal?: AbortSignal,
 ): Promise<StreamConfig> {
-  const { name, manager } = stream;
+  const { name, manager, connection } = stream;
   for (let attempts = 1; !await tryLock(stream); attempts++) {
     if (attempts === ATTEMPTS_BEFORE_WARNING) {
       warn({
@@ -40,7 +40,8 @@ export async function updateConfig(
     signal?.throwIfAborted();
   }
   try {
-    return (await manager.streams.update(name, change(await manager.streams.info(name)))).config;
+    const fields = change(await stream.fetchInfo());
+    return (await connection.request(() => manager.streams.update(name, fields))).config;
   } finally {
     // The server removes an unused consumer, so the lock also ends if this fails or the process is killed.
     await manager.consumers.delete(name, LOCK_NAME).catch(() => {});
@@ -48,9 +49,16 @@ export async function updateConfig(
 }
 
 async function tryLock(stream: Stream): Promise<boolean> {
-  const config = stream.createConsumerConfig({ after: 0 }, [toUnusedSubject(stream.prefix)]);
+  const config = {
+    ...stream.createConsumerConfig({ after: 0 }, [toUnusedSubject(stream.prefix)]),
+    name: LOCK_NAME,
+    // The same description lets a repeated request succeed, and no other.
+    description: crypto.randomUUID(),
+    // As many as the stream has. The only replica might be on a dead node, where it would neither answer nor expire.
+    num_replicas: 0,
+  };
   try {
-    await stream.manager.consumers.add(stream.name, { ...config, name: LOCK_NAME, description: crypto.randomUUID() });
+    await stream.connection.request(() => stream.manager.consumers.add(stream.name, config));
     return true;
   } catch (error) {
     if (error instanceof JetStreamApiError && error.code === CONSUMER_EXISTS) return false;

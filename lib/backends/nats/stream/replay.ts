@@ -12,6 +12,7 @@ import { parseEventId } from "../event_id.ts";
 import type { Msg } from "../library.ts";
 import { readMessage, type StreamMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
+import { addReader } from "./consumers.ts";
 import { insertGap } from "./gap.ts";
 import type { Purges } from "./purges.ts";
 import type { ConsumerStart, Stream } from "./stream.ts";
@@ -216,7 +217,7 @@ export class StreamReplay implements Disposable {
     const end = until === Infinity ? this.#head ??= (await stream.fetchState()).last : until;
     const next = await Promise.all(this.#subjects.map((subject) => {
       const request = { seq: after + 1, next_by_subj: subject };
-      return stream.manager.streams.getMessage(stream.name, request);
+      return stream.fetchMessage(request);
     }));
     return next.some((message) => message !== null && message.seq <= end);
   }
@@ -234,7 +235,6 @@ export class StreamReplay implements Disposable {
   }
 
   async #createConsumer(): Promise<PullConsumer> {
-    const name = `ollie-${crypto.randomUUID()}`;
     const stream = this.#stream;
     // A consumer of the last events needs a subject.
     const config = this.#from === "latest"
@@ -243,11 +243,10 @@ export class StreamReplay implements Disposable {
         this.#lastSequence > 0 ? { after: this.#lastSequence } : this.#from,
         stream.omitRedundantFilter(this.#subjects),
       );
-    const { num_pending, delivered } = await stream.manager.consumers.add(stream.name, {
+    const { name, num_pending, delivered } = await addReader(stream, () => ({
       ...config,
-      name,
       ...this.#headersOnly ? { headers_only: true } : {},
-    });
+    }));
     return { name, pending: num_pending, start: delivered?.stream_seq ?? 0, isNew: true, delivered: 0 };
   }
 

@@ -156,7 +156,7 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
     pruned.events++;
     pruned.bytes += size;
     for (const { subject, matches } of selections) if (matches(event.topic)) lastEvents.set(subject, event);
-    if (deletesEach) await manager.streams.deleteMessage(name, sequence, false);
+    if (deletesEach) await stream.request(() => manager.streams.deleteMessage(name, sequence, false));
   }
   if (deletesEach) return pruned;
   if (signal?.aborted) return purgedCopies;
@@ -168,7 +168,7 @@ export async function purgeStream(stream: Stream, options: PruneOptions, copies?
     throw error;
   }
   for (const [subject, { id }] of lastEvents) {
-    await manager.streams.purge(name, { filter: subject, seq: parseEventId(id).sequence + 1 });
+    await stream.purge({ filter: subject, seq: parseEventId(id).sequence + 1 });
   }
   return pruned;
 }
@@ -184,7 +184,7 @@ async function recordPurge(
   signal?: AbortSignal,
 ): Promise<void> {
   // This removes nothing. A user who may not purge must fail before the record hides any events.
-  await stream.manager.streams.purge(stream.name, { filter: toUnusedSubject(stream.prefix) });
+  await stream.purge({ filter: toUnusedSubject(stream.prefix) });
   const ranges = Array.from(lastEvents, ([subject, event]) => {
     const { sequence, storedAt = "0" } = toEventOffset(event);
     return { subject, until: sequence, storedAt };

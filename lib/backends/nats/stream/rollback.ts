@@ -75,7 +75,7 @@ async function findLaterStoreTime(stream: Stream, low: number, high: number, sto
 
 function fetchMessage(stream: Stream, request: { seq: number; next_by_subj?: string }, signal: AbortSignal) {
   const fetchOnce = () =>
-    stream.manager.streams.getMessage(stream.name, request).catch((error) => {
+    stream.fetchMessage(request).catch((error) => {
       if (isPermanentError(error)) return null;
       throw error;
     });

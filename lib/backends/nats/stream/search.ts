@@ -5,7 +5,7 @@
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import { isUnavailable } from "../cluster.ts";
+import { hasNoResponders, isUnavailable, NO_LEADER_REASON } from "../cluster.ts";
 import { classifyNatsError, describeNatsError, isForbidden, isJetStreamDisabled } from "../error_reason.ts";
 import {
   type ApiError,
@@ -71,15 +71,16 @@ export async function findStreamName(connection: ServerConnection, prefix: strin
           "with --stream",
       };
     }
-    const hasNoResponders = error instanceof errors.RequestError && error.isNoResponders();
-    if (hasNoResponders || isJetStreamDisabled(error) || (!hasJetStream && error instanceof errors.TimeoutError)) {
+    if (
+      hasNoResponders(error) || isJetStreamDisabled(error) || (!hasJetStream && error instanceof errors.TimeoutError)
+    ) {
       return {
         kind: "disabled",
         explanation: "the server has no JetStream for this user; start it with -js, and add --create-stream",
       };
     }
     const explanation = connection.isClustered && isUnavailable(error)
-      ? "no leader of JetStream answers; check that the nodes run and reach each other"
+      ? NO_LEADER_REASON
       : `${describeNatsError(error)}; retry when JetStream is available`;
     throw new BusError(classifyNatsError(error), `cannot find out whether a stream stores ${address}: ${explanation}`, {
       cause: error,

@@ -4,16 +4,16 @@
  *
  * @module
  */
-import { EXPECTED_SEQUENCE_HEADER, toMsgHdrs } from "../headers.ts";
+import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../../platform/network/response_timeout.ts";
+import { parseEventId } from "../event_id.ts";
+import { EXPECTED_SEQUENCE_HEADER } from "../headers.ts";
 import type { StreamConfig } from "../library.ts";
-import { NatsPublisher, WRONG_LAST_SEQUENCE } from "../publisher.ts";
+import { NatsPublisher } from "../publisher.ts";
 import { isStreamNotFound, Stream } from "./stream.ts";
 
 /** Maximum bytes of messages that the server has not answered. */
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
-
-/** Maximum time for an answer, in milliseconds. */
-const REQUEST_TIMEOUT_MS = 5000;
 
 /** The stream and its publisher. */
 export interface OpenSideStream {
@@ -61,12 +61,13 @@ export class SideStream {
 
   async #open(create: boolean): Promise<OpenSideStream | undefined> {
     if (this.#opened !== undefined && !await this.#isRemoved(this.#opened.stream)) return this.#opened;
-    const { connection, manager, name } = this.#busStream;
+    const { connection } = this.#busStream;
     const config = create
-      ? { ...this.#config, num_replicas: (await manager.streams.info(name)).config.num_replicas }
+      ? { ...this.#config, num_replicas: (await this.#busStream.fetchInfo()).config.num_replicas }
       : undefined;
     try {
-      const stream = await Stream.open(connection, this.prefix, { name: this.#name, create, config });
+      const options = { name: this.#name, create, config, timeoutMs: PUBLISH_TIMEOUT_MS };
+      const stream = await Stream.open(connection, this.prefix, options);
       return this.#opened ??= { stream, publisher: new NatsPublisher(connection, stream, MAX_QUEUE_BYTES) };
     } catch (error) {
       if (!create && error instanceof Error && isStreamNotFound(error.cause)) return undefined;
@@ -74,10 +75,14 @@ export class SideStream {
     }
   }
 
-  /** Whether an operator has removed the stream. While the server is unreachable, this returns false. */
+  /** Whether an operator has removed the stream. While the server does not answer, this returns false. */
   async #isRemoved(stream: Stream): Promise<boolean> {
     if (!this.#busStream.connection.isConnected) return false;
-    return await stream.fetchState().then(() => false, isStreamNotFound);
+    return await stream.fetchState().then(() => false, (error) => {
+      // This has waited for a leader for as long as the caller may.
+      if (error instanceof BusError) throw error;
+      return isStreamNotFound(error);
+    });
   }
 
   /** Closes the publisher. */
@@ -87,18 +92,21 @@ export class SideStream {
 }
 
 /**
- * Stores a message, if the last one of its subject still has the sequence `revision`.
+ * Stores a message, if the last one of its subject still has the sequence `revision`. The publisher recognizes its
+ * own message after a lost answer, which would otherwise look like the change of another process.
  *
  * @returns the sequence of the new message; `undefined` if another process has changed the subject
  */
 export async function compareAndSwapMessage(
-  { connection: { nats } }: Stream,
+  { publisher }: OpenSideStream,
   { subject, revision }: { readonly subject: string; readonly revision: number },
-  payload: Uint8Array | string,
+  text: string,
 ): Promise<number | undefined> {
-  const headers = toMsgHdrs(new TextEncoder().encode(`NATS/1.0\r\n${EXPECTED_SEQUENCE_HEADER}: ${revision}\r\n\r\n`));
-  const response = await nats.request(subject, payload, { headers, timeout: REQUEST_TIMEOUT_MS });
-  const { seq, error }: { seq?: number; error?: { err_code: number; description: string } } = response.json();
-  if (error === undefined) return seq;
-  if (!WRONG_LAST_SEQUENCE.includes(error.err_code)) throw new Error(error.description);
+  try {
+    const payload = new TextEncoder().encode(text);
+    const { id } = await publisher.publish(subject, payload, {}, [[EXPECTED_SEQUENCE_HEADER, `${revision}`]]);
+    return parseEventId(id).sequence;
+  } catch (error) {
+    if (toErrorCode(error) !== "conflict") throw error;
+  }
 }

@@ -24,12 +24,16 @@ import {
   JetStreamApiError,
   type JetStreamManager,
   jetstreamManager,
+  type MsgRequest,
   type NatsConnection,
+  type PurgeOpts,
   RetentionPolicy,
   StorageType,
+  type StoredMsg,
   type StreamConfig,
   type StreamInfo,
 } from "../library.ts";
+import { CHEAP } from "../repeat_request.ts";
 import type { ServerConnection } from "../server_connection.ts";
 import { coversSubject, filtersToSubjects, subjectToTopic } from "../subject.ts";
 import { parsePurges, type Purges } from "./purges.ts";
@@ -44,6 +48,8 @@ export interface StreamOptions {
   readonly replicas?: number;
   /** Further options of a new stream. */
   readonly config?: Partial<StreamConfig>;
+  /** Maximum time for which opening waits for a leader, in milliseconds. `@default that of a command` */
+  readonly timeoutMs?: number;
 }
 
 /** How a stream accepts events. */
@@ -114,6 +120,10 @@ export class Stream {
   #isExclusive = false;
   #isReplicated = false;
   #hasLimitPerSubject = false;
+  /** The leader that has answered last, and when it was elected. */
+  #term = "";
+  /** The running search for the leader. All requests that wait for an election share it. */
+  #leaderSearch: Promise<unknown> | undefined;
   readonly #readSlots = new Semaphore(MAX_CONCURRENT_READS);
 
   private constructor(connection: ServerConnection, manager: JetStreamManager, options: StreamOptions, prefix: string) {
@@ -208,11 +218,72 @@ export class Stream {
    */
   async fetchState(delivered?: EventIdParts): Promise<StreamState> {
     for (let waitedMs = 0;; waitedMs += RETRY_DELAY_MS) {
-      const state = this.#applyInfo(await requestStreamInfo(this.connection.nats, this.name));
+      const state = this.#applyInfo(await this.fetchInfo());
       const isBehind = this.#isReplicated && delivered?.streamId === this.#id && state.last < delivered.sequence;
       if (!isBehind || waitedMs >= LEADER_APPLY_TIMEOUT_MS) return state;
       await sleep(RETRY_DELAY_MS);
     }
+  }
+
+  /**
+   * Returns the events that the stream holds, without waiting for an election.
+   *
+   * @throws {Error} If the request fails, or the stream has no leader.
+   */
+  async probeState(): Promise<StreamState> {
+    return this.#applyInfo(await this.#requestInfo());
+  }
+
+  /** Returns the leader's description of the stream. */
+  fetchInfo(): Promise<StreamInfo> {
+    return this.request(() => this.#requestInfo());
+  }
+
+  /** Returns one message; `null` if there is none. */
+  fetchMessage(query: MsgRequest): Promise<StoredMsg | null> {
+    return this.request(() => this.manager.streams.getMessage(this.name, query));
+  }
+
+  /**
+   * Removes messages.
+   *
+   * @returns whether there were any; `undefined` if a leader may have removed them, and then died without an answer
+   */
+  async purge(options: PurgeOpts): Promise<boolean | undefined> {
+    let attempts = 0;
+    const { purged } = await this.request(() => {
+      attempts++;
+      return this.manager.streams.purge(this.name, options);
+    });
+    return purged === 0 && attempts > 1 ? undefined : purged > 0;
+  }
+
+  /**
+   * Sends an idempotent request to the leader of the stream, and again if another one is elected before it answers. The
+   * request may be costly, since a leader that is only slow does not get it twice.
+   *
+   * @throws {BusError} If no leader answers in time. Other errors are those of `send`.
+   */
+  request<Result>(send: () => Promise<Result>): Promise<Result> {
+    let term = this.#term;
+    const sendToLeader = () => {
+      term = this.#term;
+      return send();
+    };
+    // If the search fails, the next attempt reports the reason.
+    const isLost = () => this.#findLeader().then(() => this.#term !== term, () => true);
+    return this.connection.request(sendToLeader, { isLost });
+  }
+
+  #findLeader(): Promise<unknown> {
+    return this.#leaderSearch ??= this.connection.request(() => this.#requestInfo(), CHEAP)
+      .finally(() => this.#leaderSearch = undefined);
+  }
+
+  async #requestInfo(): Promise<StreamInfo> {
+    const info = await requestStreamInfo(this.connection.nats, this.name);
+    this.#term = formatTerm(info);
+    return info;
   }
 
   /** Whether several nodes store the stream. A consumer may then run on one that lags behind the leader. */
@@ -237,7 +308,7 @@ export class Stream {
 
   /** Whether the server has at least the release 2.`minor`. */
   hasMinorVersion(minor: number): boolean {
-    const [serverMajor = 0, serverMinor = 0] = (this.connection.nats.info?.version ?? "").split(".").map(Number);
+    const [serverMajor = 0, serverMinor = 0] = (this.connection.info?.version ?? "").split(".").map(Number);
     return serverMajor > 2 || (serverMajor === 2 && serverMinor >= minor);
   }
 
@@ -249,7 +320,7 @@ export class Stream {
    */
   async listTopics(subjects: readonly string[]): Promise<readonly string[]> {
     const infos = await Promise.all(
-      subjects.map((subject) => this.manager.streams.info(this.name, { subjects_filter: subject })),
+      subjects.map((subject) => this.request(() => this.manager.streams.info(this.name, { subjects_filter: subject }))),
     );
     return infos.flatMap(({ state }) => Object.keys(state.subjects ?? {}))
       .map((subject) => subjectToTopic(this.prefix, subject));
@@ -320,7 +391,7 @@ export class Stream {
   }
 
   /**
-   * Sends requests, without a retry.
+   * Sends requests, which wait for an election, but not for a server that is away.
    *
    * @param action a verb and its object, for the error
    * @throws {BusError} If a request fails.
@@ -344,8 +415,9 @@ export class Stream {
   }
 
   async #findOrCreate(): Promise<StreamInfo> {
-    const { create, replicas } = this.#options;
-    const requestInfo = () => this.connection.requestJetStream((nats) => requestStreamInfo(nats, this.name));
+    const { create, replicas, timeoutMs } = this.#options;
+    const requestInfo = () =>
+      this.connection.requestJetStream((nats) => requestStreamInfo(nats, this.name), { timeoutMs });
     try {
       return await requestInfo();
     } catch (error) {
@@ -375,13 +447,14 @@ export class Stream {
         ...this.hasMinorVersion(12) ? { allow_atomic: true } : {},
         ...this.#options.config,
       });
-    });
+    }, { timeoutMs: this.#options.timeoutMs, isCheap: false });
   }
 
   #applyInfo(info: StreamInfo): StreamState {
     const { created, config, state } = info;
     // The times are always text, but some releases of the client declare them as dates.
     this.#id = toStreamId(`${created}`);
+    this.#term = formatTerm(info);
     this.#duplicateWindowMs = config.duplicate_window / 1e6;
     this.#publishPolicy = {
       isAtomic: config.allow_atomic === true && config.num_replicas > 1,
@@ -418,6 +491,11 @@ export async function requestStreamInfo(nats: NatsConnection, name: string): Pro
   const info = await streams.info(name);
   checkLeader(info);
   return info;
+}
+
+/** Returns a text that changes with each election. Before NATS 2.12, it changes only with the leader. */
+function formatTerm({ cluster }: StreamInfo): string {
+  return `${cluster?.leader} ${cluster?.leader_since}`;
 }
 
 function toDeliverPolicy(start: ConsumerStart): Partial<ConsumerConfig> {

@@ -12,16 +12,20 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import type { Offset } from "../event_id.ts";
-import { errors, type Msg, type Subscription } from "../library.ts";
+import type { Msg, Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
+import { addReader } from "./consumers.ts";
 import { findLastRemoved, insertGap, type SequenceJump, toPage } from "./gap.ts";
 import { StreamInterest } from "./interest.ts";
 import { fetchOffset, findResumption } from "./rollback.ts";
 import type { Stream } from "./stream.ts";
 
 /** Maximum time between two messages from the server, in milliseconds. Without events it sends heartbeats. */
-const HEARTBEAT_INTERVAL_MS = 2000;
+const HEARTBEAT_INTERVAL_MS = 1000;
+
+/** Number of such intervals without a message after which a consumer is lost. An election takes at least four. */
+const MAX_SILENT_INTERVALS = 3;
 
 /**
  * The heartbeat interval of a consumer with changing filters, in milliseconds: the minimum that a server accepts. Only
@@ -127,8 +131,9 @@ class PushConsumer implements ConnectionListener, Disposable {
   readonly #stream: Stream;
   readonly #subjects: readonly string[];
   readonly #signal: AbortSignal;
-  readonly #name = `ollie-${crypto.randomUUID()}`;
-  readonly #inbox: Subscription;
+  /** The name of the consumer, once the server has created it. */
+  #name: string | undefined;
+  #inbox: Subscription | undefined;
   /**
    * The unread messages. The server's flow control bounds them, since it is answered only when they are read.
    * `"answered"` marks when the server had such an answer.
@@ -144,28 +149,13 @@ class PushConsumer implements ConnectionListener, Disposable {
   #initialBacklog = 0;
   /** Whether the server had further events for the consumer after the last one, or may have held back new ones. */
   #hasPending = false;
-  #hasRecentMessage = true;
+  #silentIntervals = 0;
   #heartbeatTimer: ReturnType<typeof setInterval> | undefined;
 
   constructor(stream: Stream, subjects: readonly string[], signal: AbortSignal) {
     this.#stream = stream;
     this.#subjects = subjects;
     this.#signal = signal;
-    this.#inbox = stream.connection.nats.subscribe(`_INBOX.${this.#name}`, {
-      callback: (error, message) => {
-        if (error !== null) {
-          return this.onLost(
-            new BusError(
-              classifyNatsError(error),
-              `${stream.connection.address} does not send events: ${describeNatsError(error)}`,
-            ),
-          );
-        }
-        this.#hasRecentMessage = true;
-        this.#messages.push(message);
-        this.wake();
-      },
-    });
     stream.connection.addListener(this);
     signal.addEventListener("abort", this.#end);
   }
@@ -173,24 +163,39 @@ class PushConsumer implements ConnectionListener, Disposable {
   /** Creates the consumer on the server. */
   async create(after: number, heartbeatMs: number): Promise<void> {
     const stream = this.#stream;
-    const { num_pending, delivered } = await stream.manager.consumers.add(stream.name, {
+    const { name, num_pending, delivered } = await addReader(stream, (name) => ({
       ...stream.createConsumerConfig({ after }, this.#subjects),
-      name: this.#name,
-      deliver_subject: `_INBOX.${this.#name}`,
+      deliver_subject: this.#openInbox(name),
       flow_control: true,
       idle_heartbeat: heartbeatMs * 1e6,
-    }).catch((error) => {
-      // A cluster may have assigned this name to a dead node. A consumer with a new name gets a new node.
-      if (error instanceof errors.TimeoutError) this.#end();
-      throw error;
-    });
-    if (this.#failure !== undefined) return;
+    }));
+    if (this.#failure !== undefined) return stream.removeConsumer(name);
+    this.#name = name;
     this.#hasPending = num_pending > 0;
     this.#initialBacklog = num_pending + delivered.consumer_seq;
     this.#heartbeatTimer = realTime.setInterval(() => {
-      if (!this.#hasRecentMessage && stream.connection.isConnected) this.#end();
-      this.#hasRecentMessage = false;
-    }, 2 * HEARTBEAT_INTERVAL_MS);
+      if (++this.#silentIntervals >= MAX_SILENT_INTERVALS && stream.connection.isConnected) this.#end();
+    }, HEARTBEAT_INTERVAL_MS);
+  }
+
+  /** Subscribes to the messages of the consumer with a name, and drops those of an earlier one. Returns the subject. */
+  #openInbox(name: string): string {
+    if (this.#failure !== undefined) throw this.#failure;
+    const { nats, address } = this.#stream.connection;
+    this.#inbox?.unsubscribe();
+    this.#messages = [];
+    this.#inbox = nats.subscribe(`_INBOX.${name}`, {
+      callback: (error, message) => {
+        if (error !== null) {
+          const text = `${address} does not send events: ${describeNatsError(error)}`;
+          return this.onLost(new BusError(classifyNatsError(error), text));
+        }
+        this.#silentIntervals = 0;
+        this.#messages.push(message);
+        this.wake();
+      },
+    });
+    return this.#inbox.getSubject();
   }
 
   /** Sends a request until it succeeds. Rejects at once when the consumer ends. */
@@ -325,7 +330,7 @@ class PushConsumer implements ConnectionListener, Disposable {
     realTime.clearInterval(this.#heartbeatTimer);
     this.#signal.removeEventListener("abort", this.#end);
     connection.removeListener(this);
-    this.#inbox.unsubscribe();
-    if (connection.isConnected) this.#stream.removeConsumer(this.#name);
+    this.#inbox?.unsubscribe();
+    if (this.#name !== undefined && connection.isConnected) this.#stream.removeConsumer(this.#name);
   }
 }

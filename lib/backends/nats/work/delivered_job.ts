@@ -94,8 +94,12 @@ export class DeliveredJob implements JobOwner {
     if (this.signal.aborted || this.#isRequeued) throw this.#toLossError("extend");
     const { consumer } = this.#context;
     const now = Date.now();
-    await consumer.sendAck(this.#delivery.subject, "+WPI");
-    this.#ackDeadline = now + consumer.ackWaitMs;
+    await consumer.sendAck(
+      this.#delivery.subject,
+      "+WPI",
+      () => this.#worker.activeJobs.has(this) && !this.#isRequeued,
+    );
+    this.#ackDeadline = Math.max(this.#ackDeadline, now + consumer.ackWaitMs);
   }
 
   async answer(answer: JobAnswer): Promise<void> {
@@ -156,7 +160,9 @@ export class DeliveredJob implements JobOwner {
     ) return;
     if (Date.now() >= this.#ackDeadline) return;
     this.#isRequeued = true;
-    await consumer.sendAck(this.#delivery.subject, formatNak(waitMs)).catch(() => {});
+    await consumer.sendAck(this.#delivery.subject, formatNak(waitMs), () => Date.now() < this.#ackDeadline).catch(
+      () => {},
+    );
   }
 
   /**

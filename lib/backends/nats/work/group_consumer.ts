@@ -12,8 +12,10 @@ import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
-import { AckPolicy, type ApiError, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
+import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
+import { CHEAP } from "../repeat_request.ts";
 import type { ConnectionListener } from "../server_connection.ts";
+import { listConsumerNames } from "../stream/consumers.ts";
 import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } from "../stream/stream.ts";
 import type { JobRecords } from "./job_records.ts";
 
@@ -92,10 +94,11 @@ export class GroupConsumer {
 
   /** Returns all groups of a bus, each with its present state. */
   static async list(stream: Stream): Promise<{ consumer: GroupConsumer; info: ConsumerInfo }[]> {
-    const infos = await Array.fromAsync(stream.manager.consumers.list(stream.name));
+    const names = (await listConsumerNames(stream)).filter((name) => name.startsWith(CONSUMER_PREFIX));
+    const infos = await Promise.all(names.map((name) => fetchConsumerInfo(stream, name.slice(CONSUMER_PREFIX.length))));
     return infos.flatMap((info) => {
-      const consumer = GroupConsumer.from(stream, info);
-      return consumer === undefined ? [] : [{ consumer, info }];
+      const consumer = info && GroupConsumer.from(stream, info);
+      return info === undefined || consumer === undefined ? [] : [{ consumer, info }];
     });
   }
 
@@ -171,7 +174,7 @@ export class GroupConsumer {
         stream,
         group,
         filters,
-        await stream.manager.consumers.update(stream.name, name, config),
+        await stream.connection.request(() => stream.manager.consumers.update(stream.name, name, config)),
       );
     });
   }
@@ -186,23 +189,17 @@ export class GroupConsumer {
   async fetchInfo(): Promise<ConsumerInfo | undefined> {
     const info = await fetchConsumerInfo(this.stream, this.group);
     // A node that is starting reports a consumer as missing until it has loaded it.
-    if (info === undefined && this.stream.connection.isClustered && await this.#isAssigned()) {
-      throw new Error("the group has no leader");
-    }
-    return info;
+    if (info !== undefined || !this.stream.connection.isClustered) return info;
+    if ((await listConsumerNames(this.stream)).includes(this.name)) throw new Error("the group has no leader");
   }
 
-  /** Whether the cluster's metadata has the consumer. Only the leader of the cluster answers this request. */
-  async #isAssigned(): Promise<boolean> {
-    const { connection: { nats }, manager, name } = this.stream;
-    const subject = `${manager.getOptions().apiPrefix}.CONSUMER.NAMES.${name}`;
-    for (let offset = 0;;) {
-      const response = await nats.request(subject, JSON.stringify({ offset }), { timeout: REQUEST_TIMEOUT_MS });
-      const { consumers, error } = response.json<{ consumers?: string[] | null; error?: ApiError }>();
-      if (error !== undefined) throw new JetStreamApiError(error);
-      if (!consumers?.length) return false;
-      if (consumers.includes(this.name)) return true;
-      offset += consumers.length;
+  /** Deletes the consumer, unless that has happened already. */
+  async delete(): Promise<void> {
+    const { connection, manager, name } = this.stream;
+    try {
+      await connection.request(() => manager.consumers.delete(name, this.name));
+    } catch (error) {
+      if (!isConsumerNotFound(error)) throw error;
     }
   }
 
@@ -227,11 +224,14 @@ export class GroupConsumer {
    *
    * @param subject the reply subject of the delivery
    * @param text `+ACK`, `-NAK`, `+WPI` or `+TERM`
+   * @param shouldRetry whether the answer is still right, if a cluster has to elect a leader first
    * @throws {BusError} If the server has not confirmed it.
    */
-  async sendAck(subject: string, text: string): Promise<void> {
+  async sendAck(subject: string, text: string, shouldRetry?: () => boolean): Promise<void> {
+    // A second `-NAK` would take the job from its next worker, so it is repeated only after a failure.
+    const isLost = () => !text.startsWith("-NAK");
     try {
-      await this.#request(subject, text);
+      await this.stream.connection.request(() => this.#request(subject, text), { isLost, shouldRetry });
     } catch (error) {
       throw this.#toAckError(error);
     }
@@ -250,12 +250,17 @@ export class GroupConsumer {
     { sequence, since }: { readonly sequence: number; readonly since: number },
     shouldRetry: () => boolean,
   ): Promise<void> {
-    for (let mayHaveRestarted = since <= this.stream.connection.connectedAt;; mayHaveRestarted = true) {
+    const { connection } = this.stream;
+    let attempts = 0;
+    const send = async () => {
+      // A server that was killed may have forgotten the delivery. It confirms nothing then, and delivers the job again.
+      const mayHaveRestarted = attempts++ > 0 || since <= connection.connectedAt;
+      if (!mayHaveRestarted || !await this.#hasLostDelivery(sequence)) await this.#request(subject, "+ACK");
+    };
+    const awaitLeader = () => this.fetchInfo().then(() => true, () => true);
+    for (;;) {
       try {
-        // A server that was killed may have forgotten the delivery. It confirms nothing then, and delivers the job
-        // again.
-        if (mayHaveRestarted && await this.#hasLostDelivery(sequence)) return;
-        return await this.#request(subject, "+ACK");
+        return await connection.request(send, { isLost: awaitLeader, shouldRetry });
       } catch (error) {
         if (isPermanentError(error) || !shouldRetry()) throw this.#toAckError(error);
         await sleep(RETRY_DELAY_MS);
@@ -272,6 +277,7 @@ export class GroupConsumer {
   }
 
   #toAckError(error: unknown): BusError {
+    if (error instanceof BusError) return error;
     const reason = error instanceof errors.NoRespondersError
       ? "the group has been deleted, or has no leader"
       : describeNatsError(error);
@@ -285,7 +291,7 @@ export class GroupConsumer {
     const { connection } = this.stream;
     const { promise: disconnected, reject } = Promise.withResolvers<never>();
     const listener: ConnectionListener = {
-      onDisconnect: () => reject(new Error(DISCONNECTED_MESSAGE)),
+      onDisconnect: () => reject(new errors.RequestError(DISCONNECTED_MESSAGE)),
       onLost: reject,
     };
     if (!connection.isConnected) throw new Error(DISCONNECTED_MESSAGE);
@@ -303,13 +309,18 @@ export class GroupConsumer {
  *
  * @returns `undefined` if there is none
  */
-export async function fetchConsumerInfo({ manager, name }: Stream, group: string): Promise<ConsumerInfo | undefined> {
+export async function fetchConsumerInfo(stream: Stream, group: string): Promise<ConsumerInfo | undefined> {
+  const { connection, manager, name } = stream;
   try {
-    return await manager.consumers.info(name, CONSUMER_PREFIX + group);
+    return await connection.request(() => manager.consumers.info(name, CONSUMER_PREFIX + group), CHEAP);
   } catch (error) {
-    if (error instanceof JetStreamApiError && error.code === CONSUMER_NOT_FOUND) return undefined;
+    if (isConsumerNotFound(error)) return undefined;
     throw error;
   }
+}
+
+function isConsumerNotFound(error: unknown): boolean {
+  return error instanceof JetStreamApiError && error.code === CONSUMER_NOT_FOUND;
 }
 
 /**
@@ -336,8 +347,8 @@ async function createConsumer(
   filters: readonly string[],
   from: "start" | "now",
 ): Promise<ConsumerInfo> {
-  try {
-    return await stream.manager.consumers.add(stream.name, {
+  const add = () =>
+    stream.manager.consumers.add(stream.name, {
       durable_name: CONSUMER_PREFIX + group,
       ack_policy: AckPolicy.Explicit,
       ack_wait: ACK_WAIT_MS * 1e6,
@@ -349,6 +360,8 @@ async function createConsumer(
       max_waiting: MAX_WAITING_PULLS,
       ...toFilterConfig(stream, filters),
     });
+  try {
+    return await stream.connection.request(add);
   } catch (error) {
     // Another worker may have created the group at the same moment.
     const info = await fetchConsumerInfo(stream, group);

@@ -147,7 +147,7 @@ export class JobRecords {
       const after = before && change(before);
       if (records === undefined || event === undefined || after === undefined) return { before, after: before };
       const revision = parseEventId(event.id).sequence;
-      const stored = await compareAndSwapMessage(records.stream, { subject, revision }, formatFiniteJson(after));
+      const stored = await compareAndSwapMessage(records, { subject, revision }, formatFiniteJson(after));
       if (stored !== undefined) return { before, after };
     }
   }
@@ -171,12 +171,10 @@ export class JobRecords {
     await records?.publisher.publish(subject, new TextEncoder().encode(formatFiniteJson(record)));
   }
 
-  /** Removes the record of a job, or all records of a group. Returns whether there were any. */
+  /** Removes the record of a job, or all records of a group. Returns whether there were any, or may have been. */
   async remove(group: string, job: number | ">"): Promise<boolean> {
     const records = await this.#sideStream.open(false);
-    const filter = this.#formatSubject(group, job);
-    const result = await records?.stream.manager.streams.purge(records.stream.name, { filter });
-    return result !== undefined && result.purged > 0;
+    return records !== undefined && (await records.stream.purge({ filter: this.#formatSubject(group, job) }) ?? true);
   }
 
   /** Returns the records of a group. */
@@ -211,7 +209,7 @@ export class JobRecords {
       const records = await this.#sideStream.open(true);
       for (let added; records !== undefined && (added = this.#pendingCounts.get(group));) {
         const last = await readCount(records.stream, this.#formatSubject(group, COUNT_SUBJECT_SUFFIX));
-        if (await compareAndSwapMessage(records.stream, last, `${last.count + added}`) !== undefined) add(-added);
+        if (await compareAndSwapMessage(records, last, `${last.count + added}`) !== undefined) add(-added);
       }
     }).catch(() => {});
   }
@@ -224,12 +222,12 @@ export class JobRecords {
     for (;; await sleep(LOCK_RETRY_DELAY_MS)) {
       const lock = await readCount(records.stream, subject);
       if (lock.count > Date.now()) continue;
-      const revision = await compareAndSwapMessage(records.stream, lock, `${Date.now() + LOCK_TIMEOUT_MS}`);
+      const revision = await compareAndSwapMessage(records, lock, `${Date.now() + LOCK_TIMEOUT_MS}`);
       if (revision === undefined) continue;
       try {
         return await task();
       } finally {
-        await compareAndSwapMessage(records.stream, { subject, revision }, "0").catch(() => {});
+        await compareAndSwapMessage(records, { subject, revision }, "0").catch(() => {});
       }
     }
   }
@@ -266,7 +264,7 @@ export class JobRecords {
   }
 }
 
-async function readCount({ manager, name }: Stream, subject: string) {
-  const message = await manager.streams.getMessage(name, { last_by_subj: subject });
+async function readCount(stream: Stream, subject: string) {
+  const message = await stream.fetchMessage({ last_by_subj: subject });
   return { subject, revision: message?.seq ?? 0, count: Number(message?.string()) || 0 };
 }

@@ -154,12 +154,13 @@ export class NatsGroups implements RawWorkGroups {
 
   async pause(name: string): Promise<void> {
     const { stream, name: consumer } = await this.#findPausable("pause", name);
-    await stream.manager.consumers.pause(stream.name, consumer, new Date(Date.now() + MAX_DELAY_MS));
+    const until = new Date(Date.now() + MAX_DELAY_MS);
+    await stream.connection.request(() => stream.manager.consumers.pause(stream.name, consumer, until));
   }
 
   async resume(name: string): Promise<void> {
     const { stream, name: consumer } = await this.#findPausable("resume", name);
-    await stream.manager.consumers.resume(stream.name, consumer);
+    await stream.connection.request(() => stream.manager.consumers.resume(stream.name, consumer));
   }
 
   async retry(name: string, ids?: readonly string[]): Promise<number> {
@@ -194,10 +195,10 @@ export class NatsGroups implements RawWorkGroups {
 
   async delete(name: string): Promise<void> {
     const group = await this.#findGroup(name);
-    const { consumer: { stream, name: consumer }, records } = group;
+    const { consumer, records } = group;
     const { workers } = await readDeliveredJobs(group);
     if (workers.length > 0) throw createGroupInUseError(name, workers.length);
-    await stream.manager.consumers.delete(stream.name, consumer);
+    await consumer.delete();
     await records.remove(name, ">");
   }
 

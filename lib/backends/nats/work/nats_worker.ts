@@ -18,6 +18,7 @@ import { system } from "../../../platform/runtime/system.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
+import { REPEAT_INTERVAL_MS } from "../repeat_request.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { DeliveredJob, type Delivery, formatNak, type GroupContext, type WorkerState } from "./delivered_job.ts";
 import { GroupConsumer } from "./group_consumer.ts";
@@ -33,7 +34,9 @@ const RETRY_DELAY_MS = 250;
 /** Time until the server ends a request, in milliseconds. The worker then sends another one. */
 const PULL_EXPIRY_MS = 60_000;
 /** Interval between the server's heartbeats while there are no jobs, in milliseconds. */
-const HEARTBEAT_INTERVAL_MS = 5000;
+const HEARTBEAT_INTERVAL_MS = 1000;
+/** Number of such intervals without a message after which a request is lost. A new leader does not know it. */
+const MAX_SILENT_INTERVALS = 3;
 
 /**
  * Adds a worker to a group.
@@ -105,8 +108,8 @@ interface PullRequest {
   readonly inbox: Subscription;
   /** Number of jobs that have not come yet. */
   remaining: number;
-  /** When the last job or heartbeat arrived, in milliseconds since 1970. */
-  lastMessageAt: number;
+  /** Number of heartbeat intervals since the last job or heartbeat. */
+  silentIntervals: number;
 }
 
 /** A worker that has joined its group. */
@@ -133,6 +136,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
   /** Whether the connection or a request has failed, so that the worker must find its group again. */
   #isInterrupted: boolean;
   #renewalTimer: Timer;
+  readonly #heartbeatTimer = realTime.setInterval(() => this.#endSilentRequests(), HEARTBEAT_INTERVAL_MS);
 
   constructor(
     jobs: WorkerJobs,
@@ -175,6 +179,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
   async leave(): Promise<void> {
     const { connection } = this.#context.consumer.stream;
     realTime.clearInterval(this.#renewalTimer);
+    realTime.clearInterval(this.#heartbeatTimer);
     connection.removeListener(this);
     this.#statusSubscription.unsubscribe();
     this.wakeup.notify();
@@ -227,10 +232,12 @@ class NatsWorker implements ConnectionListener, WorkerState {
       } else if (await stream.requestWithRetry(() => consumer.fetchInfo(), shouldRetry) === undefined) {
         throw new BusError("not-found", `the work group ${group} was deleted`);
       }
+      if (!shouldRetry()) return;
       // A server that was killed may have forgotten the last deliveries. It then counts them from the beginning.
-      if (shouldRetry()) {
-        this.#recordedSequences = await stream.requestWithRetry(() => records.listSequences(group), shouldRetry);
-      }
+      const listing = stream.requestWithRetry(() => records.listSequences(group), shouldRetry)
+        .then((sequences) => this.#recordedSequences = sequences);
+      // From NATS 2.12 on, a quorum has each delivery before the worker does. Jobs need not wait for further elections.
+      await (stream.isReplicated && stream.hasMinorVersion(12) ? waitAtMost(REPEAT_INTERVAL_MS, listing) : listing);
     } catch (error) {
       if (shouldRetry()) throw error;
     }
@@ -271,10 +278,6 @@ class NatsWorker implements ConnectionListener, WorkerState {
         if (job.mustStopBy(now + renewalMs)) job.markLost();
         else job.extend().catch(() => {});
       }
-      // The server may have forgotten a request.
-      for (const request of this.#requests) {
-        if (now - request.lastMessageAt > 3 * HEARTBEAT_INTERVAL_MS) this.#endRequest(request, true);
-      }
     }, renewalMs);
   }
 
@@ -285,7 +288,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     const reply = `_INBOX.${crypto.randomUUID()}`;
     const callback = (error: Error | null, message: Msg) => {
       if (error !== null) return this.#endRequest(request, true);
-      request.lastMessageAt = Date.now();
+      request.silentIntervals = 0;
       // An event has a subject of its own. The server's status messages have that of the request.
       if (message.subject !== reply) {
         this.#receive(message);
@@ -299,7 +302,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     const request: PullRequest = {
       inbox: nats.subscribe(reply, { callback }),
       remaining: count,
-      lastMessageAt: Date.now(),
+      silentIntervals: 0,
     };
     this.#requests.add(request);
     const body = JSON.stringify({
@@ -316,6 +319,14 @@ class NatsWorker implements ConnectionListener, WorkerState {
     this.#requests.delete(request);
     if (hasFailed) this.#interrupt();
     else this.wakeup.notify();
+  }
+
+  /** Ends the requests that the server has forgotten. If it is only slow, their jobs in flight still arrive. */
+  #endSilentRequests(): void {
+    for (const request of this.#requests) {
+      if (++request.silentIntervals !== MAX_SILENT_INTERVALS) continue;
+      request.inbox.drain().catch(() => {}).then(() => this.#endRequest(request, true));
+    }
   }
 
   #dropRequests(): void {
@@ -382,7 +393,8 @@ class NatsWorker implements ConnectionListener, WorkerState {
     );
     if (record?.lease !== undefined) {
       // The lease was extended, or the server has forgotten the delay. If this message is lost, the job comes again.
-      await consumer.sendAck(subject, formatNak(record.due - Date.now())).catch(() => {});
+      await consumer.sendAck(subject, formatNak(record.due - Date.now()), () => Date.now() < delivery.ackDeadline)
+        .catch(() => {});
       return await records.addUnhandledDeliveries(group, 1);
     }
     const markDead = (dead: JobRecord) =>

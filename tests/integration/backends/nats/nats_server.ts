@@ -26,6 +26,11 @@ export interface ClientConnection {
   readonly subscriptions: number;
 }
 
+/** The part of a stream's or a consumer's description that names its leader. */
+interface Led {
+  readonly cluster?: { readonly leader?: string };
+}
+
 /** A server. */
 export class NatsServer extends ServerProcess {
   /** The program to run. `.ci/install` builds this one, the current release. */
@@ -102,14 +107,19 @@ export class NatsServer extends ServerProcess {
     }));
     await using starting = new AsyncDisposableStack();
     for (const node of nodes) starting.use(node);
-    for (const node of nodes) await until("a leader of JetStream", () => node.#knowsLeader());
+    for (const node of nodes) await until("a leader of JetStream", async () => Boolean(await node.#fetchLeaderName()));
     const running = starting.move();
     return Object.assign(nodes, { [Symbol.asyncDispose]: () => running.disposeAsync() });
   }
 
-  async #knowsLeader(): Promise<boolean> {
+  /** Returns the node that leads a cluster of {@linkcode startJetStreamCluster}, and so creates streams and consumers. */
+  static async findLeader(nodes: readonly NatsServer[]): Promise<NatsServer> {
+    return nodes[Number((await nodes[0].#fetchLeaderName())?.slice("node".length))];
+  }
+
+  async #fetchLeaderName(): Promise<string | undefined> {
     const response = await fetch(`${this.monitorUrl}/jsz`);
-    return Boolean((await response.json()).meta_cluster?.leader);
+    return (await response.json()).meta_cluster?.leader;
   }
 
   /**
@@ -122,6 +132,27 @@ export class NatsServer extends ServerProcess {
       const names = groupsByNode.flatMap((groups) => Object.keys(groups));
       return groupsByNode.every((groups) => names.every((name) => groups[name]?.committed));
     });
+  }
+
+  /** Makes this node the leader of a stream, and of the given side streams and work groups. */
+  async takeLeadership(stream: string, sides: readonly string[] = [], groups: readonly string[] = []): Promise<void> {
+    const nats = await this.connect();
+    const preferred = nats.info?.server_name;
+    const ask = (subject: string, body = "") =>
+      nats.request(`$JS.API.${subject}`, body).then((response) => response.json<Led>(), () => undefined);
+    const streams = [stream, ...sides.map((side) => `${stream}-${side}`)];
+    const targets = [
+      ...streams.map((name) => ["STREAM", name]),
+      ...groups.map((group) => ["CONSUMER", `${stream}.work-${group}`]),
+    ];
+    await Promise.all(targets.map(([kind, name]) =>
+      until(`the leadership of ${name}`, async () => {
+        const leader = (await ask(`${kind}.INFO.${name}`))?.cluster?.leader;
+        if (leader === undefined || leader === preferred) return leader === preferred;
+        await ask(`${kind}.LEADER.STEPDOWN.${name}`, JSON.stringify({ placement: { preferred } }));
+        return false;
+      })
+    )).finally(() => nats.close());
   }
 
   async #fetchRaftGroups(): Promise<Partial<Record<string, { readonly committed: number }>>> {
