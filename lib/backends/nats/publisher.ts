@@ -9,6 +9,10 @@
  * - A replicated stream stores a batch atomically, if it allows that (NATS ADR-50).
  * - Elsewhere a leader may take over in the middle of a batch. An event that would be out of order is then rejected.
  *
+ * One duplicate makes the stream refuse an atomic batch, without naming the event. So while duplicates occur, the
+ * publisher probes for them first: it sends each event that may be one with a condition that never holds. The stream
+ * reports a duplicate before it checks the condition, and stores no probe.
+ *
  * @module
  */
 import type { Published } from "../../core/bus/bus.ts";
@@ -57,6 +61,12 @@ const STREAM_OVERLOADED = 10_167;
 /** JetStream's error code for a message id whose first event waits for a quorum. */
 const DUPLICATE_IN_PROCESS = 10_158;
 
+/** JetStream's error codes for an atomic batch with a message id that the stream has, or is about to store. */
+const BATCH_HAS_DUPLICATE = [10_201, DUPLICATE_IN_PROCESS];
+
+/** The condition of a probe. No stream reaches this sequence. */
+const PROBE_HEADER: HeaderLine = ["Nats-Expected-Last-Sequence", `${Number.MAX_SAFE_INTEGER}`];
+
 /** The errors of a node that stops or steps down. They have no codes of their own. */
 const STEPPING_DOWN_PATTERN = /store is closed|stream closed|^raft:/;
 
@@ -83,6 +93,8 @@ interface PendingEvent {
   readonly payload: Uint8Array;
   readonly id: string;
   readonly time: string;
+  /** The name by which the stream recognizes a duplicate. */
+  readonly messageId: string;
   readonly hasKey: boolean;
   /** The encoded producer and sequence. */
   readonly producer: string | undefined;
@@ -95,7 +107,17 @@ interface PendingEvent {
   attempts: number;
   /** Whether the leader has reported since the last attempt that it has the event. */
   isInLog: boolean;
+  /** Whether the event is a duplicate that waits only for the time of the first one. Batches go on without it. */
+  isDuplicate: boolean;
   readonly result: PromiseWithResolvers<Published>;
+}
+
+/** An atomic batch that has been sent. */
+interface AtomicBatch {
+  readonly reply: string;
+  readonly events: readonly PendingEvent[];
+  /** The events that were left out since they repeat one of the batch, each with the index of that one. */
+  readonly repeats: ReadonlyMap<PendingEvent, number>;
 }
 
 /** JetStream's answer to an event. */
@@ -118,7 +140,13 @@ export class NatsPublisher {
   /** The unsettled events of the current batch. */
   readonly #inFlight = new Set<PendingEvent>();
   /** The last atomic batch, until it is answered. */
-  #atomicBatch: { readonly reply: string; readonly events: readonly PendingEvent[] } | undefined;
+  #atomicBatch: AtomicBatch | undefined;
+  /** Whether there was a duplicate since the last probes began, so that the next batch is likely to have one. */
+  #expectsDuplicates = false;
+  /** The beginning of the reply subjects of the probes in flight. */
+  #probeInbox: string | undefined;
+  /** The last event of the batch that was probed. Later events wait for the next batch. */
+  #lastProbedToken = 0;
   #batchLimit = MAX_BATCH_SIZE;
   #batchCount = 0;
   /** The last event that the stream has appended. */
@@ -212,6 +240,7 @@ export class NatsPublisher {
       payload,
       id,
       time,
+      messageId,
       hasKey,
       producer,
       onRepeat: options.onRepeat,
@@ -222,6 +251,7 @@ export class NatsPublisher {
       sentAt: firstSentAt === undefined ? Infinity : queuedAt - (Date.now() - firstSentAt),
       attempts: firstSentAt === undefined ? 0 : 1,
       isInLog: false,
+      isDuplicate: false,
       result: Promise.withResolvers(),
     };
     this.pending.add(pending, () => `to ${address}`);
@@ -253,19 +283,44 @@ export class NatsPublisher {
     const events = this.#takeBatch(stream);
     this.#batchLimit = Math.min(MAX_BATCH_SIZE, 2 * this.#batchLimit);
     this.#checksWithoutAck = 0;
-    for (const pending of events) this.#inFlight.add(pending);
+    this.#probeInbox = undefined;
     if (events.length < 2 || !stream.publishPolicy.isAtomic) {
+      for (const pending of events) this.#inFlight.add(pending);
       for (const pending of events) this.#send(pending, `${this.#inbox}${pending.token}`);
       return;
     }
+    const batch = separateRepeats(events);
+    if ((this.#expectsDuplicates || batch.repeats.size > 0) && this.#canProbe(events)) this.#sendProbes(events);
+    else this.#sendAtomic(batch);
+  }
+
+  #sendAtomic({ events, repeats }: Omit<AtomicBatch, "reply">): void {
     const id = `${this.#name}-${++this.#batchCount}`;
     const reply = `${this.#inbox}batch-${this.#batchCount}`;
-    this.#atomicBatch = { reply, events };
+    this.#atomicBatch = { reply, events, repeats };
+    for (const pending of [...events, ...repeats.keys()]) this.#inFlight.add(pending);
     for (const [at, pending] of events.entries()) {
       const lines: HeaderLine[] = [["Nats-Batch-Id", id], ["Nats-Batch-Sequence", `${at + 1}`]];
       const isLast = at === events.length - 1;
       if (isLast) lines.push(["Nats-Batch-Commit", "1"]);
       this.#send(pending, isLast ? reply : undefined, appendHeaders(pending.headers, lines));
+    }
+  }
+
+  /** Whether probes could find a duplicate in a batch. Each batch gets them once. */
+  #canProbe(events: readonly PendingEvent[]): boolean {
+    return events[0].token > this.#lastProbedToken && events.some(mayBeDuplicate);
+  }
+
+  /** Settles the duplicates among some events. The others then make the next batch. */
+  #sendProbes(events: readonly PendingEvent[]): void {
+    this.#expectsDuplicates = false;
+    this.#lastProbedToken = events[events.length - 1].token;
+    const inbox = this.#probeInbox = `${this.#inbox}probe-${++this.#batchCount}-`;
+    const suspects = events.filter(mayBeDuplicate);
+    for (const pending of suspects) this.#inFlight.add(pending);
+    for (const pending of suspects) {
+      this.#write(pending, `${inbox}${pending.token}`, appendHeaders(pending.headers, [PROBE_HEADER]));
     }
   }
 
@@ -276,7 +331,8 @@ export class NatsPublisher {
     const events: PendingEvent[] = [];
     let bytes = 0;
     for (const pending of this.pending.values()) {
-      if (this.#rejectIfExpired(stream, pending)) continue;
+      if (pending.token > this.#lastProbedToken && events[0]?.token <= this.#lastProbedToken) break;
+      if (pending.isDuplicate || this.#rejectIfExpired(stream, pending)) continue;
       if (pending.token < this.#lastAppended.token && !pending.isInLog) {
         const error = new BusError("unknown-outcome", `${address} has acknowledged a later event, but not this one`);
         this.#reject(pending, addStorageStatus(pending, error));
@@ -294,21 +350,30 @@ export class NatsPublisher {
   }
 
   #send(pending: PendingEvent, reply?: string, headers = pending.headers): void {
-    if (this.pending.get(pending.token) === undefined) return;
+    if (!this.#write(pending, reply, headers)) return;
+    if (pending.attempts++ === 0) pending.sentAt = realTime.now();
+    pending.isInLog = false;
+  }
+
+  /** Hands an event to the client. Returns false if the event is settled, or the client refuses it. */
+  #write(pending: PendingEvent, reply: string | undefined, headers: Uint8Array): boolean {
+    if (this.pending.get(pending.token) === undefined) return false;
     try {
       this.#connection.nats.publish(pending.subject, pending.payload, { headers: toMsgHdrs(headers), reply });
-      if (pending.attempts++ === 0) pending.sentAt = realTime.now();
-      pending.isInLog = false;
+      return true;
     } catch (cause) {
       const message = `cannot publish to ${this.#connection.address}: ${describeNatsError(cause)}`;
       const error = new BusError(classifyNatsError(cause), message, { cause });
       this.#reject(pending, pending.attempts > 0 ? toUnacknowledgedError(error) : error);
+      return false;
     }
   }
 
   /** Abandons the current batch, and resends from its first event. */
   #retry(): void {
     this.#inFlight.clear();
+    this.#probeInbox = undefined;
+    this.#lastProbedToken = 0;
     this.#batchLimit = 1;
     this.#scheduleSend();
   }
@@ -353,37 +418,51 @@ export class NatsPublisher {
       if (!(cause instanceof errors.PermissionViolationError) || cause.operation !== "publish") continue;
       const denied = this.#inFlight.values().find(({ subject }) => subject === cause.subject);
       if (denied === undefined) continue;
-      if (this.#atomicBatch?.events.includes(denied)) this.#abortAtomic();
+      if (this.#probeInbox !== undefined) this.#retry();
+      else if (this.#atomicBatch?.events.includes(denied)) this.#abortAtomic(this.#atomicBatch);
       else this.#refuse(denied, describeNatsError(cause), "forbidden");
     }
   }
 
-  /** Retries the events of an atomic batch of which the stream has stored none. */
-  #abortAtomic(): void {
-    for (const pending of this.#atomicBatch?.events ?? []) pending.attempts--;
+  /** Retries the events of an atomic batch of which the stream has stored none. The error does not name its event. */
+  #abortAtomic({ events }: AtomicBatch, error?: PubAck["error"]): void {
+    for (const pending of events) pending.attempts--;
     this.#atomicBatch = undefined;
-    this.#retry();
+    const hasDuplicate = error !== undefined && BATCH_HAS_DUPLICATE.includes(error.err_code);
+    // Smaller batches isolate any other event.
+    if (!hasDuplicate || !this.#canProbe(events)) return this.#retry();
+    this.#expectsDuplicates = true;
+    this.#inFlight.clear();
+    this.#scheduleSend();
   }
 
   #handleAck(stream: Stream, message: Msg): void {
     this.#checksWithoutAck = 0;
+    const { subject } = message;
     const { seq, duplicate = false, error } = tryOrUndefined(() => message.json<PubAck>()) ?? {};
-    if (message.subject === this.#atomicBatch?.reply) {
-      // The error does not name its event. The retry in smaller batches isolates it.
-      if (error !== undefined || !seq) return this.#abortAtomic();
-      const { events } = this.#atomicBatch;
+    if (subject === this.#atomicBatch?.reply) {
+      if (error !== undefined || !seq) return this.#abortAtomic(this.#atomicBatch, error);
+      const { events, repeats } = this.#atomicBatch;
       this.#atomicBatch = undefined;
-      this.#acknowledgeAppended(stream, events, seq - events.length + 1);
+      const first = seq - events.length + 1;
+      this.#acknowledgeAppended(stream, events, first);
+      for (const [pending, at] of repeats) this.#acknowledgeDuplicate(stream, pending, first + at);
       return;
     }
-    const pending = this.pending.get(Number(message.subject.slice(this.#inbox.length)));
-    // An event that was sent twice is answered twice.
+    const inbox = this.#probeInbox !== undefined && subject.startsWith(this.#probeInbox)
+      ? this.#probeInbox
+      : this.#inbox;
+    const pending = this.pending.get(Number(subject.slice(inbox.length)));
+    // An event that was sent twice is answered twice, and a probe may be answered after its batch was abandoned.
     if (pending === undefined) return;
     if (error?.err_code === DUPLICATE_IN_PROCESS || (duplicate && seq === 0)) {
       pending.isInLog = true;
       this.#isPaused = true;
     } else if (isTemporary(message, error)) {
       this.#isPaused = true;
+    } else if (inbox === this.#probeInbox && !duplicate) {
+      this.#inFlight.delete(pending);
+      this.#scheduleSend();
     } else if (error !== undefined && WRONG_LAST_SEQUENCE.includes(error.err_code)) {
       this.#refuse(pending, error.description, "conflict");
     } else if (error !== undefined || typeof seq !== "number") {
@@ -415,8 +494,10 @@ export class NatsPublisher {
   /** Settles an event that the stream had already. If that is from an earlier call, it has a time of its own. */
   async #acknowledgeDuplicate(stream: Stream, pending: PendingEvent, sequence: number): Promise<void> {
     pending.isInLog = true;
-    // More duplicates are likely, and each would fail a whole batch.
-    if (stream.publishPolicy.isAtomic) this.#batchLimit = 1;
+    this.#expectsDuplicates = true;
+    // An earlier attempt may turn out to be out of order, and then later events must not follow.
+    pending.isDuplicate = pending.attempts === 0;
+    if (pending.isDuplicate && this.#inFlight.delete(pending)) this.#scheduleSend();
     const isOutOfOrder = pending.token > this.#lastAppended.token && sequence < this.#lastAppended.sequence;
     // The event is stored even if this request fails.
     const { hasKey, producer } = pending;
@@ -488,7 +569,8 @@ export class NatsPublisher {
     const message = `cannot publish to ${this.#connection.address} after an event has failed`;
     const chainError = new BusError("unavailable", message, { cause: error });
     for (const later of this.pending.values()) {
-      if (later.isChained && later.token > pending.token && !this.#inFlight.has(later)) {
+      const isSent = this.#probeInbox === undefined && this.#inFlight.has(later);
+      if (later.isChained && later.token > pending.token && !isSent) {
         this.#settle(later, addStorageStatus(later, chainError));
       }
     }
@@ -512,6 +594,24 @@ export class NatsPublisher {
   #rejectAll(error: BusError): void {
     for (const pending of this.pending.values()) this.#settle(pending, addStorageStatus(pending, error));
   }
+}
+
+/** Whether the stream may have an event already: from any publisher by its key, or from an earlier attempt. */
+function mayBeDuplicate({ hasKey, attempts }: PendingEvent): boolean {
+  return hasKey || attempts > 0;
+}
+
+/** Separates the events that have the message id of an earlier one. */
+function separateRepeats(all: readonly PendingEvent[]): Omit<AtomicBatch, "reply"> {
+  const events: PendingEvent[] = [];
+  const repeats = new Map<PendingEvent, number>();
+  const indexes = new Map<string, number>();
+  for (const pending of all) {
+    const index = indexes.get(pending.messageId);
+    if (index === undefined) indexes.set(pending.messageId, events.push(pending) - 1);
+    else repeats.set(pending, index);
+  }
+  return { events, repeats };
 }
 
 /** Whether a retry may succeed. The status 503 means that the stream has no leader, and 429 that it is overloaded. */

@@ -62,6 +62,7 @@ for (const program of ["nats-server", "nats-server-current"]) {
           const text = `${expected.length}`;
           expected.push(text);
           publishing.push(bus.publish("n", text, i === 0 ? { key: text } : {}));
+          if (i === 2) publishing.push(bus.publish("n", "repeat", { key: `${expected.length - 3}` }));
         }
       } while (!await Promise.race([isOver, sleep(5)]));
       await Promise.all(publishing);
@@ -81,6 +82,38 @@ for (const program of ["nats-server", "nats-server-current"]) {
       );
       expected.push("d", "e", "f");
       assert.deepEqual(results[2], { ...results[0], duplicate: true });
+      assert.deepEqual(await readTexts(), expected);
+    });
+
+    await test.step("keeps its order among the keys of another publisher, and reports their first events", async () => {
+      await using other = await NatsBus.open(leader.url());
+      const texts = Array.from({ length: 1500 }, (_, n) => `k${n}`);
+      const repeated = texts.filter((_, n) => n % 100 === 50);
+      const firsts = await Promise.all(repeated.map((key) => other.publish("n", `first ${key}`, { key })));
+      const results = await Promise.all(texts.map((key) => bus.publish("n", key, { key })));
+      assert.deepEqual(
+        results.filter(({ duplicate }) => duplicate),
+        firsts.map((first) => ({ ...first, duplicate: true })),
+      );
+      expected.push(...repeated.map((key) => `first ${key}`), ...texts.filter((text) => !repeated.includes(text)));
+      assert.deepEqual(await readTexts(), expected);
+    });
+
+    await test.step("sends its other events once while keys repeat", async () => {
+      const publishRound = (round: number) =>
+        Promise.all(Array.from({ length: 1000 }, (_, n) => {
+          if (n % 100 === 50) return bus.publish("n", "repeat", { key: `k${n}` });
+          expected.push(`${round} ${n}`);
+          return bus.publish("n", `${round} ${n}`);
+        }));
+      let count = 0;
+      const direct = stack.adopt(await leader.connect(), (direct) => direct.close());
+      const sent = direct.subscribe("ollie.n", { callback: () => void count++ });
+      await direct.flush();
+      for (let round = 0; round < 5; round++) await publishRound(round);
+      await sent.drain();
+      // A stalled machine may have the publisher repeat a batch or two.
+      assert(count < 7500, `${count} messages for 5,000 events`);
       assert.deepEqual(await readTexts(), expected);
     });
 
