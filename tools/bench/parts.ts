@@ -12,6 +12,7 @@ import { benchHub } from "./hub.ts";
 import type { Row } from "./measure.ts";
 import { benchMillion } from "./million.ts";
 import { benchNats } from "./nats.ts";
+import { benchNatsCluster } from "./nats_cluster.ts";
 import { benchNinep } from "./ninep.ts";
 import { benchRedis } from "./redis.ts";
 import { formatTable } from "./report.ts";
@@ -37,6 +38,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   restart: benchRestart,
   dashboard: benchDashboard,
   nats: benchNats,
+  cluster: benchNatsCluster,
   redis: benchRedis,
 };
 
