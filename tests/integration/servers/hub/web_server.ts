@@ -10,29 +10,36 @@ type Tls = readonly [cert: string, key: string];
 /** Writes the configuration of a program, and returns the command that starts it. */
 type Configure = (directory: string, port: number, example: string, tls?: Tls) => string[];
 
+/** Writes a configuration of nginx with some lines in its `http` block, and returns the command that starts it. */
+export function configureNginx(directory: string, lines: string): string[] {
+  const folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
+  const file = `${directory}/nginx.conf`;
+  Deno.writeTextFileSync(
+    file,
+    `daemon off;
+    master_process off;
+    pid ${directory}/nginx.pid;
+    error_log stderr;
+    events {}
+    http {
+      access_log off;
+      ${folders.map((name) => `${name}_temp_path ${directory}/${name};`).join("\n")}
+      ${lines}
+    }`,
+  );
+  return ["nginx", "-p", directory, "-e", "stderr", "-c", file];
+}
+
 const PROGRAMS = {
-  nginx(directory, port, example, tls) {
-    const folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
-    const file = `${directory}/nginx.conf`;
-    Deno.writeTextFileSync(
-      file,
-      `daemon off;
-      master_process off;
-      pid ${directory}/nginx.pid;
-      error_log stderr;
-      events {}
-      http {
-        access_log off;
-        ${folders.map((name) => `${name}_temp_path ${directory}/${name};`).join("\n")}
-        server {
-          listen 127.0.0.1:${port}${tls === undefined ? "" : " ssl"};
-          ${tls === undefined ? "" : `ssl_certificate ${tls[0]}; ssl_certificate_key ${tls[1]};`}
-          ${example}
-        }
+  nginx: (directory, port, example, tls) =>
+    configureNginx(
+      directory,
+      `server {
+        listen 127.0.0.1:${port}${tls === undefined ? "" : " ssl"};
+        ${tls === undefined ? "" : `ssl_certificate ${tls[0]}; ssl_certificate_key ${tls[1]};`}
+        ${example}
       }`,
-    );
-    return ["nginx", "-p", directory, "-e", "stderr", "-c", file];
-  },
+    ),
   caddy(directory, port, example, tls) {
     // Without TLS, the tests call it by its address.
     const site = tls === undefined ? `http://127.0.0.1:${port} {` : `example.org:${port} {\n  tls ${tls[0]} ${tls[1]}`;
