@@ -29,13 +29,13 @@ export async function addReader(
   for (let patienceMs = REPEAT_INTERVAL_MS;; patienceMs *= 2) {
     const name = `ollie-${crypto.randomUUID()}`;
     const adding = stream.manager.consumers.add(stream.name, { ...configure(name), name });
-    if (!stream.connection.isClustered) return await adding;
     try {
-      const info = await Promise.race([adding, waitForLoss(stream, name, adding, patienceMs)]);
+      const losses = stream.connection.isClustered ? [waitForLoss(stream, name, adding, patienceMs)] : [];
+      const info = await Promise.race([adding, ...losses]);
       if (info !== undefined) return info;
     } catch (error) {
-      // The cluster keeps a consumer on a dead node until that returns.
-      stream.removeConsumer(name);
+      // The consumer may exist after a timeout. A cluster even keeps one on a dead node until that returns.
+      if (stream.connection.isConnected) stream.removeConsumer(name);
       throw error;
     }
     stream.removeConsumer(name);

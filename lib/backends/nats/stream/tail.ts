@@ -24,8 +24,8 @@ import type { Stream } from "./stream.ts";
 /** Maximum time between two messages from the server, in milliseconds. Without events it sends heartbeats. */
 const HEARTBEAT_INTERVAL_MS = 1000;
 
-/** Number of such intervals without a message after which a consumer is lost. An election takes at least four. */
-const MAX_SILENT_INTERVALS = 3;
+/** Number of such intervals without a message after which a consumer is lost. An election takes no less. */
+const MAX_SILENT_INTERVALS = 4;
 
 /**
  * The heartbeat interval of a consumer with changing filters, in milliseconds: the minimum that a server accepts. Only
@@ -173,9 +173,15 @@ class PushConsumer implements ConnectionListener, Disposable {
     this.#name = name;
     this.#hasPending = num_pending > 0;
     this.#initialBacklog = num_pending + delivered.consumer_seq;
-    this.#heartbeatTimer = realTime.setInterval(() => {
-      if (++this.#silentIntervals >= MAX_SILENT_INTERVALS && stream.connection.isConnected) this.#end();
-    }, HEARTBEAT_INTERVAL_MS);
+    this.#heartbeatTimer = realTime.setInterval(() => this.#checkSilence(), HEARTBEAT_INTERVAL_MS);
+  }
+
+  /** Ends a consumer that is silent although its connection works. A lost connection ends it, too. */
+  async #checkSilence(): Promise<void> {
+    if (++this.#silentIntervals !== MAX_SILENT_INTERVALS) return;
+    // On an overloaded machine, a heartbeat may still be on its way.
+    await this.#stream.connection.nats.flush().catch(() => {});
+    if (this.#silentIntervals >= MAX_SILENT_INTERVALS && this.#stream.connection.isConnected) this.#end();
   }
 
   /** Subscribes to the messages of the consumer with a name, and drops those of an earlier one. Returns the subject. */
