@@ -38,6 +38,19 @@ export interface DuplexStream extends ByteStream {
   closeWrite(): Promise<void>;
 }
 
+/** A client's connection over TCP, which can begin TLS later. */
+export interface TcpConnection {
+  /** The unencrypted stream. */
+  readonly stream: ByteStream;
+  /**
+   * Begins TLS, and returns the stream that replaces {@linkcode stream}. No read may be pending.
+   *
+   * @param caCerts additional certificates to trust, in PEM format
+   * @throws {Error} If the server's certificate is not trusted, or is not for the host.
+   */
+  startTls(caCerts: string[]): Promise<ByteStream>;
+}
+
 /**
  * Closes a connection, unless it is closed.
  *

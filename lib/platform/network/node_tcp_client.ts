@@ -6,9 +6,8 @@
 import { once } from "node:events";
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls, getCACertificates } from "node:tls";
-import type { ByteStream } from "./byte_stream.ts";
+import type { ByteStream, TcpConnection } from "./byte_stream.ts";
 import { adaptNodeSocket } from "./node_stream.ts";
-import type { TcpConnection } from "./tcp_client.ts";
 
 /** Connects to a server, as `connectTcp` does. */
 export async function connectOnNode(host: string, port: number, signal: AbortSignal): Promise<TcpConnection> {

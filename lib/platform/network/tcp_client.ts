@@ -5,23 +5,10 @@
  */
 import { isDeno } from "../runtime/system.ts";
 import { stripBrackets } from "./address.ts";
-import { type ByteStream, closeStream } from "./byte_stream.ts";
-
-/** A connection without Nagle's algorithm. */
-export interface TcpConnection {
-  /** The unencrypted stream. */
-  readonly stream: ByteStream;
-  /**
-   * Begins TLS, and returns the stream that replaces {@linkcode stream}. No read may be pending.
-   *
-   * @param caCerts additional certificates to trust, in PEM format
-   * @throws {Error} If the server's certificate is not trusted, or is not for the host.
-   */
-  startTls(caCerts: string[]): Promise<ByteStream>;
-}
+import { type ByteStream, closeStream, type TcpConnection } from "./byte_stream.ts";
 
 /**
- * Connects to a server.
+ * Connects to a server, without Nagle's algorithm.
  *
  * @param signal aborts the attempt, or closes the connection
  */
