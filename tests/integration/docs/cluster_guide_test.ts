@@ -1,7 +1,7 @@
 /** The rolling restart of docs/guides/cluster.md, behind a real nginx with the configuration of that page. */
 import assert from "node:assert/strict";
 import { openRawBus } from "../../../lib/backends/mod.ts";
-import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { parseExamples } from "../../support/page.ts";
@@ -16,9 +16,10 @@ Deno.test("clients behind nginx get no error and miss no event while each hub re
   const directory = stack.use(temporaryDirectory());
   const nats = stack.use(await NatsServer.start({ jetStream: true }));
   const [port, ...hubPorts] = await Array.fromAsync({ length: 4 }, () => freePort());
+  // A process might start so slowly that nginx would forget the last failure even without the page's settings.
   const startHub = async (port: number) => {
-    const options = ["--listen", `${port}`, "--anonymous", "--trust-proxy", "127.0.0.1", "--create-stream"];
-    return stack.use(await HubProcess.start(...options, nats.url()));
+    const bus = stack.use(await openRawBus(nats.url(), { createStream: true }));
+    return stack.use(await serveHub(bus, { port, anonymous: true, trustedProxies: ["127.0.0.1"] }));
   };
   const hubs = await Array.fromAsync(hubPorts, startHub);
   const example = parseExamples("docs/guides/cluster.md").find(({ language }) => language === "nginx")?.code ?? "";
@@ -42,8 +43,7 @@ Deno.test("clients behind nginx get no error and miss no event while each hub re
     }
   };
   for (const [at, hub] of hubs.entries()) {
-    hub.running.signal("SIGTERM");
-    await hub.running.status;
+    await hub.close();
     await publishRound();
     await startHub(hubPorts[at]);
   }
