@@ -80,7 +80,7 @@ export const ROWS_PER_PAGE = 256;
 export const MAX_INLINE_BYTES = 512;
 
 /** Bytes that each event counts for its id, its key and its producer, whose lengths the ledger bounds. */
-const ROW_OVERHEAD_BYTES = 256;
+export const ROW_OVERHEAD_BYTES = 256;
 
 /** Rows in one INSERT statement, if they have only the usual values. That takes a third of the time for each row. */
 const ROWS_PER_INSERT = 10;

@@ -1,6 +1,7 @@
 /**
  * The upkeep of a directory or a database. While the bus has a subscriber, a server or retention, it publishes the
- * events that are due and removes the expired ones. A worker counts through its subscription.
+ * events that are due and removes the expired ones. A worker counts through its subscription. A bus on NATS has upkeep
+ * only for its retention.
  *
  * Its timers do not keep the process alive, and it loads the code that removes events only when it needs that.
  *
@@ -23,7 +24,8 @@ const EXPIRY_CHECK_FACTOR = 200;
 
 /** A store that needs upkeep. */
 export interface UpkeepHost extends Pick<Upkeep, "openStore"> {
-  readonly schedules: Schedules;
+  /** The schedules, unless a server of the store publishes the events that are due. */
+  readonly schedules?: Schedules;
   /** Whether the store has an expired event. It may return `false` if this process could not remove that. */
   hasExpiredEvents(): Promise<boolean>;
   /** Loads the code that removes events. The caller closes the result. */
@@ -108,8 +110,8 @@ export class StoreUpkeep implements Upkeep {
       this.#serving = undefined;
     }
 
-    if (isServed || this.hasRetention || this.#subscribers.size > 0) this.#host.schedules.start();
-    else this.#host.schedules.stop();
+    if (isServed || this.hasRetention || this.#subscribers.size > 0) this.#host.schedules?.start();
+    else this.#host.schedules?.stop();
 
     // Retention removes the expired events itself.
     if (this.hasRetention || !(isServed || this.#subscribers.values().some(({ isLive }) => isLive))) {

@@ -16,7 +16,7 @@ import type { Hold } from "../work/group_position.ts";
 import type { Quota, Rule, RuleEvents } from "./rules.ts";
 
 /** Time that a group has for a job before its event counts as held, in milliseconds. A dead job counts at once. */
-const GRACE_MS = 10_000;
+export const GRACE_MS = 10_000;
 
 /** A quota in which retention cannot make room. */
 export interface FullQuota {
@@ -74,15 +74,20 @@ export class HeldEvents {
     if (!this.#events.exceeds(counts)) return;
 
     const { rule } = this.#events;
-    const [name, value] = counts.events > (rule.keep ?? Infinity) ? ["keep", rule.keep] : ["max-bytes", rule.maxBytes];
     const [[mainHold]] = [...counts.eventsByHold].sort(([, a], [, b]) => b - a);
     this.fullQuotas.push({
       rule,
       topic: rule.isPerTopic ? row.topic : undefined,
-      limit: `${name}${rule.isPerTopic ? "-per-topic" : ""}=${value}`,
+      limit: formatExceededLimit(rule, counts),
       hold: mainHold,
     });
   }
+}
+
+/** Returns the limit of a rule that some events exceed, as `--retention` takes it. */
+export function formatExceededLimit({ keep, maxBytes, isPerTopic }: Rule, { events }: Counts): string {
+  const [name, value] = events > (keep ?? Infinity) ? ["keep", keep] : ["max-bytes", maxBytes];
+  return `${name}${isPerTopic ? "-per-topic" : ""}=${value}`;
 }
 
 /** Returns a function that finds the full quota of a topic. Only the first rule that matches a topic applies to it. */

@@ -94,6 +94,11 @@ export function hasLimit({ olderThanMs, keep, maxBytes, keepPerTopic, maxBytesPe
   return (olderThanMs ?? keep ?? maxBytes ?? keepPerTopic ?? maxBytesPerTopic) !== undefined;
 }
 
+/** Whether some events exceed `keep` or `maxBytes` of a rule. */
+export function exceedsLimits({ keep = Infinity, maxBytes = Infinity }: Rule, { events, size }: Counts): boolean {
+  return events > keep || size > maxBytes;
+}
+
 /**
  * Returns the rules of a policy in their order.
  *
@@ -200,8 +205,8 @@ export class RuleEvents {
   }
 
   /** Whether some events exceed `keep` or `maxBytes`. */
-  exceeds({ events, size }: Counts): boolean {
-    return events > (this.rule.keep ?? Infinity) || size > (this.rule.maxBytes ?? Infinity);
+  exceeds(counts: Counts): boolean {
+    return exceedsLimits(this.rule, counts);
   }
 
   /** Whether an event is the state of its topic, which only a limit of bytes removes, after all other events. */
