@@ -23,9 +23,8 @@ import { openRawBus } from "./open_raw.ts";
 /** Options of {@linkcode openBus}. A bus ignores those of other backends, so a move changes only the address. */
 export interface BusOptions {
   /**
-   * Limits that the bus keeps for as long as it is open, as `--retention` of `ollie hub` does. On NATS, they become
-   * limits of the stream, and stay. A store refuses a limit that it cannot express. Where a server owns the store, they
-   * are ignored with a warning.
+   * Limits that the bus keeps for as long as it is open, as `--retention` of `ollie hub` does. A store refuses a limit
+   * that it cannot express. Where a server owns the store, they are ignored with a warning.
    *
    * @default no limits: only expired events are removed
    */

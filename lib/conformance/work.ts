@@ -69,6 +69,22 @@ export function testWork(backend: Backend): void {
     ]);
   });
 
+  test(backend, "a job that expires before its first attempt counts as expired", async (bus) => {
+    if (!bus.capabilities.expiry) return;
+    const readCounts = async () =>
+      (await bus.groups.list()).map(({ jobs, done, expired }) => ({ jobs, done, expired }));
+    await (await awaitReady(bus.work("g", "n"))).return();
+    const { id } = await bus.publish("n", "late", { ttlMs: 0 });
+    await bus.publish("n", "in time", { ttlMs: HOUR_MS });
+    assert.deepEqual(await readCounts(), [{ jobs: { ...NO_JOBS, waiting: 1 }, done: 0, expired: 1 }]);
+    assert.equal((await bus.groups.job("g", id))?.state, "expired");
+    {
+      await using jobs = bus.work("g", "n");
+      assert.deepEqual(await acknowledgeJobs(jobs, 1), ["n in time"]);
+    }
+    assert.deepEqual(await readCounts(), [{ jobs: NO_JOBS, done: 1, expired: 1 }]);
+  });
+
   test(
     backend,
     "a failed job is retried, is dead after its last attempt, and can be retried by an operator",

@@ -18,8 +18,9 @@ export const nats: Backend<NatsOptions> = {
   summary: "a NATS server or cluster",
   addresses: ["nats://HOST:PORT/PREFIX", "tls://HOST:PORT/PREFIX"],
   pattern: /^(nats|tls):/i,
-  description: `Each topic is a NATS subject below PREFIX. For a cluster, list several HOSTs with commas, and ollie uses
-any that answers. To log in, write USER:PASSWORD@ before the first HOST. tls:// requires TLS.
+  description: `Each topic is a NATS subject below PREFIX; chat:lobby is PREFIX.chat:.:.lobby. For a cluster, list
+several HOSTs with commas, and ollie uses any that answers. To log in, write USER:PASSWORD@ before the first HOST.
+tls:// requires TLS.
 
 NATS stores events only in a JetStream stream, and ollie uses the stream that stores PREFIX.>. Without such a stream,
 subscribers receive only new events.

@@ -29,7 +29,14 @@ import { isRetained, PUBLISHED_BY } from "../../core/event/headers.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs, parseEpochMs, realTime } from "../../platform/time/clock.ts";
 import { parseServerTime } from "./event_id.ts";
-import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, readHeaders } from "./headers.ts";
+import {
+  DUE_HEADER,
+  encodeHeaders,
+  findHeaderValue,
+  type HeaderLine,
+  parseStoredHeaders,
+  readHeaders,
+} from "./headers.ts";
 import { RetentionPolicy, type StoredMsg, type StreamConfig } from "./library.ts";
 import type { NatsPublishOptions } from "./publisher.ts";
 import type { NatsRetainedEvents, NewEvent } from "./retained_events.ts";
@@ -48,8 +55,6 @@ const TARGET_HEADER = "Nats-Schedule-Target";
 const TIME_ZONE_HEADER = "Nats-Schedule-Time-Zone";
 /** The header with the cron expression as its publisher wrote it. */
 const CRON_HEADER = "Ollie-Cron";
-/** The header with the due time of a delayed event. The id of an event with a key does not contain that time. */
-const DUE_HEADER = "Ollie-Due";
 
 /** The latest due time. The server counts nanoseconds in 64 bits, so a much later time would overflow into the past. */
 const MAX_DUE_TIME = "2262-01-01T00:00:00.000000000Z";

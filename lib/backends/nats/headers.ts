@@ -37,6 +37,8 @@ export const ORIGINAL_HEADER = "Ollie-Original";
  * duplicate.
  */
 export const PRODUCER_HEADER = "Ollie-Producer";
+/** The header with the due time of a delayed event. The id of an event with a key does not contain that time. */
+export const DUE_HEADER = "Ollie-Due";
 const TIME_HEADER = "Ollie-Time";
 const VIA_HEADER = "Ollie-Via";
 /** The names that are not those of an event's headers. */

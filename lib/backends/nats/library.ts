@@ -27,7 +27,6 @@ export type { Deferred, Server, Transport } from "npm:@nats-io/nats-core@3.4.0/i
 export {
   AckPolicy,
   DeliverPolicy,
-  DiscardPolicy,
   JetStreamApiError,
   jetstreamManager,
   RetentionPolicy,

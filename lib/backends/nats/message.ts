@@ -4,10 +4,12 @@
  *
  * @module
  */
+import { deductLateness } from "../../core/bus/publish/options.ts";
 import { createFallbackId, RawEvent } from "../../core/event/event.ts";
-import { type Clock, formatTime } from "../../platform/time/clock.ts";
+import { type Clock, formatTime, parseEpochMs } from "../../platform/time/clock.ts";
 import { createOffset, formatEventId, type Offset, parseServerTime } from "./event_id.ts";
 import {
+  DUE_HEADER,
   findHeaderValue,
   type HeaderLine,
   ORIGINAL_HEADER,
@@ -35,6 +37,10 @@ export interface StreamMessage {
   readonly deliveries: number;
   /** Number of events that the consumer had yet to deliver after this one. */
   readonly pending: number;
+  /** When the server stored the event, in decimal nanoseconds since 1970. */
+  readonly storedAt: string;
+  /** All headers of the message. */
+  readonly lines: readonly HeaderLine[];
   /** The event. */
   readonly event: RawEvent;
 }
@@ -51,16 +57,16 @@ export function readMessage(stream: Stream, message: Msg): StreamMessage | undef
   if (tokens[1] !== "ACK") return undefined;
   const sequenceIndex = tokens.length === 9 ? 5 : 7;
   const sequence = Number(tokens[sequenceIndex]);
+  const storedAt = tokens[sequenceIndex + 2];
+  const lines = parseMessageHeaders(message);
   return {
     sequence,
     consumerSequence: Number(tokens[sequenceIndex + 1]),
     deliveries: Number(tokens[sequenceIndex - 1]),
     pending: Number(tokens[sequenceIndex + 3]),
-    event: toEvent(stream, message, {
-      lines: parseMessageHeaders(message),
-      sequence,
-      storedAt: tokens[sequenceIndex + 2],
-    }),
+    storedAt,
+    lines,
+    event: toEvent(stream, message, { lines, sequence, storedAt }),
   };
 }
 
@@ -87,15 +93,14 @@ export async function fetchStoredEvent(
 function toEvent(
   stream: Stream,
   message: Pick<Msg, "data" | "subject">,
-  { lines, sequence, storedAt }: {
-    readonly lines: readonly HeaderLine[];
-    readonly sequence: number;
-    readonly storedAt: string;
-  },
+  { lines, sequence, storedAt }: Pick<StreamMessage, "lines" | "sequence" | "storedAt">,
 ): RawEvent {
   const { time: messageTime = formatTime(BigInt(storedAt)), originalTime, via, headers } = readHeaders(lines);
   const original = stream.prefix.startsWith(RETAINED_PREFIX) ? findHeaderValue(lines, ORIGINAL_HEADER) : undefined;
   const [id = formatEventId({ sequence, streamId: stream.id }), time = messageTime] = original?.split(" ") ?? [];
+  // The server may publish a delayed event late.
+  const due = headers && findHeaderValue(lines, DUE_HEADER);
+  const lateMs = due === undefined ? 0 : parseEpochMs(time) - parseEpochMs(due);
   const event = new RawEvent({
     id,
     time,
@@ -103,7 +108,7 @@ function toEvent(
     payload: message.data,
     originalTime,
     via,
-    headers,
+    headers: lateMs > 0 ? deductLateness(headers, lateMs) : headers,
   });
   if (original === undefined) storeTimes.set(event, storedAt);
   return event;

@@ -25,14 +25,15 @@ import { LiveSubscriptions } from "../../core/bus/subscription/live_source.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
 import { Backlog } from "../../core/bus/subscription/queued.ts";
-import type { Pruned, PruneOptions, PrunePolicy, UpkeepOptions } from "../../core/bus/upkeep.ts";
+import type { Pruned, PruneOptions, PrunePolicy, Upkeep, UpkeepOptions } from "../../core/bus/upkeep.ts";
 import { isRetained } from "../../core/event/headers.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { awaitResponse } from "../../platform/network/response_timeout.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
-import { checkPruneOptions } from "../store/retention/rules.ts";
+import { checkPruneOptions, listRules } from "../store/retention/rules.ts";
+import { StoreUpkeep } from "../store/upkeep.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
@@ -44,7 +45,7 @@ import { NatsPublisher, type NatsPublishOptions } from "./publisher.ts";
 import { NatsRetainedEvents } from "./retained_events.ts";
 import { ServerConnection } from "./server_connection.ts";
 import { NatsLog } from "./stream/log.ts";
-import { limitStream, purgeStream } from "./stream/retention.ts";
+import { checkRetention, StreamRetention } from "./stream/retention.ts";
 import { findStreamName, type NoStream } from "./stream/search.ts";
 import { type SelectionSource, type StreamSource, StreamSources } from "./stream/sources.ts";
 import { requestStreamInfo, Stream } from "./stream/stream.ts";
@@ -122,6 +123,7 @@ export class NatsBus extends AbstractBus {
   #session: Session | undefined;
   /** The identity, and the name that it was computed from. */
   #identity: { readonly name: string; readonly value: Promise<string> } | undefined;
+  #upkeep: StoreUpkeep | undefined;
   #isClosed = false;
 
   /**
@@ -164,12 +166,17 @@ export class NatsBus extends AbstractBus {
       await bus.#connect();
     }
     try {
-      if (options.retention !== undefined) await bus.#limitStream(options.retention, guardCallbacks(options).log);
+      if (options.retention !== undefined) await bus.#startRetention(options.retention, guardCallbacks(options).log);
     } catch (error) {
       await bus.close();
       throw error;
     }
     return bus;
+  }
+
+  /** The upkeep that this process does; `undefined` without `retention`. */
+  get upkeep(): Upkeep | undefined {
+    return this.#upkeep;
   }
 
   /** The work groups of the stream; `undefined` without one. */
@@ -213,6 +220,7 @@ export class NatsBus extends AbstractBus {
       deduplication: hasStream,
       producers: hasStream,
       scheduling: this.#session?.stream === undefined ? hasStream : this.#session.delayed.isSupported,
+      expiry: true,
       work: hasStream,
       select: true,
       missingStream: isMissing ? { address: this.#address.redacted, reason: noStream.explanation } : undefined,
@@ -288,22 +296,28 @@ export class NatsBus extends AbstractBus {
     return publishing.finally(() => this.#sideWrites.delete(publishing));
   }
 
-  /** Sets limits of the stream. The server applies them from then on, also to the events of unfinished jobs. */
-  async #limitStream(policy: PrunePolicy, log: Log): Promise<void> {
-    const { stream, retained } = await this.#connectToStream("limit the events");
-    await stream.requestOnce("limit the events", () => limitStream(stream, policy, log, retained.sideStream));
+  async #startRetention(retention: PrunePolicy, log: Log): Promise<void> {
+    await checkRetention((await this.#connectToStream("limit the events")).stream, listRules(retention), log);
+    this.#upkeep = new StoreUpkeep({
+      openStore: () => Promise.resolve(),
+      // Only retention can find them, since that takes reading all events.
+      hasExpiredEvents: () => Promise.resolve(false),
+      loadTarget: () => Promise.resolve(this.#createRetentionTarget()),
+    }, { retention, log });
   }
 
   /**
-   * Removes the oldest events beyond some limits, once.
+   * Removes the expired events, and the oldest ones beyond some limits, once.
    *
-   * @param options one rule, without `keepLatest` and without `name:*` in a filter
-   * @throws {BusError} If there is no stream, or it cannot express the rule.
+   * @param options rules without `keepLatest` and without limits per topic
+   * @throws {BusError} If there is no stream, or it cannot express a rule.
    */
   override async prune(options: PruneOptions): Promise<Pruned> {
-    checkPruneOptions(options);
-    const { stream, retained } = await this.#connectToStream("prune the events");
-    return await stream.requestOnce("prune the events", () => purgeStream(stream, options, retained.sideStream));
+    return (await this.#createRetentionTarget().prune(checkPruneOptions(options), options)).removed;
+  }
+
+  #createRetentionTarget(): StreamRetention {
+    return new StreamRetention(this.#address.redacted, () => this.#connectToStream("prune the events"));
   }
 
   /**
@@ -364,18 +378,21 @@ export class NatsBus extends AbstractBus {
     this.#isClosed = true;
     this.#subscriptions.cancelAll();
     this.#live.close();
+    const upkeepClosing = this.#upkeep?.close();
     await Promise.all(Array.from(this.#workers, (jobs) => jobs.return()));
     await this.#connecting?.catch(() => {});
     await this.#barrier?.close();
     const session = this.#session;
     this.#session = undefined;
-    if (session === undefined) return;
+    if (session === undefined) return await upkeepClosing;
     const jetStream = session.stream === undefined ? undefined : session;
     const { pending } = session.publisher;
     const drained = Promise.allSettled([pending.drain(), ...this.#sideWrites]);
     await waitForDrain(CLOSE_TIMEOUT_MS, drained, () => pending.size + this.#sideWrites.size);
     for (const part of [session.publisher, jetStream?.delayed, jetStream?.retained, jetStream?.records]) part?.close();
     await session.connection.close();
+    // The closed connection has ended the requests of a run.
+    await upkeepClosing;
   }
 
   /** Connects for a selection, whose filters apply only when all named servers know them. */

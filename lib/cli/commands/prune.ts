@@ -37,8 +37,8 @@ export const command: Command = {
   name: "prune",
   operands: [{ value: "BUS", backends: PRUNABLE_BACKENDS }],
   description: `Apply a retention policy once: remove the events that exceed any of the limits. ollie also removes
-events whose time to live (TTL) has ended, except on NATS. In a directory, it removes files that killed publishers left
-in tmp/ over an hour ago.
+events whose time to live (TTL) has ended. In a directory, it removes files that killed publishers left in tmp/ over an
+hour ago.
 
 A subscriber that has not yet received a removed event gets a gap error, also if it resumes later with --cursor. Events
 that a work group has not finished stay, unless you give --force. ollie jobs BUS shows them.
@@ -76,7 +76,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const resolved = await resolveBus(resolveAddress(address), backendFlags);
   await using bus = resolved.bus;
   dropPermissionsExcept(...resolved.permissions);
-  const needsLimit = values.event.length > 0 || keepLatest || !bus.capabilities.expiry;
+  const needsLimit = values.event.length > 0 || keepLatest;
   if (needsLimit && !hasLimit(limits)) throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
 
   const dryRun = values["dry-run"];

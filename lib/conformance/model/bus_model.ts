@@ -201,19 +201,28 @@ export class BusModel {
     const unfinished = [...this.groups.values()].flatMap((group) => group.list("waiting", "dead"));
     const latest = keepLatest ? selectLatest(this.sortByDate(this.stored)) : [];
     const byDate = this.sortByDate(this.stored).filter((event) => !isExpired(event));
-    for (const event of byDate.slice(0, Math.max(0, byDate.length - keep))) {
-      if (this.capabilities.tombstones) {
+    const excess = byDate.slice(0, Math.max(0, byDate.length - keep));
+    if (this.capabilities.tombstones) {
+      for (const event of excess) {
         if (latest.includes(event) || unfinished.includes(event) || this.#holdsRetainedState(event)) continue;
-        if (this.#hidesOther(event, this.stored)) continue;
-      } else if (unfinished.includes(event)) break;
-      event.isRemoved = true;
+        event.isRemoved = !this.#hidesOther(event, this.stored);
+      }
+    } else {
+      for (const event of this.stored.slice(0, this.stored.findLastIndex((event) => excess.includes(event)) + 1)) {
+        if (unfinished.includes(event)) break;
+        event.isRemoved = true;
+      }
     }
     this.#removeExpired();
   }
 
   #removeExpired(): void {
-    const isHiding = (event: ModelEvent) => this.#hidesOther(event, this.stored) || this.#holdsRetainedState(event);
-    for (const event of this.stored.filter((event) => isExpired(event) && !isHiding(event))) event.isRemoved = true;
+    if (!this.capabilities.expiry) return;
+    // Without tombstones, the removal of the first event would be a gap. Retained events are then kept elsewhere.
+    const stays = (event: ModelEvent) =>
+      this.#hidesOther(event, this.stored) ||
+      (this.capabilities.tombstones ? this.#holdsRetainedState(event) : event === this.stored[0]);
+    for (const event of this.stored.filter((event) => isExpired(event) && !stays(event))) event.isRemoved = true;
   }
 
   /** Sorts events by date. Without `backdating`, the bus dates events as they arrive. */

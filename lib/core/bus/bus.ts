@@ -140,7 +140,7 @@ export interface RawBus extends Publisher {
   /** The delayed and the recurring events; `undefined` if the bus cannot list them. */
   readonly later?: DelayedEvents;
 
-  /** The upkeep that this process does; `undefined` unless the bus is a directory or a database. */
+  /** The upkeep that this process does for the bus, if that is a directory, a database, or NATS with retention. */
   readonly upkeep?: Upkeep;
 
   /**

@@ -102,9 +102,8 @@ export const NOTHING_PRUNED: Pruned = {
 /** Options of a bus for its upkeep. */
 export interface UpkeepOptions {
   /**
-   * Limits that the bus keeps for as long as it is open, as `--retention` of `ollie hub` does. On NATS, they become
-   * limits of the stream, and stay. A store refuses a limit that it cannot express. The client of a hub or a 9P server
-   * ignores them with a warning.
+   * Limits that the bus keeps for as long as it is open, as `--retention` of `ollie hub` does. A store refuses a limit
+   * that it cannot express. The client of a hub or a 9P server ignores them with a warning.
    *
    * @default no limits: only expired events are removed
    */
@@ -113,7 +112,7 @@ export interface UpkeepOptions {
   readonly log?: (message: string) => void;
 }
 
-/** The upkeep that a process does for a directory or a database, as a server uses it. */
+/** The upkeep that a process does for a store, as a server uses it. */
 export interface Upkeep {
   /** Whether the bus was opened with `retention`. */
   readonly hasRetention: boolean;

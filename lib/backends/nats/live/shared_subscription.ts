@@ -14,7 +14,7 @@ import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readLiveMessage } from "../message.ts";
 import type { ConnectionListener, ServerConnection } from "../server_connection.ts";
-import { createRandomName, filterToSubject } from "../subject.ts";
+import { createRandomName, filterToSubjects } from "../subject.ts";
 
 /** Maximum bytes of events buffered until a gap is reported. On overflow, the events precede the gap report. */
 const MAX_BUFFERED_BYTES = 4 * 1024 * 1024;
@@ -35,7 +35,7 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
     this.#connection = connection;
     this.#prefix = prefix;
     this.#interest = new SubjectInterest(connection, {
-      catchAllSubject: filterToSubject(prefix, ">"),
+      catchAllSubject: `${prefix}.>`,
       onMessage: (message) => this.#receive(message),
       onLost: (error) => this.onLost(error),
     });
@@ -43,17 +43,18 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
   }
 
   override addInterest(filter: string): Promise<void> | undefined {
-    return this.#interest.acquire(filterToSubject(this.#prefix, filter));
+    const starts = filterToSubjects(this.#prefix, filter).flatMap((subject) => this.#interest.acquire(subject) ?? []);
+    return starts.length < 2 ? starts.at(0) : Promise.all(starts).then(() => {});
   }
 
   override removeInterest(filter: string): void {
-    this.#interest.release(filterToSubject(this.#prefix, filter));
+    for (const subject of filterToSubjects(this.#prefix, filter)) this.#interest.release(subject);
   }
 
   /** Checks that the server lets this client receive every event. Call it before adding any filter. */
   override async checkAccess(): Promise<void> {
     await this.addInterest(">");
-    await this.#interest.drop(filterToSubject(this.#prefix, ">"));
+    await this.#interest.drop(`${this.#prefix}.>`);
   }
 
   onDisconnect(): void {

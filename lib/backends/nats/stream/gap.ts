@@ -9,8 +9,7 @@ import type { RawEvent } from "../../../core/event/event.ts";
 import { formatTime } from "../../../platform/time/clock.ts";
 import { createOffset, formatEventId, type Offset, parseEventId } from "../event_id.ts";
 import { toEventOffset } from "../message.ts";
-import { coversSubject, subjectsOverlap, topicToSubject } from "../subject.ts";
-import type { PurgedRange, Purges } from "./purges.ts";
+import { compileRange, mayIncludeSubject, type PurgedRange, type Purges } from "./purges.ts";
 import type { Stream, StreamState } from "./stream.ts";
 
 /** Removed events of a stream. */
@@ -74,11 +73,12 @@ export function toPage(stream: Stream, offset: Offset, result: ReadResult): Page
   const { subjects, arrivals, scannedSequence = 0, purges = offset.purges } = result;
   const ranges = purges?.ranges.filter(({ until }) => until > offset.passed) ?? [];
   const start = { ...offset, purges };
-  const remaining = arrivals.filter((arrival) => arrival instanceof GapError || !isPurged(stream, arrival, ranges));
+  const isPurged = compilePurgeTest(stream, ranges);
+  const remaining = arrivals.filter((arrival) => arrival instanceof GapError || !isPurged(arrival));
   const { entries, reached } = assignOffsets(start, remaining, scannedSequence);
   const [missed] = ranges
     .filter(({ version }) => version > (offset.purges?.version ?? 0))
-    .filter(({ subject }) => subjects.some((wanted) => subjectsOverlap(subject, wanted)))
+    .filter((range) => subjects.some((subject) => mayIncludeSubject(range, subject)))
     .sort((a, b) => b.until - a.until);
   if (missed === undefined) return { entries, reached };
   const time = formatTime(BigInt(missed.storedAt));
@@ -89,13 +89,14 @@ export function toPage(stream: Stream, offset: Offset, result: ReadResult): Page
   return { entries: [{ offset: start, content }, ...entries], reached };
 }
 
-/** Whether a purge includes an event. After a power cut, a new event can have the sequence of a purged one. */
-function isPurged({ prefix }: Stream, event: RawEvent, ranges: readonly PurgedRange[]): boolean {
-  return ranges.some(({ subject, until, storedAt }) => {
-    const offset = toEventOffset(event);
-    return offset.sequence <= until && BigInt(offset.storedAt ?? 0) <= BigInt(storedAt) &&
-      coversSubject(subject, topicToSubject(prefix, event.topic));
-  });
+/** Returns a test whether a purge includes an event. After a power cut, a new one can have the same sequence. */
+function compilePurgeTest({ prefix }: Stream, ranges: readonly PurgedRange[]): (event: RawEvent) => boolean {
+  const compiled = ranges.map((range) => ({ ...range, matches: compileRange(range, prefix) }));
+  return (event) =>
+    compiled.some(({ matches, until, storedAt }) => {
+      const offset = toEventOffset(event);
+      return offset.sequence <= until && BigInt(offset.storedAt ?? 0) <= BigInt(storedAt) && matches(event.topic);
+    });
 }
 
 /** Assigns offsets to the events and gaps that follow an offset. */

@@ -5,7 +5,7 @@
  * @module
  */
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
-import { coversSubject, filterToSubject, topicToSubject, toUnusedSubject } from "../subject.ts";
+import { coversSubject, filterToSubjects, topicToSubject, toUnusedSubject } from "../subject.ts";
 import type { Stream } from "./stream.ts";
 
 /** Maximum number of subjects; beyond it, the consumer reads all events. A server needs 8 ms for 100, 387 for 1,000. */
@@ -148,8 +148,9 @@ export class StreamInterest {
   }
 
   #isDelivered(coarse: string): boolean {
-    const subject = filterToSubject(this.#stream.prefix, coarse);
-    return isCovered(this.#subjects, subject) && isCovered(this.#confirmedSubjects ?? this.#subjects, subject);
+    return filterToSubjects(this.#stream.prefix, coarse).every((subject) =>
+      isCovered(this.#subjects, subject) && isCovered(this.#confirmedSubjects ?? this.#subjects, subject)
+    );
   }
 
   #resolvePending(coarse: string): void {

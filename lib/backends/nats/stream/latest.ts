@@ -8,7 +8,7 @@ import type { RawEvent } from "../../../core/event/event.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
 import { parseEventId } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
-import { topicToSubject } from "../subject.ts";
+import { hasExactSubjects, topicToSubject } from "../subject.ts";
 import { type Batch, StreamReplay } from "./replay.ts";
 import type { Stream } from "./stream.ts";
 
@@ -33,7 +33,8 @@ export async function findLatest(
   { filters, isLive, signal }: Pick<LogQuery, "filters" | "isLive" | "signal">,
 ): Promise<LatestEvents> {
   if (filters.length === 0) return { maxSequence: 0, count: 0, batches: [] };
-  const found = filters.length === 1 && isLiteral(filters[0]) ? await fetchLastEvent(stream, filters[0]) : undefined;
+  const hasOneSubject = filters.length === 1 && isLiteral(filters[0]) && hasExactSubjects(stream.prefix, filters[0]);
+  const found = hasOneSubject ? await fetchLastEvent(stream, filters[0]) : undefined;
   if (found !== undefined) {
     const maxSequence = found.length === 0 ? 0 : parseEventId(found[0].id).sequence;
     return { maxSequence, count: found.length, batches: [{ arrivals: found }] };

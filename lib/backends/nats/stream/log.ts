@@ -11,6 +11,7 @@ import type { Log, LogQuery, LogStart, Page } from "../../../core/bus/subscripti
 import type { Tails } from "../../../core/bus/subscription/tail.ts";
 import type { GapError } from "../../../core/event/errors.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
+import { isExpired } from "../../../core/event/headers.ts";
 import { formatEpochMs, parseEpochMs } from "../../../platform/time/clock.ts";
 import {
   createOffset,
@@ -201,13 +202,14 @@ export class NatsLog implements Log<Offset> {
    * growing window at the end of the stream, without payloads.
    */
   async #findSequenceBeforeLast(count: number, beforeId: string | undefined): Promise<number> {
-    const { filters, matches, before } = this.#query;
+    const { filters, matches, before, includeExpired } = this.#query;
     const state = await this.#readState();
     const end = beforeId === undefined ? undefined : parseEventId(beforeId);
     // An event of a replaced stream is older than all stored ones.
     if (end !== undefined && (end.streamId !== this.#stream.id || end.sequence <= state.first)) return state.first - 1;
     const last = await this.#findEnd(Math.min(state.last, (end?.sequence ?? Infinity) - 1));
-    const isCounted = ({ topic, time }: RawEvent) => matches(topic) && (before === undefined || time < before);
+    const isCounted = (event: RawEvent) =>
+      matches(event.topic) && (before === undefined || event.time < before) && (includeExpired || !isExpired(event));
     for (let window = Math.max(INITIAL_WINDOW_SIZE, count);; window *= WINDOW_GROWTH) {
       const after = Math.max(state.first - 1, last - window);
       const coversWholeStream = after === state.first - 1;

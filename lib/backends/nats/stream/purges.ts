@@ -1,32 +1,37 @@
 /**
- * The record of a stream's purges by subject. Such a purge leaves older events of other subjects, so the first sequence
- * of the stream does not show it. The record is in the stream's metadata, which readers get with its state.
+ * The record of a stream's purges by filter. Such a purge leaves older events of other topics, so the first sequence of
+ * the stream does not show it. The record is in the stream's metadata, which readers get with its state.
  *
  * An event counts as removed once it is recorded, although it is purged a moment later. Otherwise, a subscriber that
  * begins in between would take the purge for an old one, and lose events without a gap.
  *
  * @module
  */
+import { compileFilters, filterCovers } from "../../../core/filter/filter.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { StreamInfo } from "../library.ts";
-import { coversSubject } from "../subject.ts";
+import { coversSubject, filterToSubjects, hasExactSubjects, subjectsOverlap } from "../subject.ts";
 
 const METADATA_KEY = "ollie.purges";
 
 /** Maximum number of ranges. Each adds about 100 bytes to each answer with the state of the stream. */
 const MAX_RANGES = 256;
 
-/** The purges by subject that a stream had at some time. */
+/** The purges by filter that a stream had at some time. */
 export interface Purges {
   /** A number that rises with each purge; 0 before the first. */
   readonly version: number;
   readonly ranges: readonly PurgedRange[];
 }
 
-/** The purged events of a subject, which may have wildcards: all up to a sequence. */
+/** The purged events of a filter: all up to a sequence. */
 export interface PurgedRange {
-  readonly subject: string;
+  /** The prefix of the bus that has purged them. */
+  readonly prefix: string;
+  readonly filter: string;
+  /** The filters of earlier retention rules, whose events stay. */
+  readonly except: readonly string[];
   /** The sequence of the last purged event. */
   readonly until: number;
   /** When the server stored that event, in decimal nanoseconds since 1970. */
@@ -55,6 +60,23 @@ export function parsePurges({ config, state }: StreamInfo): Purges {
   };
 }
 
+/** Whether a range may have had events of a subject, which may have wildcards. */
+export function mayIncludeSubject({ prefix, filter, except }: PurgedRange, subject: string): boolean {
+  const isSpared = (spared: string) =>
+    hasExactSubjects(prefix, spared) && filterToSubjects(prefix, spared).some((wide) => coversSubject(wide, subject));
+  return filterToSubjects(prefix, filter).some((purged) => subjectsOverlap(purged, subject)) && !except.some(isSpared);
+}
+
+/** Returns a function that finds whether a range is for a topic of the bus with a prefix. */
+export function compileRange({ prefix, filter, except }: PurgedRange, busPrefix: string): (topic: string) => boolean {
+  const [matches, isSpared] = [[filter], except].map(compileFilters);
+  return (topic) => {
+    const name = `${busPrefix}.${topic}`;
+    const purgedTopic = name.slice(prefix.length + 1);
+    return name.startsWith(`${prefix}.`) && matches(purgedTopic) && !isSpared(purgedTopic);
+  };
+}
+
 /**
  * Returns the metadata of a stream with one more purge.
  *
@@ -65,7 +87,10 @@ export function addPurge(info: StreamInfo, added: readonly Omit<PurgedRange, "ve
   // The time keeps versions rising if the stream is restored from a backup.
   const version = Math.max(earlier.version + 1, Date.now());
   const isCovered = (range: PurgedRange) =>
-    added.some(({ subject, until }) => until >= range.until && coversSubject(subject, range.subject));
+    added.some(({ prefix, filter, except, until }) =>
+      until >= range.until && prefix === range.prefix && filterCovers(filter, range.filter) &&
+      except.every((spared) => range.except.includes(spared))
+    );
   const ranges = [
     ...earlier.ranges.filter((range) => !isCovered(range)),
     ...added.map((range) => ({ ...range, version })),

@@ -33,6 +33,8 @@ const STALL_TIMEOUT_MS = 2500;
 export interface Batch {
   /** The events in order, and gap errors in place of removed events. */
   readonly arrivals: readonly (RawEvent | GapError)[];
+  /** The messages of these events. */
+  readonly messages: readonly StreamMessage[];
   /** The sequence up to which all matching events have been read. */
   readonly last: number;
   /** Whether there were no more events to read at the time. */
@@ -196,7 +198,14 @@ export class StreamReplay implements Disposable {
       this.#consumer = undefined;
       this.#lastSequence = lastRemoved;
       const upToGap = arrivals.slice(0, arrivals.indexOf(gap) + 1);
-      return { arrivals: upToGap, last: lastRemoved, isLast: lastRemoved >= until, purges: state?.purges };
+      const before = messages.slice(0, upToGap.length - 1);
+      return {
+        arrivals: upToGap,
+        messages: before,
+        last: lastRemoved,
+        isLast: lastRemoved >= until,
+        purges: state?.purges,
+      };
     }
     const last = Math.max(after, lastRemoved, Math.min(sequence, until));
     const isLagging = pending === 0 && await this.#isLeaderAhead(last || consumer.start, until);
@@ -207,7 +216,7 @@ export class StreamReplay implements Disposable {
     this.#lastSequence = last;
     if (messages.length > 0) this.#recounts = 0;
     const isLast = sequence >= until || (pending === 0 && !isLagging && !this.#recountIfShort(consumer));
-    return { arrivals, last: this.#lastSequence, isLast, purges: state?.purges };
+    return { arrivals, messages, last: this.#lastSequence, isLast, purges: state?.purges };
   }
 
   /** Whether the leader has matching events in a range of sequences. The consumer's replica may not have them yet. */

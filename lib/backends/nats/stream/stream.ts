@@ -35,7 +35,7 @@ import {
 } from "../library.ts";
 import { CHEAP } from "../repeat_request.ts";
 import type { ServerConnection } from "../server_connection.ts";
-import { coversSubject, filtersToSubjects, subjectToTopic } from "../subject.ts";
+import { coversSubject, filtersToSubjects, mergeSubjects, subjectToTopic } from "../subject.ts";
 import { parsePurges, type Purges } from "./purges.ts";
 
 /** The name of a stream, and whether to create it. */
@@ -72,6 +72,8 @@ export interface StreamState {
   readonly last: number;
   /** When the last event was stored. */
   readonly lastTime: string;
+  /** Number of stored events, also those of other buses. */
+  readonly count: number;
   /** The offset after the last event. */
   readonly head: Offset;
   /** The events after the first one that Ollie has purged. */
@@ -336,9 +338,12 @@ export class Stream {
   }
 
   /** Returns the subjects of a consumer that receives all events for some filters. */
-  toFilterSubjects(filters: readonly string[], maxSubjects?: number): string[] {
-    // Older servers accept only one subject for a consumer.
-    return filtersToSubjects(this.prefix, filters, this.hasMinorVersion(10) ? maxSubjects : 1);
+  toFilterSubjects(filters: readonly string[], maxFilters?: number): string[] {
+    const subjects = filtersToSubjects(this.prefix, filters, maxFilters);
+    if (subjects.length < 2 || this.hasMinorVersion(10)) return subjects;
+    // Older servers accept only one subject for a consumer. One that selects nearly all events would only slow them.
+    const merged = mergeSubjects(subjects[0], ...subjects);
+    return [merged === `${this.prefix}.*.>` ? `${this.prefix}.>` : merged];
   }
 
   /**
@@ -475,6 +480,7 @@ export class Stream {
       firstTime: normalizeServerTime(`${messages === 0 ? last_ts : first_ts}`),
       last: last_seq,
       lastTime: normalizeServerTime(`${last_ts}`),
+      count: messages,
       head: { ...createOffset(this.#id, last_seq, lastStoredAt), purges },
       purges,
     };

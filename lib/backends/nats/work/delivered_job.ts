@@ -7,6 +7,7 @@
  * @module
  */
 import type { RawEvent } from "../../../core/event/event.ts";
+import { findExpiry } from "../../../core/event/headers.ts";
 import type { JobAnswer, JobOwner } from "../../../core/work/job.ts";
 import type { JobStatus, RawWorkOptions } from "../../../core/work/work.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -41,6 +42,13 @@ export interface Delivery {
   readonly record: JobRecord | undefined;
 }
 
+/** Returns the job of a delivery. */
+export function toAttemptedJob({ event, deliveries, record }: Delivery): AttemptedJob {
+  const { id, time, topic } = event;
+  const { failures = 0, reason } = record ?? {};
+  return { id, time, topic, expires: findExpiry(event), deliveries, failures, reason };
+}
+
 /** The parts of a worker that its jobs need. */
 export interface WorkerState {
   readonly options: RawWorkOptions;
@@ -69,8 +77,7 @@ export class DeliveredJob implements JobOwner {
   #isRequeued = false;
 
   constructor(context: GroupContext, delivery: Delivery, worker: WorkerState) {
-    const { event: { id, time, topic }, deliveries, record } = delivery;
-    this.#job = { id, time, topic, deliveries, failures: record?.failures ?? 0, reason: record?.reason };
+    this.#job = toAttemptedJob(delivery);
     this.group = context.consumer.group;
     this.attempt = this.#job.failures + 1;
     this.#delivery = delivery;
@@ -81,7 +88,7 @@ export class DeliveredJob implements JobOwner {
 
   /** The job as an operator sees it. */
   get status(): JobStatus {
-    const { deliveries: _, ...job } = this.#job;
+    const { deliveries: _, expires: _expires, ...job } = this.#job;
     return { ...job, state: "running", worker: this.#worker.options.worker, since: formatEpochMs(this.#receivedAt) };
   }
 
@@ -151,7 +158,7 @@ export class DeliveredJob implements JobOwner {
     const { consumer, records } = this.#context;
     await Promise.all([
       records.write(this.group, record, this.#ackDeadline),
-      records.addUnhandledDeliveries(this.group, 1),
+      records.addToCount(this.group, "unhandled", 1),
     ]);
     // The record is enough: without the message below, JetStream gives the job to a worker after the ack-wait. A late
     // message would take the job from that worker.

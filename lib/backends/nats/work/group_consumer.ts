@@ -324,6 +324,45 @@ function isConsumerNotFound(error: unknown): boolean {
 }
 
 /**
+ * Returns the state of each group of a stream, by its name, also those of other buses. JetStream's own list leaves out
+ * a consumer without a leader.
+ *
+ * @throws {Error} If the state of a group is not known.
+ */
+export async function fetchGroupInfos(stream: Stream): Promise<Map<string, ConsumerInfo>> {
+  const infos = new Map<string, ConsumerInfo>();
+  const names = (await listConsumerNames(stream)).filter((name) => name.startsWith(CONSUMER_PREFIX));
+  await Promise.all(names.map(async (name) => {
+    const group = name.slice(CONSUMER_PREFIX.length);
+    const info = await fetchConsumerInfo(stream, group);
+    if (info === undefined) {
+      if ((await listConsumerNames(stream)).includes(name)) throw new Error(`the group ${group} has no leader`);
+    } else if (DESCRIPTION_PATTERN.test(info.config.description ?? "")) infos.set(group, info);
+  }));
+  return infos;
+}
+
+/** Returns the names of the consumers in the cluster's metadata. Only the cluster's leader answers this request. */
+async function listConsumerNames({ connection: { nats }, manager, name }: Stream): Promise<string[]> {
+  const subject = `${manager.getOptions().apiPrefix}.CONSUMER.NAMES.${name}`;
+  for (const names: string[] = [];;) {
+    const body = JSON.stringify({ offset: names.length });
+    const response = await nats.request(subject, body, { timeout: REQUEST_TIMEOUT_MS });
+    const { consumers, total, error } = response.json<
+      { consumers?: string[] | null; total: number; error?: ApiError }
+    >();
+    if (error !== undefined) throw new JetStreamApiError(error);
+    names.push(...consumers ?? []);
+    if (!consumers?.length || names.length >= total) return names;
+  }
+}
+
+/** Returns the subjects of a consumer. */
+export function listConsumerSubjects({ config }: ConsumerInfo): string[] {
+  return config.filter_subjects ?? [config.filter_subject ?? ">"];
+}
+
+/**
  * Returns the number of the event after which the jobs begin that no worker has had. JetStream does not report that it
  * has skipped events of other subjects. It delivers none of them once a new filter matches them.
  */

@@ -23,8 +23,11 @@ import { StreamReplay } from "../stream/replay.ts";
 import { compareAndSwapMessage, SideStream } from "../stream/side_stream.ts";
 import type { Stream } from "../stream/stream.ts";
 
-/** The end of the subject of a group's count. It has two parts, so a search for the records does not find it. */
-const COUNT_SUBJECT_SUFFIX = "count.unhandled";
+/**
+ * A number that is kept for each group. JetStream counts all deliveries, and `unhandled` those that ended without the
+ * job being done. The difference is the number of jobs that are done. `expired` counts the jobs that have ended so.
+ */
+type CountName = "unhandled" | "expired";
 
 /** The end of the subject of a group's lock. Its message is the time at which the lock expires, or 0. */
 const LOCK_SUBJECT_SUFFIX = "lock.consumer";
@@ -41,6 +44,8 @@ export interface JobRecord {
   readonly time: string;
   /** Topic of the job's event. */
   readonly topic: string;
+  /** When the job's event expires, in milliseconds since 1970. */
+  readonly expires?: number;
   /** The job's state after the last attempt. */
   readonly state: Exclude<OpenJobState, "running">;
   /** Number of deliveries so far. Further ones without a record are attempts whose workers vanished. */
@@ -74,7 +79,7 @@ export interface RecordedLease {
 }
 
 /** A job at the start of an attempt. */
-export type AttemptedJob = Pick<JobRecord, "id" | "time" | "topic" | "deliveries" | "failures" | "reason">;
+export type AttemptedJob = Pick<JobRecord, "id" | "time" | "topic" | "expires" | "deliveries" | "failures" | "reason">;
 
 /** Returns the lease of a job, unless it has expired. */
 export function findLease(record: JobRecord | undefined): RecordedLease | undefined {
@@ -83,11 +88,12 @@ export function findLease(record: JobRecord | undefined): RecordedLease | undefi
 
 /** Returns the record of a job that waits for `delayMs`. Without a delay, the job is dead. */
 export function toRecord(job: AttemptedJob, delayMs: number | undefined, since = Date.now()): JobRecord {
-  const { id, time, topic, deliveries, failures, reason } = job;
+  const { id, time, topic, expires, deliveries, failures, reason } = job;
   const state = delayMs === undefined ? "dead" : failures > 0 || delayMs > 0 ? "retrying" : "waiting";
-  // A dead job stays with the consumer, so that an operator can have it delivered again.
-  const due = since + Math.min(delayMs ?? MAX_DELAY_MS, MAX_DELAY_MS);
-  return { id, time, topic, state, deliveries, failures, reason: reason || undefined, since, due };
+  // A dead job stays with the consumer, so that an operator can have it delivered again. A worker ends an expired one.
+  const waitMs = delayMs === undefined ? MAX_DELAY_MS : Math.min(delayMs, Math.max(0, (expires ?? Infinity) - since));
+  const due = since + Math.min(waitMs, MAX_DELAY_MS);
+  return { id, time, topic, expires, state, deliveries, failures, reason: reason || undefined, since, due };
 }
 
 /** Returns the record of a job after an answer at the time `now`. */
@@ -119,7 +125,7 @@ export function applyAnswer(
 export class JobRecords {
   readonly #busStream: Stream;
   readonly #sideStream: SideStream;
-  /** The unhandled deliveries of each group that the server has yet to count. */
+  /** The amounts that the server has yet to add, by the subjects of their counts. */
   readonly #pendingCounts = new Map<string, number>();
   readonly #countUpdates = new SingleFlight();
 
@@ -187,28 +193,23 @@ export class JobRecords {
     return new Set((await this.#readEvents(group, true)).map(({ topic }) => Number(topic.slice(group.length + 1))));
   }
 
-  /**
-   * Returns the number of a group's deliveries that ended without the job being done. JetStream counts all deliveries.
-   * The difference is the number of jobs that are done.
-   */
-  async readUnhandledDeliveries(group: string): Promise<number> {
+  /** Returns a count of a group. */
+  async readCount(group: string, name: CountName): Promise<number> {
     const records = await this.#sideStream.open(false);
     return records === undefined
       ? 0
-      : (await readCount(records.stream, this.#formatSubject(group, COUNT_SUBJECT_SUFFIX))).count;
+      : (await readCount(records.stream, this.#formatSubject(group, `count.${name}`))).count;
   }
 
-  /**
-   * Adds to a group's count of unhandled deliveries. A wrong count hinders no worker, so after a failure, the next call
-   * adds these, too.
-   */
-  async addUnhandledDeliveries(group: string, deliveries: number): Promise<void> {
-    const add = (count: number) => this.#pendingCounts.set(group, (this.#pendingCounts.get(group) ?? 0) + count);
-    add(deliveries);
-    await this.#countUpdates.runShared(group, async () => {
+  /** Adds to a count of a group. A wrong count hinders no worker, so after a failure, the next call adds this, too. */
+  async addToCount(group: string, name: CountName, amount: number): Promise<void> {
+    const subject = this.#formatSubject(group, `count.${name}`);
+    const add = (count: number) => this.#pendingCounts.set(subject, (this.#pendingCounts.get(subject) ?? 0) + count);
+    add(amount);
+    await this.#countUpdates.runShared(subject, async () => {
       const records = await this.#sideStream.open(true);
-      for (let added; records !== undefined && (added = this.#pendingCounts.get(group));) {
-        const last = await readCount(records.stream, this.#formatSubject(group, COUNT_SUBJECT_SUFFIX));
+      for (let added; records !== undefined && (added = this.#pendingCounts.get(subject));) {
+        const last = await readCount(records.stream, subject);
         if (await compareAndSwapMessage(records, last, `${last.count + added}`) !== undefined) add(-added);
       }
     }).catch(() => {});
@@ -237,9 +238,10 @@ export class JobRecords {
     this.#sideStream.close();
   }
 
+  /** The subject of a count or a lock has one more token, so a search for the records does not find it. */
   #formatSubject(
     group: string,
-    job: number | "*" | ">" | typeof COUNT_SUBJECT_SUFFIX | typeof LOCK_SUBJECT_SUFFIX,
+    job: number | "*" | ">" | `count.${CountName}` | typeof LOCK_SUBJECT_SUFFIX,
   ): string {
     return `${this.#sideStream.prefix}.${group}.${job}`;
   }

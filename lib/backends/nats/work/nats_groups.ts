@@ -5,6 +5,7 @@
  * @module
  */
 import { compareByTime, type RawEvent } from "../../../core/event/event.ts";
+import { hasPassed, isExpired, readTtlMs } from "../../../core/event/headers.ts";
 import { RECENT_STATES } from "../../../core/work/format.ts";
 import { findUnserved, narrowFilters } from "../../../core/work/group_filters.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../../core/work/job.ts";
@@ -27,9 +28,9 @@ import type { ConsumerInfo } from "../library.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
 import type { Stream } from "../stream/stream.ts";
-import { filterToSubject, hasExactSubject } from "../subject.ts";
+import { filterToSubjects, hasExactSubjects } from "../subject.ts";
 import { formatNak, type GroupContext } from "./delivered_job.ts";
-import { fetchConsumerInfo, findBacklogStart, GroupConsumer } from "./group_consumer.ts";
+import { fetchConsumerInfo, findBacklogStart, GroupConsumer, listConsumerSubjects } from "./group_consumer.ts";
 import {
   applyAnswer,
   findLease,
@@ -39,6 +40,12 @@ import {
   toRecord,
 } from "./job_records.ts";
 import { queryWorkers } from "./worker_reports.ts";
+
+/**
+ * Number of waiting jobs in a row without a time to live, after which a count takes the rest from JetStream. Only
+ * reading a job shows whether it has expired, and a group may have millions.
+ */
+const MAX_JOBS_WITHOUT_TTL = 1000;
 
 /** The parts of a bus that its groups use. */
 export interface GroupSource {
@@ -92,8 +99,9 @@ export class NatsGroups implements RawWorkGroups {
     }
     const group = await this.#findGroup(name);
     const { jobs } = await readDeliveredJobs(group);
-    const waiting = states.includes("waiting") ? (await Array.fromAsync(readWaitingJobs(group))).flat() : [];
-    return [...jobs.values(), ...waiting].filter(({ state }) => states.includes(state)).sort(compareByTime);
+    const backlog = states.includes("waiting") ? (await Array.fromAsync(readBacklog(group))).flat() : [];
+    const all = [...jobs.values(), ...backlog.map(toBacklogJob)];
+    return all.filter(({ state }) => states.includes(state)).sort(compareByTime);
   }
 
   async job(name: string, id: string): Promise<JobDetails | undefined> {
@@ -130,7 +138,7 @@ export class NatsGroups implements RawWorkGroups {
       await group.consumer.sendAckBySequence(group.info, sequence, "+ACK");
       // Of several acknowledgements, only the one that removes the record counts.
       if (!await records.remove(name, sequence)) return "lost";
-      await records.addUnhandledDeliveries(name, -1);
+      await records.addToCount(name, "unhandled", -1);
     } else if (after.lease === undefined || after.lease.expires < (before.lease?.expires ?? 0)) {
       // For a longer lease, a worker delays the job again. A message from here could overtake the holder's answer.
       await group.consumer.sendAckBySequence(group.info, sequence, formatNak(after.due - Date.now()));
@@ -142,7 +150,7 @@ export class NatsGroups implements RawWorkGroups {
     const group = await this.#findGroup(name);
     const { jobs, idle } = await readDeliveredJobs(group);
     for (const id of ids) {
-      if (jobs.get(id)?.state !== "running" && await findWaitingJob(group, id) === undefined) continue;
+      if (jobs.get(id)?.state !== "running" && (await findBacklogJob(group, id))?.state !== "waiting") continue;
       throw new BusError(
         "unsupported",
         `cannot cancel the job ${JSON.stringify(id)} of the group ${name}: NATS cancels a job only between two ` +
@@ -165,7 +173,8 @@ export class NatsGroups implements RawWorkGroups {
 
   async retry(name: string, ids?: readonly string[]): Promise<number> {
     const group = await this.#findGroup(name);
-    const selected = selectRecords((await readDeliveredJobs(group)).idle, ids);
+    const { idle } = await readDeliveredJobs(group);
+    const selected = selectRecords(idle, ids).filter(({ expires }) => !hasPassed(expires));
     for (const record of selected) {
       await group.records.write(name, toRecord({ ...record, failures: 0, reason: undefined }, 0));
       await group.consumer.sendAckBySequence(group.info, parseEventId(record.id).sequence, formatNak(0));
@@ -248,7 +257,8 @@ function applyLeaseAction(record: JobRecord, action: LeaseAction): JobRecord | u
   return { ...extended, lease: extended.lease && { ...extended.lease, since } };
 }
 
-async function readDeliveredJobs({ consumer, records }: Group): Promise<DeliveredJobs> {
+async function readDeliveredJobs(group: Group): Promise<DeliveredJobs> {
+  const { consumer, records } = group;
   const connected = await queryWorkers(consumer);
   const recorded = await records.list(consumer.group);
   const { first } = await consumer.stream.fetchState();
@@ -258,16 +268,22 @@ async function readDeliveredJobs({ consumer, records }: Group): Promise<Delivere
   const removals: Promise<unknown>[] = [];
   for (const record of recorded.sort(compareByTime)) {
     const { sequence } = parseEventId(record.id);
-    // Without its event, no worker can handle a job.
-    if (sequence < first) removals.push(records.remove(consumer.group, sequence));
-    if (sequence < first || jobs.has(record.id)) continue;
     const job = toJobStatus(record);
+    // Without its event, no worker can handle a job.
+    if (sequence < first) removals.push(forgetJob(group, job));
+    if (sequence < first || jobs.has(record.id)) continue;
     jobs.set(job.id, job);
     if (job.state === "running" && record.lease !== undefined) leaseHolders.push(toLeaseHolder(record.lease, job));
-    else idle.push(record);
+    else if (job.state !== "expired") idle.push(record);
   }
   await Promise.all(removals);
   return { workers: [...connected, ...leaseHolders], leased: leaseHolders.length, jobs, idle };
+}
+
+/** Removes the record of a job whose event is gone. An expired job stays in the count of its group. */
+async function forgetJob({ consumer: { group }, records }: Group, { id, state }: JobStatus): Promise<void> {
+  const wasRemoved = await records.remove(group, parseEventId(id).sequence);
+  if (wasRemoved && state === "expired") await records.addToCount(group, "expired", 1);
 }
 
 function toLeaseHolder({ options, since, expires, leaseMs }: RecordedLease, job: JobStatus): WorkerStatus {
@@ -277,7 +293,7 @@ function toLeaseHolder({ options, since, expires, leaseMs }: RecordedLease, job:
 }
 
 function toJobStatus(record: JobRecord): JobStatus {
-  const { deliveries: _, lease: _lease, passes: _passes, since, due, reason, ...job } = record;
+  const { deliveries: _, lease: _lease, passes: _passes, expires, since, due, reason, ...job } = record;
   const lease = findLease(record);
   const reportedReason = lease === undefined ? reason : lease.lastReason;
   const status = reportedReason === undefined ? job : { ...job, reason: reportedReason };
@@ -286,6 +302,7 @@ function toJobStatus(record: JobRecord): JobStatus {
     return { ...status, state: "running", failures: job.failures - 1, worker, since: formatEpochMs(since) };
   }
   if (job.state === "dead") return { ...status, since: formatEpochMs(since) };
+  if (hasPassed(expires)) return { ...status, state: "expired" };
   return job.state === "retrying" ? { ...status, due: formatEpochMs(Math.max(due, Date.now())) } : status;
 }
 
@@ -310,7 +327,7 @@ async function terminateJobs(group: Group, jobs: readonly JobRecord[]): Promise<
  * @throws {BusError} If the group has delivered the job, and neither a worker nor a record has it.
  */
 async function findJob(group: Group, id: string): Promise<JobStatus | undefined> {
-  const job = (await readDeliveredJobs(group)).jobs.get(id) ?? await findWaitingJob(group, id);
+  const job = (await readDeliveredJobs(group)).jobs.get(id) ?? await findBacklogJob(group, id);
   if (job !== undefined || (findSequence(group, id) ?? Infinity) > group.info.delivered.stream_seq) return job;
   const event = await readEvent(group, id);
   if (event !== undefined && !group.consumer.matches(event.topic)) return undefined;
@@ -318,51 +335,61 @@ async function findJob(group: Group, id: string): Promise<JobStatus | undefined>
 }
 
 /** Returns a job if no worker has had it yet. */
-async function findWaitingJob(group: Group, id: string): Promise<JobStatus | undefined> {
+async function findBacklogJob(group: Group, id: string): Promise<JobStatus | undefined> {
   if ((findSequence(group, id) ?? 0) <= findBacklogStart(group.info)) return undefined;
   const event = await readEvent(group, id);
-  return event !== undefined && group.consumer.matches(event.topic) ? toWaitingJob(event) : undefined;
+  return event !== undefined && group.consumer.matches(event.topic) ? toBacklogJob(event) : undefined;
 }
 
-/** Reads the jobs that no worker has had yet, in batches. */
-async function* readWaitingJobs({ consumer: { stream, filters, matches }, info }: Group): AsyncGenerator<JobStatus[]> {
+/** Reads the events of the jobs that no worker has had yet, in batches and without payloads. */
+async function* readBacklog({ consumer: { stream, filters, matches }, info }: Group): AsyncGenerator<RawEvent[]> {
   const after = findBacklogStart(info);
   const { last } = await stream.fetchState();
   if (after >= last) return;
   const replay = new StreamReplay(stream, stream.toFilterSubjects(filters), { after }, { headersOnly: true });
   for await (const events of replay.readEvents(last)) {
-    yield events.filter(({ topic }) => matches(topic)).map(toWaitingJob);
+    yield events.filter(({ topic }) => matches(topic));
   }
 }
 
 /** Counts the jobs that no worker has had yet, and finds the time of the next one. */
-async function measureBacklog(group: Group): Promise<{ count: number; time?: string }> {
-  const { consumer: { stream, filters }, info: { config, num_pending } } = group;
+async function measureBacklog(group: Group): Promise<{ waiting: number; expired: number; time?: string }> {
+  const { consumer: { stream, filters }, info } = group;
   const { prefix } = stream;
-  const subjects = config.filter_subjects ?? [config.filter_subject ?? `${prefix}.>`];
   const isExact = (subject: string) =>
-    filters.some((filter) => filterToSubject(prefix, filter) === subject && hasExactSubject(prefix, filter));
+    filters.some((filter) => filterToSubjects(prefix, filter).includes(subject) && hasExactSubjects(prefix, filter));
+  const subjects = listConsumerSubjects(info);
   // NATS 2.9 can count too few events for a group that began with new ones.
-  if (!stream.connection.isVersion29) {
-    const seq = findBacklogStart(group.info) + 1;
+  const { isVersion29 } = stream.connection;
+  if (!isVersion29) {
+    const seq = findBacklogStart(info) + 1;
     const next = await Promise.all(subjects.map((subject) => fetchStoredEvent(stream, { seq, next_by_subj: subject })));
-    const times = next.flatMap((event) => event?.time ?? []).sort();
-    if (times.length === 0) return { count: 0 };
-    // The server counts an event only a moment after it has acknowledged it.
-    if (subjects.every(isExact)) return { count: Math.max(num_pending, times.length), time: times[0] };
+    if (next.every((event) => event === undefined)) return { waiting: 0, expired: 0 };
   }
-  // The subjects select more than the filters do, so JetStream's count includes events that are not jobs.
-  let count = 0;
+  // If the subjects select more than the filters do, JetStream's count includes events that are not jobs.
+  const isServerCountExact = !isVersion29 && subjects.every(isExact);
+  let [waiting, expired, withoutTtl] = [0, 0, 0];
   let time: string | undefined;
-  for await (const jobs of readWaitingJobs(group)) {
-    count += jobs.length;
-    time ??= jobs.at(0)?.time;
+  for await (const events of readBacklog(group)) {
+    for (const event of events) {
+      withoutTtl = readTtlMs(event.headers) === undefined ? withoutTtl + 1 : 0;
+      if (isExpired(event)) {
+        expired++;
+      } else {
+        waiting++;
+        time ??= event.time;
+      }
+    }
+    if (isServerCountExact && withoutTtl >= MAX_JOBS_WITHOUT_TTL) {
+      return { waiting: Math.max(waiting, info.num_pending - expired), expired, time };
+    }
   }
-  return { count, time };
+  return { waiting, expired, time };
 }
 
-function toWaitingJob({ id, time, topic }: RawEvent): JobStatus {
-  return { id, time, topic, state: "waiting", failures: 0 };
+function toBacklogJob(event: RawEvent): JobStatus {
+  const { id, time, topic } = event;
+  return { id, time, topic, state: isExpired(event) ? "expired" : "waiting", failures: 0 };
 }
 
 /** Returns the number of an event; `undefined` if the text is not the id of an event in the group's stream. */
@@ -383,17 +410,18 @@ async function readStatus(group: Group): Promise<GroupStatus> {
   const deliveredJobs = [...byId.values()];
   const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
   for (const state of OPEN_JOB_STATES) jobs[state] = deliveredJobs.filter((job) => job.state === state).length;
+  const expiredRecords = deliveredJobs.filter(({ state }) => state === "expired").length;
   // The jobs of a worker that has vanished are pending, and no worker reports them.
-  jobs.running = Math.max(jobs.running, info.num_ack_pending - jobs.waiting - jobs.retrying - jobs.dead);
+  const idleCount = jobs.waiting + jobs.retrying + jobs.dead + expiredRecords;
+  jobs.running = Math.max(jobs.running, info.num_ack_pending - idleCount);
   const backlog = await measureBacklog(group);
-  jobs.waiting += backlog.count;
+  jobs.waiting += backlog.waiting;
   // The count of unhandled deliveries includes those of leased jobs.
-  const notDone = await records.readUnhandledDeliveries(name) + jobs.running - leased;
+  const notDone = await records.readCount(name, "unhandled") + jobs.running - leased;
   const done = Math.max(0, info.delivered.consumer_seq - notDone);
-  const liveJobs = deliveredJobs.filter(({ state }) => state !== "dead");
+  const liveJobs = deliveredJobs.filter(({ state }) => state !== "dead" && state !== "expired");
   const [oldest] = [...liveJobs, backlog].flatMap(({ time }) => time ?? []).sort();
   const paused = info.paused ?? false;
-  // NATS refuses a time to live. It skips an expired request, and counts that as done.
   const unserved = findUnserved(filters, workers);
   const status: GroupStatus = {
     name,
@@ -404,7 +432,7 @@ async function readStatus(group: Group): Promise<GroupStatus> {
     workers: workers.length,
     jobs,
     done,
-    expired: 0,
+    expired: await records.readCount(name, "expired") + expiredRecords + backlog.expired,
   };
   return oldest === undefined ? status : { ...status, oldest };
 }

@@ -7,7 +7,7 @@
 import { isExpired } from "../../../core/event/headers.ts";
 import { enforcePayloadLimit } from "../../../core/event/payload.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
-import { type JobAnswer, RawJob } from "../../../core/work/job.ts";
+import { RawJob } from "../../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../../core/work/rules.ts";
 import { computeJobBackoffMs, type Jobs, type RawWorkOptions, type WorkRequest } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
@@ -20,7 +20,14 @@ import type { Msg, Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import { REPEAT_INTERVAL_MS } from "../repeat_request.ts";
 import type { ConnectionListener } from "../server_connection.ts";
-import { DeliveredJob, type Delivery, formatNak, type GroupContext, type WorkerState } from "./delivered_job.ts";
+import {
+  DeliveredJob,
+  type Delivery,
+  formatNak,
+  type GroupContext,
+  toAttemptedJob,
+  type WorkerState,
+} from "./delivered_job.ts";
 import { GroupConsumer } from "./group_consumer.ts";
 import { findLease, type JobRecord, toRecord } from "./job_records.ts";
 import type { GroupSource } from "./nats_groups.ts";
@@ -130,6 +137,8 @@ class NatsWorker implements ConnectionListener, WorkerState {
   readonly #requests = new Set<PullRequest>();
   /** Jobs whose records are being read. */
   readonly #pendingRedeliveries = new Set<Promise<void>>();
+  /** Expired jobs that have yet to be acknowledged and counted. */
+  readonly #pendingExpiries = new Set<Promise<void>>();
   #context: GroupContext;
   /** Sequences of the jobs that had records when the connection began. */
   #recordedSequences: ReadonlySet<number>;
@@ -196,7 +205,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
       ...Array.from(this.#requests, ({ inbox }) => inbox.drain()),
     ]);
     await Promise.all(this.#pendingRedeliveries);
-    await Promise.all(Array.from(this.activeJobs, (job) => job.release()));
+    await Promise.all([...Array.from(this.activeJobs, (job) => job.release()), ...this.#pendingExpiries]);
   }
 
   /** Pulls as many jobs as the caller waits for, until the worker leaves. */
@@ -370,7 +379,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     // A subject cannot express each filter. The job of a filter that was removed may still have a record.
     if (delivery.deliveries > 1) await records.remove(group, delivery.sequence);
     stream.connection.nats.publish(delivery.subject, "+ACK");
-    records.addUnhandledDeliveries(group, 1);
+    records.addToCount(group, "unhandled", 1);
   }
 
   /** Ends the worker, unless an outage has outlasted the delivery. The server then sends the job again. */
@@ -382,7 +391,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
   async #redeliver(context: GroupContext, delivery: Delivery): Promise<void> {
     const { consumer, records } = context;
     const { group, stream } = consumer;
-    const { event: { id, time, topic }, sequence, deliveries, subject } = delivery;
+    const { event, sequence, deliveries, subject } = delivery;
     // Removing an expired lease keeps its holder from answering at the same moment.
     const checkLease = (record: JobRecord) =>
       findLease(record) ? { ...record, deliveries } : record.lease && { ...record, lease: undefined };
@@ -395,21 +404,27 @@ class NatsWorker implements ConnectionListener, WorkerState {
       // The lease was extended, or the server has forgotten the delay. If this message is lost, the job comes again.
       await consumer.sendAck(subject, formatNak(record.due - Date.now()), () => Date.now() < delivery.ackDeadline)
         .catch(() => {});
-      return await records.addUnhandledDeliveries(group, 1);
+      return await records.addToCount(group, "unhandled", 1);
     }
     const markDead = (dead: JobRecord) =>
       new DeliveredJob(context, delivery, this).requeue(toRecord({ ...dead, deliveries }, undefined));
     // The job's last worker or the server has stopped before the job could be parked as dead.
     if (record?.state === "dead") return await markDead(record);
-    const mayTake = this.#mayTake(topic);
+    // Any worker can end an expired job.
+    const mayTake = this.#mayTake(event.topic) || isExpired(event);
     const abandonedAttempts = deliveries - 1 - (record?.deliveries ?? 0);
     if (abandonedAttempts > 0) {
       // JetStream does not report which worker has vanished. A hub assumes that it was a hub, which no job can kill.
       const failures = (record?.failures ?? 0) + (this.options.proxy ? 0 : abandonedAttempts);
-      record = toRecord({ id, time, topic, deliveries: deliveries - 1, failures, reason: WORKER_LOST_REASON }, 0);
+      record = toRecord({
+        ...toAttemptedJob(delivery),
+        deliveries: deliveries - 1,
+        failures,
+        reason: WORKER_LOST_REASON,
+      }, 0);
       await Promise.all([
         records.write(group, record, delivery.ackDeadline),
-        records.addUnhandledDeliveries(group, abandonedAttempts),
+        records.addToCount(group, "unhandled", abandonedAttempts),
       ]);
       if (mayTake && !this.options.proxy && computeJobBackoffMs(failures, this.options) === undefined) {
         return await markDead(record);
@@ -425,11 +440,21 @@ class NatsWorker implements ConnectionListener, WorkerState {
     // The message has waited for this process for too long. The server sends it again, and the caller needs another.
     if (job.mustStopBy(Date.now())) return this.wakeup.notify();
     this.activeJobs.add(job);
-    const event = enforcePayloadLimit(context.consumer.stream.connection.address, delivery.event);
-    if (!(event instanceof Error || isExpired(event))) return this.#jobs.deliver(new RawJob(event, job));
-    // Another attempt would fail, too. An expired job is not dead, since that would keep all later events.
-    const answer: JobAnswer = event instanceof Error ? { type: "fail", reason: event.message } : { type: "done" };
-    job.answer(answer).catch((error) => this.#fail(delivery, error));
+    if (isExpired(delivery.event)) {
+      const expiry = this.#endExpiredJob(context, job).catch((error) => this.#fail(delivery, error));
+      this.#pendingExpiries.add(expiry);
+      expiry.then(() => this.#pendingExpiries.delete(expiry));
+    } else {
+      const event = enforcePayloadLimit(context.consumer.stream.connection.address, delivery.event);
+      if (!(event instanceof Error)) return this.#jobs.deliver(new RawJob(event, job));
+      // Another attempt would fail, too.
+      job.answer({ type: "fail", reason: event.message }).catch((error) => this.#fail(delivery, error));
+    }
     this.wakeup.notify();
+  }
+
+  async #endExpiredJob({ consumer: { group }, records }: GroupContext, job: DeliveredJob): Promise<void> {
+    await job.answer({ type: "done" });
+    await Promise.all([records.addToCount(group, "unhandled", 1), records.addToCount(group, "expired", 1)]);
   }
 }

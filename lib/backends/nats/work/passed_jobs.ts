@@ -12,7 +12,7 @@ import type { WorkerStatus } from "../../../core/work/work.ts";
 import { computeBackoffMs } from "../../../platform/async/timers.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { parseEventId } from "../event_id.ts";
-import { type Delivery, formatNak, type GroupContext } from "./delivered_job.ts";
+import { type Delivery, formatNak, type GroupContext, toAttemptedJob } from "./delivered_job.ts";
 import { type JobRecord, toRecord } from "./job_records.ts";
 import { queryWorkers } from "./worker_reports.ts";
 
@@ -32,16 +32,16 @@ export class JobPasser {
   #workerList: { readonly expires: number; readonly workers: Promise<readonly WorkerStatus[]> } | undefined;
 
   /** Returns the record with which a job goes back to its group. */
-  async createRecord(context: GroupContext, { event, deliveries, record }: Delivery): Promise<JobRecord> {
-    const { id, time, topic } = event;
-    const { failures = 0, reason, passes: { rounds, workers } = { rounds: 0, workers: [] } } = record ?? {};
+  async createRecord(context: GroupContext, delivery: Delivery): Promise<JobRecord> {
+    const job = toAttemptedJob(delivery);
+    const { rounds, workers } = delivery.record?.passes ?? { rounds: 0, workers: [] };
     const endsRound = workers.includes(this.#key);
     const { first, served, longest } = ROUND_DELAY_MS;
     let delayMs = endsRound ? Math.ceil(computeBackoffMs(rounds, first, longest)) : 0;
-    if (delayMs > served && await this.#isServed(context, topic)) delayMs = served;
+    if (delayMs > served && await this.#isServed(context, job.topic)) delayMs = served;
     return {
-      ...toRecord({ id, time, topic, deliveries, failures, reason }, delayMs),
-      state: failures > 0 ? "retrying" : "waiting",
+      ...toRecord(job, delayMs),
+      state: job.failures > 0 ? "retrying" : "waiting",
       passes: endsRound ? { rounds: rounds + 1, workers: [] } : { rounds, workers: [...workers, this.#key] },
     };
   }

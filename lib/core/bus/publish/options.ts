@@ -183,7 +183,7 @@ export function checkCapabilities(topic: string, options: RawPublishOptions, cap
     refuse("records of producers", "leave out the producer, or use a bus that stores events");
   }
   if (!capabilities.expiry && options.ttlMs !== undefined) {
-    refuse("expiry", "leave out the time to live, or use a directory or a database");
+    refuse("expiry", "leave out the time to live, or use a directory, a database or NATS");
   }
   // A copy keeps its header, since it may be on its way to a bus that has priorities.
   if (!capabilities.priority && (options.priority ?? readPriority(headers)) !== 0 && (via ?? time) === undefined) {

@@ -347,7 +347,7 @@ testBoth(
     nats.publish("ollie.color", "red");
     nats.publish("ollie.color.50%", "blue", { headers: marked });
     nats.publish("elsewhere.color", "green");
-    nats.publish("ollie.message.sent:5", "hi");
+    nats.publish("ollie.message.sent:.:.5", "hi");
     const came = await take(events, 3);
     assert.deepEqual(came.map(({ topic }) => topic), ["color", "color.50%", "message.sent:5"]);
     assert.deepEqual(decodePayloads(came), ["red", "blue", "hi"]);

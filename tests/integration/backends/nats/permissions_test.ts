@@ -55,6 +55,16 @@ Deno.test("the documented permissions of a NATS user are enough for events", asy
   await tryWith(forEvents, useEvents);
 });
 
+Deno.test("the documented permissions of a NATS user are enough to prune", async () => {
+  const subjects = ["PURGE", "MSG.DELETE", "UPDATE"].map((request) => `$JS.API.STREAM.${request}.EVENTS`);
+  for (const subject of subjects) assert(documentation.includes(`\`${subject}\``), subject);
+  await tryWith(forWork.replace("[", `[${subjects.map((subject) => `"${subject}", `).join("")}`), async (bus) => {
+    await work(bus);
+    await bus.publish("b", "");
+    for (const filter of ["b", ">"]) assert.equal((await bus.prune({ filter, keep: 0 })).events, 1);
+  });
+});
+
 Deno.test("the documented permissions of a NATS user are enough for work groups", async () => {
   assert.match(forWork, /EVENTS-work/);
   await tryWith(forWork, work);

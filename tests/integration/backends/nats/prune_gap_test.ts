@@ -91,6 +91,13 @@ testOnNats("a subscriber within an old prune gets a gap for a new one that ends 
   assert.equal(await read(bus, ">", { from: { after: events.position ?? "" } }), "GAP a2");
 });
 
+testOnNats("a prune is no gap for the topics of an earlier rule, and hides none", STREAM, async (bus) => {
+  const [after] = await publish(bus, "a1 b1 a2 b2 c1");
+  await bus.prune({ rules: [{ filter: "a" }, { keep: 1 }] });
+  assert.equal(await read(bus, "a", { from: { after } }), "a2");
+  assert.equal(await read(bus, ">", { from: { after } }), "GAP a2 c1");
+});
+
 testOnNats("a prune of a shared stream is a gap only on its own bus", STREAM, async (bus, server) => {
   await publish(bus, "a0");
   await using one = new NatsBus(server.url("ollie.one"), STREAM);
@@ -217,7 +224,7 @@ testOnNats("a subscriber gets no events of a prune that has yet to purge them", 
   const isHeld = Promise.withResolvers<void>();
   using proxy = await startTcpProxy(server.port, (client, nats) => {
     nats.pipe(client);
-    client.on("data", (bytes) => bytes.includes('"filter":"ollie.b"') ? isHeld.resolve() : nats.write(bytes));
+    client.on("data", (bytes) => bytes.includes('{"seq":2,"no_erase"') ? isHeld.resolve() : nats.write(bytes));
   });
   await publish(bus, "a1 b1 a2 b2");
   const pruner = new NatsBus(`nats://127.0.0.1:${proxy.port}/ollie`, STREAM);
@@ -228,8 +235,8 @@ testOnNats("a subscriber gets no events of a prune that has yet to purge them", 
   await pruning;
 });
 
-for (const request of ["PURGE", "UPDATE"]) {
-  Deno.test(`a prune with a filter removes nothing if the user may not ${request} the stream`, async () => {
+for (const request of ["MSG.DELETE", "UPDATE"]) {
+  Deno.test(`a prune with a filter removes nothing if the user may not send STREAM.${request}`, async () => {
     const user = `{ user: me, password: x, permissions: { publish: { deny: "$JS.API.STREAM.${request}.>" } } }`;
     await using server = await NatsServer.start({ jetStream: true, config: `authorization { users = [${user}] }` });
     await using bus = new NatsBus(server.url().replace("//", "//me:x@"), STREAM);

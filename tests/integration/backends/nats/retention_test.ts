@@ -1,10 +1,13 @@
-/** `--retention` as the limits of a stream, and `ollie prune` as its purge. */
+/** `--retention` and `ollie prune` on a stream. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
+import { HubBus } from "../../../../lib/backends/mod.ts";
+import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import type { PrunePolicy } from "../../../../mod.ts";
+import { secondsLater } from "../../../servers/mqtt/packet_client.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
-import { REJECT_ON_LOSS, storedTexts, takeJob, takeTexts } from "../../../support/reading.ts";
+import { awaitReady, REJECT_ON_LOSS, storedTexts, takeJob, takeTexts } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -12,6 +15,20 @@ const STREAM = { stream: "EVENTS", createStream: true };
 
 async function publishSix(bus: NatsBus): Promise<void> {
   for (const text of ["a1", "b1", "a2", "b2", "a3", "b3"]) await bus.publish(text[0], text);
+}
+
+function publishMany(bus: NatsBus, topic: string, count: number): Promise<unknown> {
+  return Promise.all(Array.from({ length: count }, (_, at) => bus.publish(topic, `${at}`)));
+}
+
+function openWithRetention(server: NatsServer, retention: PrunePolicy, log: string[] = []): Promise<NatsBus> {
+  return NatsBus.open(server.url(), { ...STREAM, retention, log: (line) => log.push(line) });
+}
+
+function waitForCount(server: NatsServer, count: number): Promise<void> {
+  return server.administer(({ streams }) =>
+    until(`${count} events`, async () => (await streams.info("EVENTS")).state.messages === count)
+  );
 }
 
 testOnNats("prune purges the events of a stream beyond each limit", STREAM, async (bus, server) => {
@@ -41,6 +58,52 @@ if (NatsServer.program === "nats-server") {
     const { stdout, stderr } = await ollie(["prune", "--stream", "EVENTS", "-e", "b", "--keep", "1", server.url()]);
     assert.deepEqual([stdout, stderr], ["removed 2 events (518 bytes)\n", ""]);
     assert.deepEqual(await storedTexts(bus), ["a1", "a2", "a3", "b3"]);
+  });
+
+  testOnNats("prune with a filter spares the jobs of a group's other filters", STREAM, async (bus) => {
+    await bus.publish("b", "older than the group");
+    await (await awaitReady(bus.work("g", ["a", "b"], { from: "now" }))).return();
+    await bus.publish("a", "job");
+    assert.equal((await bus.prune({ filter: "b", keep: 0 })).events, 1);
+    await bus.publish("a", "next");
+    await using jobs = bus.work("g");
+    assert.equal((await takeJob(jobs)).text(), "job");
+  });
+
+  Deno.test("prune removes nothing while a group of a cluster has no leader", async () => {
+    await using nodes = await NatsServer.startJetStreamCluster();
+    let leader = "";
+    {
+      await using bus = new NatsBus(nodes[0].url(), STREAM);
+      await (await awaitReady(bus.work("g"))).return();
+      await publishSix(bus);
+    }
+    await NatsServer.awaitReplicas(nodes);
+    await nodes[0].administer(async ({ consumers }) => {
+      const { config } = await consumers.info("EVENTS", "work-g");
+      await consumers.add("EVENTS", { ...config, durable_name: "work-h", name: "work-h", num_replicas: 1 });
+      leader = (await consumers.info("EVENTS", "work-h")).cluster?.leader ?? "";
+      await consumers.delete("EVENTS", "work-g");
+    });
+    const stopped = nodes[Number(leader.slice("node".length))];
+    await stopped.kill();
+    const [survivor] = nodes.filter((node) => node !== stopped);
+    const readState = () => survivor.administer(({ streams }) => streams.info("EVENTS"));
+    await until("a new leader", () => readState().then(() => true, () => false));
+    await using bus = new NatsBus(survivor.url(), STREAM);
+    assert.equal((await storedTexts(bus)).length, 6);
+    await assert.rejects(bus.prune({ keep: 0 }), /cannot prune the events/);
+    assert.equal((await storedTexts(bus)).length, 6);
+  });
+
+  testOnNats("retention applies the first rule that matches an event", STREAM, async (bus, server) => {
+    const rules = [{ filter: "alert.>" }, { filter: "chat:*", keep: 2 }, { maxBytes: 600 }];
+    await using _ = await openWithRetention(server, { rules });
+    for (const number of "123") {
+      for (const topic of ["alert.fire", `chat:${number}`, "other"]) await bus.publish(topic, topic[0] + number);
+    }
+    await waitForCount(server, 7);
+    assert.deepEqual(await storedTexts(bus), ["a1", "a2", "a3", "c2", "c3", "o2", "o3"]);
   });
 }
 
@@ -77,26 +140,17 @@ testOnNats("the removal of a retained event does not bring back the one before i
   assert.deepEqual(await takeTexts(events, 1), ["closed"]);
 });
 
-/** Opens a bus with retention, whose limits outlast it. */
-async function setRetention(address: string, retention: PrunePolicy): Promise<void> {
-  await (await NatsBus.open(address, { ...STREAM, retention })).close();
-}
-
-for (const method of ["prune", "retention"]) {
-  testOnNats(
-    `${method} limits the bytes of the headers and the retained events of a stream`,
-    STREAM,
-    async (bus, server) => {
-      const headers = { retain: "true", filler: "x".repeat(4000) };
-      for (const topic of "abcde") await bus.publish(topic, topic, { headers });
-      for (const text of "123") await bus.publish("plain", text, { headers: { ...headers, retain: "false" } });
-      await (method === "prune" ? bus.prune({ maxBytes: 10_000 }) : setRetention(server.url(), { maxBytes: 10_000 }));
-      assert.deepEqual(await storedTexts(bus), ["2", "3"]);
-      const retained = bus.subscribe(">", { from: "retained", until: "now" });
-      assert.deepEqual((await Array.fromAsync(retained, ({ topic }) => topic)).sort(), ["d", "e"]);
-    },
-  );
-}
+testOnNats("prune limits the bytes of the headers and the retained events of a stream", STREAM, async (bus) => {
+  const headers = { retain: "true", filler: "x".repeat(4000) };
+  // The copies have other sequences than their events.
+  await publishSix(bus);
+  for (const topic of "abcde") await bus.publish(topic, topic, { headers });
+  for (const text of "123") await bus.publish("plain", text, { headers: { ...headers, retain: "false" } });
+  await bus.prune({ maxBytes: 10_000 });
+  assert.deepEqual(await storedTexts(bus), ["2", "3"]);
+  const retained = bus.subscribe(">", { from: "retained", until: "now" });
+  assert.deepEqual((await Array.fromAsync(retained, ({ topic }) => topic)).sort(), ["d", "e"]);
+});
 
 testOnNats("prune spares the unfinished jobs of a stream unless it is forced", STREAM, async (bus) => {
   await publishSix(bus);
@@ -153,33 +207,159 @@ for (const [kind, filters] of Object.entries(GROUP_FILTERS)) {
   });
 }
 
-testOnNats("a server's retention sets the limits of a stream", STREAM, async (bus, server) => {
+testOnNats("prune stops at a waiting job among thousands of other events", STREAM, async (bus) => {
+  await (await awaitReady(bus.work("g", "job"))).return();
+  await publishMany(bus, "n", 2500);
+  await bus.publish("job", "");
+  await publishMany(bus, "n", 2500);
+  const { events, unfinished } = await bus.prune({ keep: 1 });
+  assert.deepEqual([events, unfinished], [2500, 2500]);
+});
+
+testOnNats("prune spares the jobs of a bus whose prefix begins with its own", STREAM, async (bus, server) => {
+  await bus.publish("a", "");
+  await using part = new NatsBus(server.url("ollie.part"), STREAM);
+  await (await awaitReady(part.work("g", "n:*"))).return();
+  await part.publish("n:1", "job");
+  await bus.prune({ keep: 0 });
+  assert.deepEqual(await storedTexts(bus), ["job"]);
+});
+
+testOnNats("prune does not delay a job that waits for its next attempt", STREAM, async (bus) => {
+  await bus.publish("other", "");
+  for (const text of ["released", "next"]) await bus.publish("n", text);
+  await using jobs = bus.work("g", "n");
+  await (await takeJob(jobs)).release();
+  assert.equal((await bus.prune({ keep: 0 })).events, 1);
+  assert.equal((await takeJob(jobs)).text(), "released");
+});
+
+testOnNats("a hub's retention keeps the waiting jobs until they are done, and warns", STREAM, async (bus, server) => {
+  await (await awaitReady(bus.work("mail", "job"))).return();
+  await publishMany(bus, "other", 5);
+  await publishMany(bus, "job", 15);
+  await using hub = new Running([...OLLIE, "hub", "--listen", "127.0.0.1:0", "--retention", "keep=10", server.url()]);
+  for (let line; !line?.includes("work groups have not finished them");) assert(line = await hub.stderr.next());
+  await waitForCount(server, 15);
+  await using jobs = bus.work("mail");
+  for (let number = 0; number < 15; number++) {
+    const job = await takeJob(jobs);
+    assert.equal(job.text(), `${number}`);
+    await job.ack();
+  }
+  await waitForCount(server, 10);
+  // The hub has no client for these, so its reader passes them without receiving any.
+  await publishMany(bus, "other", 20);
+  await waitForCount(server, 10);
+});
+
+testOnNats("retention stays behind the reader of a server", STREAM, async (bus, server) => {
   await publishSix(bus);
-  const rule = "keep=2,older-than=100s,max-bytes=100000";
-  await using _ = new Running([...OLLIE, "hub", "--listen", "127.0.0.1:0", "--retention", rule, server.url()]);
-  await server.administer(async ({ streams }) => {
-    await until("the limit", async () => (await streams.info("EVENTS")).state.messages === 2);
-    const { config } = await streams.info("EVENTS");
-    assert.deepEqual([config.max_msgs, config.max_age, config.max_bytes], [2, 100e9, 100_000]);
+  await using limited = await openWithRetention(server, { keep: 6 });
+  let { id: position } = await bus.publish("n", "read");
+  using _ = limited.upkeep?.addServer(() => position);
+  const { id: last } = await bus.publish("n", "unread");
+  await publishMany(bus, "n", 20);
+  await waitForCount(server, 21);
+  position = last;
+  await waitForCount(server, 20);
+});
+
+testOnNats("retention removes old and expired events while none arrive", STREAM, async (bus, server) => {
+  await publishSix(bus);
+  await bus.publish("c", "", { ttlMs: 60_000 });
+  await using _ = await openWithRetention(server, { olderThanMs: 3_600_000, keep: 6 });
+  await waitForCount(server, 6);
+  {
+    using _ = secondsLater(100);
+    await waitForCount(server, 5);
+  }
+  using _old = secondsLater(4000);
+  await waitForCount(server, 0);
+});
+
+testOnNats("several processes with the same retention keep as many events as one", STREAM, async (bus, server) => {
+  await using stack = new AsyncDisposableStack();
+  for (let hubs = 0; hubs < 3; hubs++) stack.use(await openWithRetention(server, { keep: 1500 }));
+  for (let bursts = 0; bursts < 3; bursts++) {
+    await publishMany(bus, "n", 2000);
+    await waitForCount(server, 1500);
+  }
+  await stack.disposeAsync();
+  await waitForCount(server, 1500);
+});
+
+testOnNats("retention does not count the events that an operator has removed", STREAM, async (bus, server) => {
+  await publishMany(bus, "kept", 1100);
+  await publishMany(bus, "purged", 1100);
+  await using _ = await openWithRetention(server, { keep: 2100 });
+  await waitForCount(server, 2100);
+  await server.administer(({ streams }) => streams.purge("EVENTS", { filter: "ollie.purged" }));
+  await publishMany(bus, "new", 1101);
+  await waitForCount(server, 2100);
+  assert.equal((await takeTexts(bus.subscribe("kept", { from: "start" }), 1))[0], "101");
+});
+
+for (const [limit, retention] of [["keep=2", { keep: 2 }], ["max-bytes=600", { maxBytes: 600 }]] as const) {
+  testOnNats(`a hub refuses restricted users while dead jobs fill ${limit}`, STREAM, async (bus, server) => {
+    await using jobs = bus.work("g", "job");
+    await publishMany(bus, "job", 5);
+    for (let count = 0; count < 5; count++) await (await takeJob(jobs)).fail();
+    const log: string[] = [];
+    await using limited = await openWithRetention(server, retention, log);
+    await until("the warning", () => log.length > 0);
+    assert.match(log[0], new RegExp(`rule topic=>,${limit} is full, .* dead jobs of the group g hold the events`));
+    await using hub = await serveHub(limited, { port: 0, tokens: await Tokens.parse("1 eve pub=>"), dashboard: false });
+    await using eve = new HubBus(hub.url, { token: "1" });
+    await assert.rejects(eve.publish("news", ""), { code: "overloaded" });
+    await bus.groups?.drop("g");
+    await until("room", () => limited.upkeep?.findFullRule("news") === undefined);
   });
+}
+
+testOnNats("waiting jobs fill a rule only once a worker could have finished them", STREAM, async (bus, server) => {
+  await (await awaitReady(bus.work("g", "job"))).return();
+  await publishMany(bus, "job", 5);
+  const log: string[] = [];
+  using _young = secondsLater(-1000);
+  await using limited = await openWithRetention(server, { keep: 2 }, log);
+  await until("the first run", () => log.length > 0);
+  assert.equal(limited.upkeep?.findFullRule("job"), undefined);
+  using _old = secondsLater(2000);
+  await until("the warning", () => log.some((line) => line.includes("waiting jobs of the group g hold the events")));
+});
+
+testOnNats("one dead job fills no rule, although it holds all later events", STREAM, async (bus, server) => {
+  await using jobs = bus.work("g", "job");
+  await publishMany(bus, "job", 6);
+  for (let count = 0; count < 6; count++) await (await takeJob(jobs))[count === 0 ? "fail" : "ack"]();
+  const log: string[] = [];
+  using _ = secondsLater(1000);
+  await using limited = await openWithRetention(server, { keep: 2 }, log);
+  await until("the first run", () => log.length > 0);
+  assert.match(log[0], /work groups have not finished them/);
+  assert.equal(limited.upkeep?.findFullRule("job"), undefined);
+});
+
+testOnNats("retention warns of a limit of the stream, which ignores jobs", STREAM, async (bus, server) => {
+  await bus.ping();
+  await server.administer(({ streams }) => streams.update("EVENTS", { max_msgs: 100 }));
+  const log: string[] = [];
+  await (await openWithRetention(server, { keep: 1 }, log)).close();
+  assert.match(log.join("\n"), /^the stream EVENTS has the limit max_msgs, which also removes unfinished jobs[^\n]*$/);
 });
 
 testOnNats("a stream refuses by name the rules that it cannot express", STREAM, async (bus, server) => {
-  await assert.rejects(setRetention(server.url(), { filter: "a", keep: 1 }), /cannot express topic=/);
-  await assert.rejects(setRetention(server.url(), { keep: 1, keepLatest: true }), /cannot express keep-latest/);
-  await assert.rejects(setRetention(server.url(), { keep: 0 }), /keep=0/);
-  await assert.rejects(setRetention(server.url(), { keepPerTopic: 1 }), /no gaps for a limit per topic/);
+  await assert.rejects(openWithRetention(server, { keep: 1, keepLatest: true }), /cannot express keep-latest/);
+  await assert.rejects(openWithRetention(server, { keepPerTopic: 1 }), /no gaps for a limit per topic/);
   await assert.rejects(bus.prune({ maxBytesPerTopic: 1 }), /no gaps for a limit per topic/);
   await assert.rejects(bus.prune({ keep: 1, keepLatest: true }), /cannot express keep-latest/);
-  await assert.rejects(bus.prune({ filter: "a:*", keep: 1 }), /cannot express the filter "a:\*"/);
-  await assert.rejects(setRetention(server.url("ollie.part"), { keep: 1 }), /also stores other subjects/);
 });
 
 if (NatsServer.hasSchedules) {
-  testOnNats("schedules take no place in a stream, and outlast its limits and purges", STREAM, async (bus, server) => {
+  testOnNats("schedules take no place in a stream, and outlast its purges", STREAM, async (bus) => {
     const { id } = await bus.publish("n", "far", { due: "2999-12-24" });
     assert.match((await bus.publish("n", "first")).id, /^1-/);
-    await setRetention(server.url(), { keep: 1 });
     await publishSix(bus);
     await bus.prune({ keep: 0 });
     await bus.publish("n", "soon", { due: new Date(Date.now() + 100).toISOString() });

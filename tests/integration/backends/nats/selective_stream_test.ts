@@ -51,7 +51,7 @@ async function subscribe(client: RawWebSocket, request: { topic: string; after?:
 
 testHub("a hub's consumer has the first segments that its clients want", async (scene, isOld) => {
   const { hub, publisher, connect, waitForSubjects } = scene;
-  await waitForSubjects("ollie.%");
+  await waitForSubjects("ollie.:.unused");
   const client = await connect();
   await client.subscribe("a.x", "a.*.y");
   await waitForSubjects("ollie.a.>");
@@ -62,7 +62,7 @@ testHub("a hub's consumer has the first segments that its clients want", async (
     assert.equal(JSON.parse((await stream.event()).data).type, "b.x");
   }
   client[Symbol.dispose]();
-  await waitForSubjects("ollie.%");
+  await waitForSubjects("ollie.:.unused");
 });
 
 testHub("a hub reads all events when its clients want too many first segments", async (scene) => {

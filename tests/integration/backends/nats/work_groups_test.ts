@@ -403,11 +403,3 @@ Deno.test("a job is delivered again although another program has written over it
   await again.ack();
   assert.deepEqual(await bus.groups?.jobs("g"), []);
 });
-
-testOnNats("an expired request starts no job", STREAM, async (bus) => {
-  await assert.rejects(bus.publish("n", "", { ttlMs: 1 }), { code: "unsupported" });
-  await bus.publish("n", "expired", { headers: { "ttl-ms": "0" } });
-  await bus.publish("n", "stays");
-  await using jobs = bus.work("g", "n");
-  assert.equal((await take(jobs)).text(), "stays");
-});
