@@ -12,10 +12,11 @@ import { encodeTopic } from "../../core/event/topic.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
+import { DATABASE_ID_FORMAT, formatCopyId, formatId, isCopyId } from "../store/database_id.ts";
 import { formatMetadata, measureStoredEvent, type NewRow, readHeaderColumns } from "../store/event_table.ts";
 import { Ledger, type NewEvent } from "../store/ledger.ts";
 import { Producers, type Receipt, type SavedProducer } from "../store/producers.ts";
-import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
+import type { DatabaseTable } from "./schema.ts";
 
 /** How far one query searches for the end of a series of equal copies, in nanoseconds. */
 const MAX_COPY_SHIFT_NS = 999_999n;

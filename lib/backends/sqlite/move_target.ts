@@ -13,6 +13,7 @@ import { lstatIfExists } from "../../platform/files/paths.ts";
 import { caller, inspectPath } from "../../platform/files/trust.ts";
 import { hasModeBit, type Permissions, probeUserId } from "../../platform/files/writer.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { DATABASE_ID_FORMAT, isCopyId } from "../store/database_id.ts";
 import {
   type CopiedRow,
   formatMetadata,
@@ -29,7 +30,7 @@ import { GroupPosition } from "../store/work/group_position.ts";
 import { type Group, listGroups } from "../store/work/job_store.ts";
 import { DatabaseConnection } from "./connection.ts";
 import { prepareFiles } from "./files.ts";
-import { APPLICATION_ID, DATABASE_ID_FORMAT, DatabaseTable, isCopyId, UNFINISHED_APPLICATION_ID } from "./schema.ts";
+import { APPLICATION_ID, DatabaseTable, UNFINISHED_APPLICATION_ID } from "./schema.ts";
 
 /**
  * The tables whose rows need no change, each after those that it refers to. `lanes` is left out: it only saves searches,

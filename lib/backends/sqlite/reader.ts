@@ -17,12 +17,13 @@ import type { BusError } from "../../platform/errors/bus_error.ts";
 import { isLocked, retryWhileLocked } from "../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { TableCatalog } from "../store/catalog.ts";
+import { DATABASE_ID_FORMAT, isFileName } from "../store/database_id.ts";
 import type { EventTable, Row, TableHead } from "../store/event_table.ts";
 import { type LoadEvent, type Offset, readNewRows, SharedEventCache, type TableReader } from "../store/log.ts";
 import type { AppendedEvents } from "./appender.ts";
 import type { DatabaseConnection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
-import { DATABASE_ID_FORMAT, type DatabaseTable, isFileName } from "./schema.ts";
+import type { DatabaseTable } from "./schema.ts";
 
 /** Time between two polls in milliseconds. They find the commit of a killed publisher, and replace a missing watch. */
 const POLL_INTERVAL_MS = 500;

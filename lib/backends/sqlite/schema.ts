@@ -1,5 +1,5 @@
 /**
- * The format of a database: its version, its tables, and the ids of its events.
+ * The format of a database: its version and its tables.
  *
  * @module
  */
@@ -7,15 +7,8 @@ import { isIdentity } from "../../core/bus/identity.ts";
 import { RawEvent } from "../../core/event/event.ts";
 import { CorruptDatabaseError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS, parseEpochMs } from "../../platform/time/clock.ts";
-import { isEventName, parseNameTime } from "../store/event_name.ts";
-import {
-  EventTable,
-  type IdFormat,
-  LOG_SCHEMA,
-  parseMetadata,
-  type Row,
-  type RowContent,
-} from "../store/event_table.ts";
+import { DATABASE_ID_FORMAT, isCopyId } from "../store/database_id.ts";
+import { EventTable, LOG_SCHEMA, parseMetadata, type Row, type RowContent } from "../store/event_table.ts";
 import { LEDGER_SCHEMA } from "../store/ledger.ts";
 import { JOB_SCHEMA } from "../store/work/job_store.ts";
 
@@ -54,52 +47,6 @@ export const DATABASE_SCHEMA: readonly string[] = [
   "CREATE TABLE saved_producers (id INTEGER PRIMARY KEY, saves INTEGER NOT NULL, seq INTEGER NOT NULL) STRICT",
   EVENTS_VIEW,
 ];
-
-const ID_PATTERN = /^\d{23}Z(?:-[0-9a-z]{8,11})?$/;
-
-/**
- * The ids of a database. An id is the digits of its time and a Z, and is its own key. It is short because the table has
- * each key twice.
- *
- * An event that has moved here from a directory keeps the name of its file as its id. Its key is the id that its time
- * would have, a slash, and that name.
- */
-export const DATABASE_ID_FORMAT: IdFormat = {
-  store: "a database",
-  example: "20260508123456123456789Z",
-  isId: (text) => ID_PATTERN.test(text) || isEventName(text),
-  toKey: (id) => isFileName(id) ? `${formatId(parseNameTime(id))}/${id}` : id,
-  toId: (key) => key.slice(key.indexOf("/") + 1),
-  parseTime(id) {
-    if (isFileName(id)) return parseNameTime(id);
-    const day = `${id.slice(0, 4)}-${id.slice(4, 6)}-${id.slice(6, 8)}`;
-    return `${day}T${id.slice(8, 10)}:${id.slice(10, 12)}:${id.slice(12, 14)}.${id.slice(14, 23)}Z`;
-  },
-  toKeyPrefix(time) {
-    const day = time.slice(0, 4) + time.slice(5, 7) + time.slice(8, 10);
-    return day + time.slice(11, 13) + time.slice(14, 16) + time.slice(17, 19) + time.slice(20, 29);
-  },
-};
-
-/** Returns the id of an event that this bus has dated. */
-export function formatId(time: string): string {
-  return `${DATABASE_ID_FORMAT.toKeyPrefix(time)}Z`;
-}
-
-/** Returns the id of a copy from another bus. It keeps its time, which other events may have, too. */
-export function formatCopyId(time: string, seq: number): string {
-  return `${formatId(time)}-${seq.toString(36).padStart(8, "0")}`;
-}
-
-/** Whether the id of an event is from a directory. */
-export function isFileName(id: string): boolean {
-  return id[4] === "-";
-}
-
-/** Whether an id, or its key, is that of an event from another bus: a copy, or one that has moved here. */
-export function isCopyId(id: string): boolean {
-  return id.includes("-");
-}
 
 /** The events of a database. Their rows hold the payloads. */
 export class DatabaseTable extends EventTable {

@@ -30,6 +30,7 @@ import { ReplacedFilesError } from "../../platform/sqlite/replaced_files.ts";
 import { isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import { realTime, systemClock, type Timer } from "../../platform/time/clock.ts";
 import "../../platform/time/register_croner.ts";
+import { DATABASE_ID_FORMAT } from "../store/database_id.ts";
 import { checkEvent, type NewEvent } from "../store/ledger.ts";
 import { parsePosition, TableLog } from "../store/log.ts";
 import { Schedules } from "../store/schedules.ts";
@@ -41,7 +42,7 @@ import { Workers } from "../store/work/workers.ts";
 import { DatabaseConnection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
 import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
-import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
+import type { DatabaseTable } from "./schema.ts";
 
 /** Time between two checks of a served database, in milliseconds. */
 const CHECK_INTERVAL_MS = 500;
