@@ -48,7 +48,7 @@ import { subjectToTopic, topicToSubject } from "./subject.ts";
 import "../../platform/time/register_croner.ts";
 
 /** The first release 2.x with cron expressions, and with a work queue as a reliable source. */
-const MIN_MINOR_VERSION = 14;
+export const MIN_MINOR_VERSION = 14;
 
 const SCHEDULE_HEADER = "Nats-Schedule";
 const TARGET_HEADER = "Nats-Schedule-Target";
@@ -185,9 +185,12 @@ export class NatsDelayedEvents implements DelayedEvents {
   }
 
   /** Stores the schedules of an event. Returns its id, which for a retry is that of the first attempt. */
-  async #store({ topic, payload, options }: NewEvent, scheduleHeaders: readonly HeaderLine[]): Promise<string> {
+  async #store(
+    { id: movedId, topic, payload, options }: NewEvent,
+    scheduleHeaders: readonly HeaderLine[],
+  ): Promise<string> {
     const { via, headers, producer } = options;
-    const id = deriveScheduleId(topic, payload, options);
+    const id = movedId ?? deriveScheduleId(topic, payload, options);
     let firstId: string | undefined;
     const onRepeat = (first: StoredMsg | null) => {
       if (first !== null) firstId = this.#parseId(first.subject);
@@ -215,7 +218,7 @@ export class NatsDelayedEvents implements DelayedEvents {
     if (copy !== undefined) await this.#ensureSource("copy", side.stream, copy.stream);
     await Promise.all([storeSchedule("event", subject), copy && storeSchedule("copy", copy.subject)]);
     // The event may have replaced a retained one.
-    if (copy === undefined && firstId === undefined && isKeyedScheduleId(id)) {
+    if (copy === undefined && (firstId ?? movedId) === undefined && isKeyedScheduleId(id)) {
       await this.#remove(side.stream, "copy", id);
     }
     return firstId ?? id;
@@ -309,6 +312,19 @@ export class NatsDelayedEvents implements DelayedEvents {
         `cannot cancel ${id} for certain: it became due meanwhile; check whether the bus has it`,
       );
     });
+  }
+
+  /** Lets the stream of the bus take due events. The server reads all its events for that, so a move does it first. */
+  async prepare(): Promise<void> {
+    await this.#ensureSource("event", (await this.#sideStream.open(true)).stream, this.#busStream);
+  }
+
+  /** Removes all schedules of the bus, and the due events that its stream has yet to take. */
+  async clear(): Promise<void> {
+    const { stream } = await this.#sideStream.open(false) ?? {};
+    if (stream === undefined) return;
+    await this.#remove(stream, "*", "*");
+    await stream.purge({ filter: `${stream.prefix}.due.event.${this.#busStream.prefix}.>` });
   }
 
   /** Removes schedules. Returns whether there were any; `undefined` if that is unknown. */

@@ -34,6 +34,8 @@ export interface Offset extends EventIdParts {
   readonly passed: number;
   /** The purges that are no gap from here on: they preceded the subscription, or their gap was reported. */
   readonly purges?: Purges;
+  /** The subscriber's position on the bus that has moved here, while it says more: see `move/moved_replay.ts`. */
+  readonly movedPosition?: Position;
 }
 
 /** Formats the id of an event. */
@@ -77,7 +79,8 @@ export function createOffset(streamId: string, sequence: number, storedAt?: stri
 }
 
 /** Formats a position. */
-export function formatPosition({ sequence, streamId, storedAt, passed, purges }: Offset): Position {
+export function formatPosition({ sequence, streamId, storedAt, passed, purges, movedPosition }: Offset): Position {
+  if (movedPosition !== undefined) return movedPosition;
   const version = purges?.ranges.some(({ until }) => until > passed) ? `_${purges.version}` : "";
   if (storedAt === undefined) return `${passed}-${streamId}${version}`;
   return `${sequence}-${streamId}@${storedAt}${passed === sequence ? "" : `~${passed}`}${version}`;

@@ -27,7 +27,7 @@ import { parseEpochMs } from "../../platform/time/clock.ts";
 import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
 
 /** The header by which a stream recognizes a repeated event. */
-const MESSAGE_ID_HEADER = "Nats-Msg-Id";
+export const MESSAGE_ID_HEADER = "Nats-Msg-Id";
 /** The header with which the server stores a message only if the last one of its subject has the given sequence. */
 export const EXPECTED_SEQUENCE_HEADER = "Nats-Expected-Last-Subject-Sequence";
 /** The header in the copy of a retained event that has the id and the time of that event. */
@@ -39,10 +39,11 @@ export const ORIGINAL_HEADER = "Ollie-Original";
 export const PRODUCER_HEADER = "Ollie-Producer";
 /** The header with the due time of a delayed event. The id of an event with a key does not contain that time. */
 export const DUE_HEADER = "Ollie-Due";
-const TIME_HEADER = "Ollie-Time";
+/** The header with the time of publication, unless the message id has that. */
+export const TIME_HEADER = "Ollie-Time";
 const VIA_HEADER = "Ollie-Via";
 /** The names that are not those of an event's headers. */
-const RESERVED_NAME_PATTERN = /^(nats|ollie)-/i;
+export const RESERVED_NAME_PATTERN = /^(nats|ollie)-/i;
 
 const SLAB_BYTES = 8192;
 
@@ -167,7 +168,7 @@ export function readHeaders(lines: readonly HeaderLine[]): ReceivedHeaders {
 let lastValidSecond = "";
 
 /** Whether a text of the right form is a time. Another program may write the 99th month. */
-function isTime(text: string | undefined): boolean {
+export function isTime(text: string | undefined): boolean {
   if (text === undefined) return false;
   const second = text.slice(0, "2026-05-08T12:34:56".length);
   if (second !== lastValidSecond && !(parseEpochMs(text) >= 0)) return false;

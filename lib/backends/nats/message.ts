@@ -18,6 +18,7 @@ import {
   readHeaders,
 } from "./headers.ts";
 import type { Msg } from "./library.ts";
+import { findMovedIdentity } from "./move/mark.ts";
 import type { Stream } from "./stream/stream.ts";
 import { subjectToTopic } from "./subject.ts";
 
@@ -125,11 +126,12 @@ export function toEventOffset(event: RawEvent): Offset {
  * Converts a message from a server without a stream. If the publisher has not dated it, the time of receipt counts.
  *
  * @param clock a clock that never returns the same time twice
+ * @returns `undefined` for an old event that a move copies into a new stream
  */
-export function readLiveMessage(prefix: string, message: Msg, clock: Clock): RawEvent {
-  const { messageId, time = formatTime(clock()), originalTime, via, headers } = readHeaders(
-    parseMessageHeaders(message),
-  );
+export function readLiveMessage(prefix: string, message: Msg, clock: Clock): RawEvent | undefined {
+  const lines = parseMessageHeaders(message);
+  if (findMovedIdentity(lines) !== undefined) return undefined;
+  const { messageId, time = formatTime(clock()), originalTime, via, headers } = readHeaders(lines);
   return new RawEvent({
     id: messageId ?? createFallbackId(time),
     time,

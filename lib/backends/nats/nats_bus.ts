@@ -40,13 +40,16 @@ import { classifyNatsError, describeNatsError } from "./error_reason.ts";
 import { parsePosition } from "./event_id.ts";
 import { SharedSubscription } from "./live/shared_subscription.ts";
 import { SubscriptionBarrier } from "./live/subscription_barrier.ts";
+import { MovedLedger } from "./move/moved_ledger.ts";
+import { MovedLog } from "./move/moved_log.ts";
+import { isMovedPosition } from "./move/moved_replay.ts";
 import type { NatsOptions } from "./options.ts";
 import { NatsPublisher, type NatsPublishOptions } from "./publisher.ts";
 import { NatsRetainedEvents } from "./retained_events.ts";
 import { ServerConnection } from "./server_connection.ts";
 import { NatsLog } from "./stream/log.ts";
 import { checkRetention, StreamRetention } from "./stream/retention.ts";
-import { findStreamName, type NoStream } from "./stream/search.ts";
+import { findStreamName, type NoStream, toDefaultStreamName } from "./stream/search.ts";
 import { type SelectionSource, type StreamSource, StreamSources } from "./stream/sources.ts";
 import { requestStreamInfo, Stream } from "./stream/stream.ts";
 import { topicToSubject } from "./subject.ts";
@@ -71,6 +74,7 @@ interface JetStreamSession extends GroupSource {
   readonly retained: NatsRetainedEvents;
   readonly delayed: NatsDelayedEvents;
   readonly sources: StreamSources;
+  readonly movedLedger: MovedLedger | undefined;
 }
 
 interface CoreSession {
@@ -272,7 +276,7 @@ export class NatsBus extends AbstractBus {
     const append = (session: Session, options: NatsPublishOptions) =>
       (session.stream === undefined ? session.publisher : session.retained)
         .publish(topicToSubject(this.#address.prefix, topic), bytes, { ...options, isChained });
-    const publish = (session: Session) => {
+    const publishNew = (session: Session, checked: RawPublishOptions) => {
       if (dueOrRecurrence === undefined) {
         const publishing = append(session, checked);
         return isRetained(checked.headers) ? this.#track(publishing) : publishing;
@@ -288,6 +292,9 @@ export class NatsBus extends AbstractBus {
       if (overdue === undefined || !delayed.isSupported) return this.#track(delayed.add(event, dueOrRecurrence));
       return this.#track(delayed.supersede(event, (onRepeat) => append(session, { ...overdue, onRepeat })));
     };
+    const publish = (session: Session) =>
+      (session.stream && session.movedLedger?.publish(topic, checked, (options) => publishNew(session, options))) ??
+        publishNew(session, checked);
     return this.#session === undefined ? this.#connect().then(publish) : publish(this.#session);
   }
 
@@ -346,12 +353,14 @@ export class NatsBus extends AbstractBus {
 
   /**
    * Returns the identity. It is computed from the stream and its time of creation, or from the name of the cluster or
-   * server, and from the prefix. A server without a name has another identity after each start.
+   * server, and from the prefix. A server without a name has another identity after each start. A bus that has moved
+   * here keeps its own.
    *
    * @throws {BusError} If NATS cannot be reached at first.
    */
   override async identity(): Promise<string> {
     const { connection, stream } = this.#session ?? await this.#connect();
+    if (stream?.moveMark !== undefined) return stream.moveMark.identity;
     const scope = stream === undefined ? connection.serverName : JSON.stringify([stream.name, stream.id]);
     const name = `nats ${scope} ${this.#address.prefix}`;
     if (this.#identity?.name !== name) this.#identity = { name, value: deriveIdentity(name) };
@@ -414,13 +423,14 @@ export class NatsBus extends AbstractBus {
     openSource: (sources: StreamSources, query: LogQuery) => StreamSource | Promise<StreamSource>,
   ): RawSubscription {
     const { from } = options;
-    if (typeof from === "object" && "after" in from) parsePosition(from.after);
+    if (typeof from === "object" && "after" in from && !isMovedPosition(from.after)) parsePosition(from.after);
     return this.#subscriptions.add({
       filters,
       options,
       open: (query) => {
-        const open = ({ stream, retained, sources, publisher: { lastAcknowledged: published } }: JetStreamSession) => {
-          const toLog = (source: StreamSource) => new NatsLog(query, { ...source, stream, retained, published });
+        const open = ({ stream, retained, moved, sources, publisher }: JetStreamSession) => {
+          const published = publisher.lastAcknowledged;
+          const toLog = (source: StreamSource) => new NatsLog(query, { ...source, stream, retained, moved, published });
           const source = openSource(sources, query);
           return source instanceof Promise ? source.then(toLog) : toLog(source);
         };
@@ -433,8 +443,9 @@ export class NatsBus extends AbstractBus {
   /** Connects for an action that needs a stream. */
   async #connectToStream(action: string): Promise<JetStreamSession> {
     const session = this.#session ?? await this.#connect();
-    if (session.stream !== undefined) return session;
-    throw new BusError("unsupported", this.#formatNoStreamError(action));
+    if (session.stream === undefined) throw new BusError("unsupported", this.#formatNoStreamError(action));
+    if (session.stream.mayBeClaimed) await session.stream.checkUnclaimed();
+    return session;
   }
 
   #formatNoStreamError(action: string): string {
@@ -459,7 +470,7 @@ export class NatsBus extends AbstractBus {
     try {
       const found = this.#noStream ?? await this.#openStream(connection);
       this.#session = found instanceof Stream
-        ? this.#createJetStreamSession(found)
+        ? this.#createJetStreamSession(found, await MovedLedger.open(found))
         : this.#createCoreSession(connection, found);
       const onLost = () => {
         this.#session = this.#connecting = undefined;
@@ -485,8 +496,7 @@ export class NatsBus extends AbstractBus {
       if (name.kind === "taken") {
         throw new BusError("invalid", `cannot create a stream for ${redacted}: ${name.explanation}`);
       }
-      // The name of a stream is that of a directory, and a word of subjects.
-      name = prefix.replace(/[.\\]/g, "_");
+      name = toDefaultStreamName(prefix);
     }
     const stream = await Stream.open(connection, prefix, { name, create, replicas });
     connection.monitorHealth((nats) => requestStreamInfo(nats, stream.name));
@@ -494,13 +504,15 @@ export class NatsBus extends AbstractBus {
     return stream;
   }
 
-  #createJetStreamSession(stream: Stream): JetStreamSession {
+  #createJetStreamSession(stream: Stream, movedLedger: MovedLedger | undefined): JetStreamSession {
     const { connection } = stream;
     const publisher = new NatsPublisher(connection, stream, this.#backlog.maxQueueBytes);
     const retained = new NatsRetainedEvents(stream, publisher);
     const delayed = new NatsDelayedEvents(stream, retained);
     const sources = new StreamSources(stream);
-    return { connection, stream, publisher, retained, delayed, sources, records: new JobRecords(stream) };
+    const moved = stream.moveMark?.end && new MovedLog(stream, stream.moveMark.end);
+    const records = new JobRecords(stream);
+    return { connection, stream, publisher, retained, delayed, sources, records, moved, movedLedger };
   }
 
   #createCoreSession(connection: ServerConnection, noStream: NoStream): CoreSession {

@@ -39,6 +39,7 @@ import {
   toMsgHdrs,
 } from "./headers.ts";
 import { errors, type Msg, type StoredMsg } from "./library.ts";
+import { ClaimedBusError } from "./move/mark.ts";
 import type { ServerConnection } from "./server_connection.ts";
 import type { Stream } from "./stream/stream.ts";
 import { createRandomName } from "./subject.ts";
@@ -254,6 +255,10 @@ export class NatsPublisher {
       isDuplicate: false,
       result: Promise.withResolvers(),
     };
+    // A move claims only a bus without events.
+    if (this.#lastAcknowledged === undefined && this.pending.size === 0 && this.#stream?.mayBeClaimed) {
+      this.#pause(this.#stream);
+    }
     this.pending.add(pending, () => `to ${address}`);
     this.#timer ??= realTime.setInterval(() => this.#checkTimeouts(), TIMEOUT_CHECK_INTERVAL_MS);
     if (this.#stream === undefined && this.#connection.isConnected) this.#send(pending);
@@ -388,7 +393,8 @@ export class NatsPublisher {
       if (this.#lastAcknowledged === lastBeforePause && last < (lastBeforePause?.sequence ?? 0)) {
         this.#lastAcknowledged = undefined;
       }
-    } catch {
+    } catch (error) {
+      if (error instanceof ClaimedBusError) this.#rejectAll(error);
       return;
     }
     if (!this.#isPaused) return;

@@ -33,6 +33,8 @@ const MAX_COPY_DELAY_MS = 5000;
 
 /** An event whose options have been checked. */
 export interface NewEvent {
+  /** The id that a schedule had on the bus that moves here. */
+  readonly id?: string;
   readonly topic: string;
   readonly payload: Uint8Array;
   readonly options: RawPublishOptions;
@@ -181,10 +183,15 @@ export class NatsRetainedEvents {
   async #findRecent({ filters, signal }: LogQuery, maxSequence: number): Promise<Map<string, RawEvent>> {
     const busStream = this.#busStream;
     const { lastTime } = await busStream.requestWithRetry(() => busStream.fetchState(), () => !signal.aborted);
-    const since = formatEpochMs(Math.max(0, parseEpochMs(lastTime) - MAX_COPY_DELAY_MS));
+    const sinceMs = Math.max(0, parseEpochMs(lastTime) - MAX_COPY_DELAY_MS);
+    // A move has stored the copies of its events, and these need not be the last ones.
+    const moved = busStream.moveMark?.end;
+    const start = moved && sinceMs <= parseEpochMs(moved.lastStoredAt)
+      ? { after: moved.last }
+      : { since: formatEpochMs(sinceMs) };
     const recent = new Map<string, RawEvent>();
     for await (
-      const events of new StreamReplay(busStream, busStream.toFilterSubjects(filters), { since }, { signal })
+      const events of new StreamReplay(busStream, busStream.toFilterSubjects(filters), start, { signal })
         .readEvents(maxSequence)
     ) {
       for (const event of events) if (isRetained(event.headers)) recent.set(event.topic, event);

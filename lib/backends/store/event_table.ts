@@ -889,7 +889,8 @@ function formatList(numbers: Iterable<number>): string {
   return JSON.stringify([...numbers]);
 }
 
-function runToEnd<Result>(task: Generator<undefined, Result>): Result {
+/** Runs a query at once, without the turns that it yields for. */
+export function runToEnd<Result>(task: Generator<undefined, Result>): Result {
   for (;;) {
     const step = task.next();
     if (step.done) return step.value;

@@ -404,6 +404,11 @@ export interface Offset extends TableHead {
 const POSITION_PATTERN =
   /^([0-9a-z]{1,12})\.(\d{1,15})(?:\.(\d{1,15})(?:\.(latest)|\.(\d{1,15})\.([\dT:,-]{23,29}))?)?$/;
 
+/** Whether a text has the form of a position. */
+export function isPosition(text: string): boolean {
+  return POSITION_PATTERN.test(text);
+}
+
 /** Formats a position. */
 export function formatPosition({ epoch, seq, selection, isBeforeTombstone }: Offset): Position {
   if (selection === undefined || seq >= selection.upTo) return `${epoch}.${seq}${isBeforeTombstone ? ".0" : ""}`;
@@ -438,7 +443,7 @@ export function parsePosition(text: string, ids: IdFormat): Offset {
  * @returns `offset` itself if the table has all rows before it; an earlier position if it has lost some; `undefined` if
  *   it does not know the epoch
  */
-export function locatePosition(table: EventTable, offset: Offset): Offset | undefined {
+export function locatePosition(table: Pick<EventTable, "findEpochEnd">, offset: Offset): Offset | undefined {
   const { epoch, seq, selection } = offset;
   const end = table.findEpochEnd(epoch);
   if (end === undefined) return undefined;

@@ -15,7 +15,7 @@ export const PRODUCER_SCHEMA =
   "CREATE TABLE producers (id TEXT NOT NULL UNIQUE, saved INTEGER NOT NULL, progress TEXT NOT NULL) STRICT";
 
 /** Number of producers beyond which a store forgets those that have been idle longest. */
-const MAX_PRODUCERS = 100_000;
+export const MAX_PRODUCERS = 100_000;
 
 /** Number of saved rows between two counts of the table. A count of a full table takes a millisecond. */
 const COUNT_INTERVAL_ROWS = 256;

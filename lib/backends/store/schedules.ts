@@ -292,7 +292,7 @@ async function planOccurrence(row: ScheduleRow, now: number): Promise<Plan> {
 }
 
 /** Returns the last occurrence up to a time, by bisection from a known one. */
-function findLastOccurrence(times: CronSchedule, known: number, now: number): number {
+export function findLastOccurrence(times: CronSchedule, known: number, now: number): number {
   let [last, end] = [known, now];
   while (times.next(last) <= now) {
     const middle = Math.floor((last + end) / 2);

@@ -17,6 +17,7 @@ import { getParentDirectory } from "../../platform/files/paths.ts";
 import { inspectPath } from "../../platform/files/trust.ts";
 import { copyPermissions, inheritPermissions, type Permissions, STICKY_BIT } from "../../platform/files/writer.ts";
 import { CommandError, UsageError } from "../errors.ts";
+import { importModule } from "../modules.ts";
 import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { getBackendOptions, readBusOptions } from "../options/backend.ts";
 import { parseBusOperand } from "../options/bus.ts";
@@ -28,7 +29,7 @@ import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permi
 import { confineIfExposed, listWrittenFiles } from "../sandbox/written_files.ts";
 
 const FROM_BACKENDS = ["directory", "sqlite"];
-const TO_BACKENDS = ["sqlite"];
+const TO_BACKENDS = ["sqlite", "nats"];
 
 const options = {
   force: { help: "go on without the things that TO cannot hold, and without unreadable files" },
@@ -73,10 +74,14 @@ export async function run(args: readonly string[]): Promise<number> {
       `cannot move a bus to ${to}: name a new database, sqlite:FILE, or a new stream, nats://HOST/PREFIX`,
     );
   }
-  await readBusOptions(to, backendFlags);
+  const busOptions = await readBusOptions(to, backendFlags);
   if (!location.exists()) throw new CommandError(`cannot move ${from}: there is no such bus`);
 
   await importSqlite();
+  // A confined process cannot read further modules.
+  const nats: typeof import("../../backends/nats/move/target.ts") | undefined = findBackend(to).name === "nats"
+    ? await importModule(new URL("../../backends/nats/move/target.ts", import.meta.url))
+    : undefined;
   const isDirectory = findBackend(from).name === "directory";
   const permissions = choosePermissions(location, isDirectory);
   await confineIfExposed([...listWrittenFiles(from), ...listWrittenFiles(to, { creates: true, permissions })]);
@@ -89,9 +94,10 @@ export async function run(args: readonly string[]): Promise<number> {
     using origin = isDirectory
       ? new DirectoryOrigin(location.path, locks, onProgress)
       : await openDatabaseOrigin(location.name, location.path, locks);
-    await using target: MoveTarget = new DatabaseTarget(parseDatabasePath(to), { locks, permissions });
+    await using target: MoveTarget = await nats?.NatsTarget.open(to, busOptions) ??
+      new DatabaseTarget(parseDatabasePath(to), { locks, permissions });
     const onLoss = (description: string) => log(`${values.force ? "leaves out" : "would lose"} ${description}`);
-    const events = await moveBus(origin, target, { force: values.force === true, onLoss, onProgress });
+    const events = await moveBus(origin, target, { force: values.force === true, onLoss, onNote: log, onProgress });
     bar[Symbol.dispose]();
     const count = `${events?.toLocaleString("en")} event${events === 1 ? "" : "s"}`;
     await print(

@@ -38,6 +38,10 @@ interface NodeProcess {
   getBuiltinModule(name: "node:stream"): { Duplex: new (options: DuplexOptions) => Duplex };
   getBuiltinModule(name: "node:buffer"): { Buffer: BufferConstructor };
   getBuiltinModule(name: "node:crypto"): { hash(algorithm: string, text: string, encoding: "hex"): string };
+  getBuiltinModule(name: "node:zlib"): {
+    gzipSync(text: string, options: { level: number }): Uint8Array;
+    gunzipSync(bytes: Uint8Array): Uint8Array;
+  };
 }
 
 /** Returns the global `process`. A browser has none. */

@@ -13,6 +13,7 @@ import { createIncreasingClock, systemClock } from "../../../platform/time/clock
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readLiveMessage } from "../message.ts";
+import { createRestartError } from "../move/mark.ts";
 import type { ConnectionListener, ServerConnection } from "../server_connection.ts";
 import { createRandomName, filterToSubjects } from "../subject.ts";
 
@@ -101,6 +102,7 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
 
   #receive(message: Msg): void {
     const event = readLiveMessage(this.#prefix, message, this.#clock);
+    if (event === undefined) return this.fail(createRestartError(this.#connection.address));
     if (this.#bufferedEvents === undefined) return this.deliver(event);
     this.#bufferedEvents.push(event);
     this.#bufferedBytes += estimateQueuedBytes(event);

@@ -21,6 +21,8 @@ import {
   parseEventId,
   parsePosition,
 } from "../event_id.ts";
+import type { MovedLog } from "../move/moved_log.ts";
+import { isMovedPosition, MovedReplay } from "../move/moved_replay.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
 import { createRemovedGap, toPage } from "./gap.ts";
 import { findLatest, type LatestEvents } from "./latest.ts";
@@ -52,6 +54,8 @@ const CLOCK_TOLERANCE_MS = 2000;
 export interface NatsLogOptions extends StreamSource {
   readonly stream: Stream;
   readonly retained: NatsRetainedEvents;
+  /** The log of the bus that had moved here when this one was opened. */
+  readonly moved: MovedLog | undefined;
   /** The newest event that this bus has published. A subscription with `from: "now"` begins after it. */
   readonly published: EventIdParts | undefined;
 }
@@ -68,6 +72,8 @@ export class NatsLog implements Log<Offset> {
   #lastStored = 0;
   /** Whether a scan has begun. The tail has watched the ranges of all later ones. */
   #hasScanned = false;
+  /** The start of the subscription, if that is on the bus that has moved here. */
+  #movedReplay: MovedReplay | undefined;
 
   constructor(query: LogQuery, options: NatsLogOptions) {
     this.#query = query;
@@ -75,6 +81,11 @@ export class NatsLog implements Log<Offset> {
     this.#stream = options.stream;
     this.name = options.stream.connection.address;
     this.tails = options.tails;
+  }
+
+  /** The log of the bus that has moved here, unless the stream has been replaced since. */
+  get #moved(): MovedLog | undefined {
+    return this.#stream.moveMark && this.#options.moved;
   }
 
   compare(a: Offset, b: Offset): number {
@@ -85,7 +96,12 @@ export class NatsLog implements Log<Offset> {
     return (await this.#readState()).head;
   }
 
-  async *scan(after: Offset, end: Offset, hadEvents: boolean): AsyncGenerator<Page<Offset>> {
+  scan(after: Offset, end: Offset, hadEvents: boolean): AsyncIterable<Page<Offset>> {
+    const pages = this.#scanStream(after, end, hadEvents);
+    return this.#movedReplay?.translate(pages) ?? pages;
+  }
+
+  async *#scanStream(after: Offset, end: Offset, hadEvents: boolean): AsyncGenerator<Page<Offset>> {
     const wasWatched = this.#hasScanned;
     this.#hasScanned = true;
     // The tail also drops its entries when the stream has lost events.
@@ -151,7 +167,13 @@ export class NatsLog implements Log<Offset> {
     if (from === "retained") {
       return { after: await findOffset(last), snapshot: { pages: retained.read(this.#query, last) } };
     }
-    if (typeof from === "object" && "after" in from) return await this.#resumeAt(parsePosition(from.after));
+    if (typeof from === "object" && "after" in from) {
+      if (this.#moved === undefined || !isMovedPosition(from.after)) {
+        return await this.#resumeAt(parsePosition(from.after));
+      }
+      this.#movedReplay = new MovedReplay(this.#stream, this.#moved, this.#query);
+      return await this.#movedReplay.locate(from.after);
+    }
     // Events that were removed before now are no gap for this subscription.
     const { first, purges } = await this.#readState();
     const startAfter = async (sequence: number) => ({ after: { ...await findOffset(sequence), purges } });
@@ -173,7 +195,8 @@ export class NatsLog implements Log<Offset> {
     let reached: Offset = { ...createOffset(this.#stream.id, 0), purges };
     for await (const batch of batches) {
       const page = toPage(this.#stream, reached, { ...batch, subjects });
-      const entries = page.entries.filter(({ content }) => content !== undefined);
+      const newest = await this.#moved?.selectNewest(page.entries, this.#query.signal) ?? page.entries;
+      const entries = newest.filter(({ content }) => content !== undefined);
       reached = page.reached;
       if (entries.length > 0) yield { entries, reached };
     }
@@ -204,7 +227,7 @@ export class NatsLog implements Log<Offset> {
   async #findSequenceBeforeLast(count: number, beforeId: string | undefined): Promise<number> {
     const { filters, matches, before, includeExpired } = this.#query;
     const state = await this.#readState();
-    const end = beforeId === undefined ? undefined : parseEventId(beforeId);
+    const end = beforeId === undefined ? undefined : await this.#locateId(beforeId);
     // An event of a replaced stream is older than all stored ones.
     if (end !== undefined && (end.streamId !== this.#stream.id || end.sequence <= state.first)) return state.first - 1;
     const last = await this.#findEnd(Math.min(state.last, (end?.sequence ?? Infinity) - 1));
@@ -226,14 +249,24 @@ export class NatsLog implements Log<Offset> {
     }
   }
 
+  /** Returns the place of an event's id, which may be from the bus that has moved here. */
+  async #locateId(id: string): Promise<EventIdParts> {
+    const before = await this.#moved?.findSequenceBefore(id, this.#query.signal);
+    return before === undefined ? parseEventId(id) : { sequence: before + 1, streamId: this.#stream.id };
+  }
+
   /**
    * Returns the sequence before the first event that is dated at a time or later; `last` if there is none. If the clock
    * of a publisher is ahead, this may miss those of its events that NATS stored {@linkcode LOOKBACK_EVENTS} events
    * earlier.
    */
   async #findSequenceBeforeTime(since: string, last: number): Promise<number> {
+    const movedStart = await this.#moved?.findStart(since, this.#query.signal) ?? 0;
+    if (movedStart < (this.#moved?.end.last ?? 0)) {
+      return await this.#findSequenceBefore({ after: movedStart }, last, ({ time }) => time >= since);
+    }
     using replay = this.#replayHeaders({ since });
-    const start = await replay.findStartSequence();
+    const start = Math.max(movedStart, await replay.findStartSequence());
     for (let lookback = LOOKBACK_EVENTS;; lookback *= 8) {
       const after = Math.max(0, start - lookback);
       const found = await this.#findSequenceBefore({ after }, last, ({ time }) => time >= since);
@@ -244,12 +277,17 @@ export class NatsLog implements Log<Offset> {
 
   /** Returns a sequence up to `last` after which the subscriber wants no event, because of its `until`. */
   async #findEnd(last: number): Promise<number> {
-    const { before } = this.#query;
-    const latestStoreTime = before === undefined
-      ? Infinity
-      : parseEpochMs(before) + MAX_STORE_DELAY_MS + CLOCK_TOLERANCE_MS;
+    const { before, signal } = this.#query;
+    if (before === undefined) return last;
+    const latestStoreTime = parseEpochMs(before) + MAX_STORE_DELAY_MS + CLOCK_TOLERANCE_MS;
     if (latestStoreTime >= Date.now()) return last;
-    return await this.#findSequenceBefore({ since: formatEpochMs(Math.max(0, latestStoreTime)) }, last, () => true);
+    const end = await this.#findSequenceBefore(
+      { since: formatEpochMs(Math.max(0, latestStoreTime)) },
+      last,
+      () => true,
+    );
+    const moved = this.#moved;
+    return moved === undefined || end >= moved.end.last ? end : Math.min(last, await moved.findEnd(before, signal));
   }
 
   /** Returns the sequence before the first event that passes a test; `last` if none up to there does. */

@@ -11,6 +11,7 @@ import { ROW_OVERHEAD_BYTES } from "../../store/event_table.ts";
 import type { PruneRun, RunOptions } from "../../store/retention/pruning.ts";
 import type { RetentionTarget } from "../../store/retention/retention.ts";
 import { hasLimit, type Rule } from "../../store/retention/rules.ts";
+import { MISSING_FEATURES } from "../missing_features.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
 import type { GroupSource } from "../work/nats_groups.ts";
 import { EventCounts } from "./event_counts.ts";
@@ -96,7 +97,7 @@ function checkRules(stream: Stream, rules: readonly Rule[]): void {
       throw createError("NATS cannot express keep-latest; leave it out, and publish with --retain instead");
     }
     if (rule.isPerTopic) {
-      throw createError("NATS reports no gaps for a limit per topic; use older-than, or a directory or a database");
+      throw createError(`${MISSING_FEATURES.perTopic.reason}; use older-than, or a directory or a database`);
     }
     if (coversStream(stream, rule, rules) || stream.hasMinorVersion(10)) continue;
     throw createError(

@@ -35,6 +35,11 @@ export interface NoStream {
   readonly explanation: string;
 }
 
+/** Returns the name for a new stream of a prefix. That is the name of a directory, and a word of subjects. */
+export function toDefaultStreamName(prefix: string): string {
+  return prefix.replace(/[.\\]/g, "_");
+}
+
 /**
  * Finds the stream that stores the subjects of a prefix.
  *

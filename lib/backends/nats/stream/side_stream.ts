@@ -25,8 +25,8 @@ export interface OpenSideStream {
 export class SideStream {
   /** The prefix of the side stream's subjects. No bus has such a prefix. */
   readonly prefix: string;
+  readonly name: string;
   readonly #busStream: Stream;
-  readonly #name: string;
   readonly #config: Partial<StreamConfig>;
   #opened: OpenSideStream | undefined;
   /**
@@ -41,7 +41,7 @@ export class SideStream {
   constructor(busStream: Stream, purpose: string, config: Partial<StreamConfig> = { max_msgs_per_subject: 1 }) {
     this.#config = config;
     this.#busStream = busStream;
-    this.#name = `${busStream.name}-${purpose}`;
+    this.name = `${busStream.name}-${purpose}`;
     this.prefix = `_ollie.${purpose}.${busStream.name}`;
   }
 
@@ -60,13 +60,14 @@ export class SideStream {
   }
 
   async #open(create: boolean): Promise<OpenSideStream | undefined> {
+    await this.#busStream.checkUnclaimed();
     if (this.#opened !== undefined && !await this.#isRemoved(this.#opened.stream)) return this.#opened;
     const { connection } = this.#busStream;
     const config = create
       ? { ...this.#config, num_replicas: (await this.#busStream.fetchInfo()).config.num_replicas }
       : undefined;
     try {
-      const options = { name: this.#name, create, config, timeoutMs: PUBLISH_TIMEOUT_MS };
+      const options = { name: this.name, create, config, timeoutMs: PUBLISH_TIMEOUT_MS };
       const stream = await Stream.open(connection, this.prefix, options);
       return this.#opened ??= { stream, publisher: new NatsPublisher(connection, stream, MAX_QUEUE_BYTES) };
     } catch (error) {

@@ -4,8 +4,9 @@
  * @module
  */
 import { Semaphore } from "../../../platform/async/semaphore.ts";
-import { sleep } from "../../../platform/async/timers.ts";
+import { sleep, waitAtMost } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { realTime } from "../../../platform/time/clock.ts";
 import { checkLeader, isUnavailable, TOO_FEW_NODES } from "../cluster.ts";
 import { classifyNatsError, describeJetStreamError, isForbidden } from "../error_reason.ts";
 import {
@@ -33,6 +34,14 @@ import {
   type StreamConfig,
   type StreamInfo,
 } from "../library.ts";
+import {
+  checkMovesComplete,
+  ClaimedBusError,
+  createRestartError,
+  type MoveMark,
+  readMark,
+  UNMARKED_LEASE_MS,
+} from "../move/mark.ts";
 import { CHEAP } from "../repeat_request.ts";
 import type { ServerConnection } from "../server_connection.ts";
 import { coversSubject, filtersToSubjects, mergeSubjects, subjectToTopic } from "../subject.ts";
@@ -50,6 +59,8 @@ export interface StreamOptions {
   readonly config?: Partial<StreamConfig>;
   /** Maximum time for which opening waits for a leader, in milliseconds. `@default that of a command` */
   readonly timeoutMs?: number;
+  /** Whether the stream may be used during a move to it, as only that move may. `@default {false}` */
+  readonly ignoresMove?: boolean;
 }
 
 /** How a stream accepts events. */
@@ -95,7 +106,7 @@ const CONSUMER_INACTIVE_SECONDS = 30;
 /** Time until a failed request is retried, in milliseconds. */
 const RETRY_DELAY_MS = 250;
 /** Replicas of a new stream in a cluster: the fewest that outlast the loss of a node. */
-const DEFAULT_REPLICAS = 3;
+export const DEFAULT_REPLICAS = 3;
 /** Maximum time for a leader to apply the events that a follower has already delivered, in milliseconds. */
 const LEADER_APPLY_TIMEOUT_MS = 3000;
 /** JetStream's error code for replicas outside a cluster. A leaf node has the name of a cluster, too. */
@@ -126,6 +137,9 @@ export class Stream {
   #term = "";
   /** The running search for the leader. All requests that wait for an election share it. */
   #leaderSearch: Promise<unknown> | undefined;
+  #moveMark: MoveMark | undefined;
+  /** From when a move may have claimed the bus without this process's notice, as `realTime.now()`. */
+  #unclaimedUntil = Infinity;
   readonly #readSlots = new Semaphore(MAX_CONCURRENT_READS);
 
   private constructor(connection: ServerConnection, manager: JetStreamManager, options: StreamOptions, prefix: string) {
@@ -199,6 +213,29 @@ export class Stream {
   /** Whether a new event can make the stream remove an older one of its subject. */
   get hasLimitPerSubject(): boolean {
     return this.#hasLimitPerSubject;
+  }
+
+  /** The mark of the move that has filled the bus; `undefined` if there was none. */
+  get moveMark(): MoveMark | undefined {
+    return this.#moveMark;
+  }
+
+  /** Whether the bus may be unused, so that a move may have claimed it since the last answer of the stream. */
+  get mayBeClaimed(): boolean {
+    return realTime.now() >= this.#unclaimedUntil;
+  }
+
+  /**
+   * Checks that no move has claimed the bus. If the server does not answer, the caller's own request deals with that.
+   *
+   * @throws {ClaimedBusError} If a move has claimed it.
+   */
+  async checkUnclaimed(): Promise<void> {
+    if (!this.mayBeClaimed || !this.connection.isConnected) return;
+    const check = this.probeState().catch((error) => {
+      if (error instanceof ClaimedBusError) throw error;
+    });
+    await waitAtMost(UNMARKED_LEASE_MS, check);
   }
 
   /** How the stream accepts events. */
@@ -455,8 +492,21 @@ export class Stream {
     }, { timeoutMs: this.#options.timeoutMs, isCheap: false });
   }
 
+  /** @throws {ClaimedBusError} If a move has not finished, or has filled the bus since this object was made. */
+  #applyMoveMark(info: StreamInfo): void {
+    const mark = readMark(info.config, this.prefix);
+    if (!this.#options.ignoresMove) {
+      const { address } = this.connection;
+      checkMovesComplete(info, this.prefix, address);
+      const isNew = mark !== undefined && mark.end?.finishedAt !== this.#moveMark?.end?.finishedAt;
+      if (isNew && this.#id !== "") throw createRestartError(address);
+    }
+    this.#moveMark = mark;
+  }
+
   #applyInfo(info: StreamInfo): StreamState {
     const { created, config, state } = info;
+    this.#applyMoveMark(info);
     // The times are always text, but some releases of the client declare them as dates.
     this.#id = toStreamId(`${created}`);
     this.#term = formatTerm(info);
@@ -469,6 +519,8 @@ export class Stream {
     const { subjects = [], sources = [], mirror } = config;
     this.#isExclusive = sources.every(({ name }) => name === `${this.name}-later`) && mirror === undefined &&
       subjects.every((subject) => coversSubject(`${this.prefix}.>`, subject));
+    const isUsed = this.#moveMark !== undefined || (this.#isExclusive && state.last_seq > 0);
+    this.#unclaimedUntil = isUsed ? Infinity : realTime.now() + UNMARKED_LEASE_MS;
     this.#isReplicated = config.num_replicas > 1;
     this.#hasLimitPerSubject = config.max_msgs_per_subject > 0;
     const { first_seq, first_ts, last_seq, last_ts, messages } = state;

@@ -11,6 +11,7 @@ import type { RawWorkOptions } from "../../../core/work/work.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import { CHEAP } from "../repeat_request.ts";
@@ -102,6 +103,16 @@ export class GroupConsumer {
     });
   }
 
+  /** Creates a group whose jobs begin after a sequence. */
+  static async create(
+    stream: Stream,
+    group: string,
+    filters: readonly string[],
+    after: number,
+  ): Promise<GroupConsumer> {
+    return new GroupConsumer(stream, group, filters, await createConsumer(stream, group, filters, { after }));
+  }
+
   /**
    * Finds a group and widens it, or creates it.
    *
@@ -177,6 +188,13 @@ export class GroupConsumer {
         await stream.connection.request(() => stream.manager.consumers.update(stream.name, name, config)),
       );
     });
+  }
+
+  /** Stops the deliveries until an operator resumes them. */
+  async pause(): Promise<void> {
+    const { connection, manager, name } = this.stream;
+    const until = new Date(Date.now() + MAX_DELAY_MS);
+    await connection.request(() => manager.consumers.pause(name, this.name, until));
   }
 
   /** Answers the last delivery of a job in place of the worker that has requeued it. */
@@ -384,14 +402,16 @@ async function createConsumer(
   stream: Stream,
   group: string,
   filters: readonly string[],
-  from: "start" | "now",
+  from: "start" | "now" | { readonly after: number },
 ): Promise<ConsumerInfo> {
   const add = () =>
     stream.manager.consumers.add(stream.name, {
       durable_name: CONSUMER_PREFIX + group,
       ack_policy: AckPolicy.Explicit,
       ack_wait: ACK_WAIT_MS * 1e6,
-      deliver_policy: from === "now" ? DeliverPolicy.New : DeliverPolicy.All,
+      ...typeof from === "object"
+        ? { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: from.after + 1 }
+        : { deliver_policy: from === "now" ? DeliverPolicy.New : DeliverPolicy.All },
       // Jobs that wait for their next attempt count, too, and must not stop the others.
       max_ack_pending: -1,
       // JetStream would silently drop a job after its last attempt.

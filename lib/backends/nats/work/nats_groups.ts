@@ -22,10 +22,11 @@ import {
 } from "../../../core/work/work.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
-import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
 import { isEventId, parseEventId } from "../event_id.ts";
 import type { ConsumerInfo } from "../library.ts";
 import { fetchStoredEvent } from "../message.ts";
+import { MISSING_FEATURES } from "../missing_features.ts";
+import type { MovedLog } from "../move/moved_log.ts";
 import { StreamReplay } from "../stream/replay.ts";
 import type { Stream } from "../stream/stream.ts";
 import { filterToSubjects, hasExactSubjects } from "../subject.ts";
@@ -53,6 +54,8 @@ export interface GroupSource {
   readonly stream: Stream;
   /** The records of the jobs with unsuccessful attempts. */
   readonly records: JobRecords;
+  /** The log of the bus that has moved here. A lease from before the move has an id of that. */
+  readonly moved?: MovedLog;
 }
 
 /** One group, with its present state. */
@@ -125,7 +128,7 @@ export class NatsGroups implements RawWorkGroups {
   async settle(name: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
     const group = await this.#findGroup(name);
     const { records } = group;
-    const sequence = findSequence(group, lease.id);
+    const sequence = findSequence(group, lease.id) ?? await (await this.#connect()).moved?.findMovedEvent(lease.id);
     if (sequence === undefined) return "lost";
     let holdsLease = false;
     const { before, after } = await records.update(name, sequence, (record) => {
@@ -153,17 +156,15 @@ export class NatsGroups implements RawWorkGroups {
       if (jobs.get(id)?.state !== "running" && (await findBacklogJob(group, id))?.state !== "waiting") continue;
       throw new BusError(
         "unsupported",
-        `cannot cancel the job ${JSON.stringify(id)} of the group ${name}: NATS cancels a job only between two ` +
-          "attempts; to cancel a waiting or running job, use a directory or a database",
+        `cannot cancel the job ${JSON.stringify(id)} of the group ${name}: ${MISSING_FEATURES.cancel.reason}; ` +
+          "to cancel a waiting or running job, use a directory or a database",
       );
     }
     return await terminateJobs(group, selectRecords(idle, ids).filter(({ state }) => state !== "dead"));
   }
 
   async pause(name: string): Promise<void> {
-    const { stream, name: consumer } = await this.#findPausable("pause", name);
-    const until = new Date(Date.now() + MAX_DELAY_MS);
-    await stream.connection.request(() => stream.manager.consumers.pause(stream.name, consumer, until));
+    await (await this.#findPausable("pause", name)).pause();
   }
 
   async resume(name: string): Promise<void> {
@@ -235,7 +236,7 @@ export class NatsGroups implements RawWorkGroups {
 function createNoHistoryError(action: string): BusError {
   return new BusError(
     "unsupported",
-    `cannot ${action}: NATS keeps no finished jobs; for a history of jobs, use a directory or a database`,
+    `cannot ${action}: ${MISSING_FEATURES.history.reason}; for a history of jobs, use a directory or a database`,
   );
 }
 

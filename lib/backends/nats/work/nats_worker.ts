@@ -18,6 +18,7 @@ import { system } from "../../../platform/runtime/system.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
+import { MISSING_FEATURES } from "../missing_features.ts";
 import { REPEAT_INTERVAL_MS } from "../repeat_request.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import {
@@ -85,27 +86,19 @@ export function startNatsWorker(connect: () => Promise<GroupSource>, request: Wo
  * @throws {BusError} If NATS cannot honour one of them.
  */
 function checkOptions(group: string, options: RawWorkOptions): void {
-  const createOptionError = (option: string, reason: string) =>
-    new BusError(
+  for (const option of ["rate", "announce", "history", "sync", "limit"] as const) {
+    if (!options[option]) continue;
+    throw new BusError(
       "unsupported",
-      `cannot work on the group ${group} with the option ${option}: ${reason}; ` +
+      `cannot work on the group ${group} with the option ${option}: ${MISSING_FEATURES[option].reason}; ` +
         "leave it out, or use a directory or a database",
-    );
-  if (options.rate) throw createOptionError("rate", "NATS does not limit the rate of jobs");
-  if (options.announce) throw createOptionError("announce", "NATS does not publish the end of a job");
-  if (options.history) throw createOptionError("history", "NATS keeps no finished jobs");
-  if (options.sync) throw createOptionError("sync", "NATS decides by its own configuration when it writes to its disk");
-  if (options.limit) {
-    throw createOptionError(
-      "limit",
-      "JetStream's max_ack_pending also counts retrying and dead jobs, which would stop the group",
     );
   }
   if ((options.order ?? "none") !== "none") {
     throw new BusError(
       "unsupported",
-      `cannot work on the group ${group} in the order of ${options.order}s: JetStream hands the events of one ` +
-        "topic to several workers at a time; leave the order out, or use a directory or a database",
+      `cannot work on the group ${group} in the order of ${options.order}s: ${MISSING_FEATURES.order.reason}; ` +
+        "leave the order out, or use a directory or a database",
     );
   }
 }

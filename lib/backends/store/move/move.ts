@@ -39,6 +39,8 @@ export interface MoveOrigin extends Disposable {
 export interface MoveTarget extends AsyncDisposable {
   /** The address of the bus, without secrets. It is the same in any working directory. */
   readonly address: string;
+  /** The changes that each move here brings, as sentences. They need no `force`. */
+  readonly notes?: readonly string[];
   /**
    * Returns how far the move of a bus has come here. It writes nothing.
    *
@@ -63,6 +65,8 @@ export interface MoveOptions {
   readonly force: boolean;
   /** Receives each thing that does not reach the new bus, once. */
   onLoss(description: string): void;
+  /** Receives each of the {@linkcode MoveTarget.notes}, before anything is written. */
+  onNote?(note: string): void;
   onProgress(phase: "checking" | "copying", done: number, total: number): void;
 }
 
@@ -75,7 +79,7 @@ export interface MoveOptions {
 export async function moveBus(
   origin: MoveOrigin,
   target: MoveTarget,
-  { force, onLoss, onProgress }: MoveOptions,
+  { force, onLoss, onNote, onProgress }: MoveOptions,
 ): Promise<number | undefined> {
   const refuse = (reason: string) =>
     new BusError("conflict", `cannot move ${origin.name} to ${target.address}: ${reason}`);
@@ -88,6 +92,7 @@ export async function moveBus(
   if (state === "finished") throw refuse("that has an earlier state of the same bus; name a new one");
   if (state === "other") throw refuse("that is another bus; name a new one, or copy the events with ollie link");
 
+  for (const note of target.notes ?? []) onNote?.(note);
   const losses = new Set<string>();
   const recordLoss = (description: string) => {
     if (!losses.has(description)) onLoss(description);

@@ -164,7 +164,7 @@ export function toQueueRank(priority: number): number {
  *
  * @param upTo jobs with higher numbers do not count
  */
-export function selectNewEvents<Event extends BacklogEvent>(
+export function selectNewEvents<Event extends Pick<BacklogEvent, "id" | "topic">>(
   sql: Sqlite,
   group: GroupCursor,
   events: readonly Event[],

@@ -70,6 +70,11 @@ export class NatsServer extends ServerProcess {
     return `nats://127.0.0.1:${this.port}/${prefix}`;
   }
 
+  /** Returns the directory with the files of a stream. */
+  locateStream(name: string): string {
+    return `${this.directory.path}/streams/jetstream/$G/streams/${name}`;
+  }
+
   /** Connects a client that is not Ollie's. */
   connect(): Promise<NatsConnection> {
     return connect({ servers: `127.0.0.1:${this.port}` }, () => new TcpTransport());

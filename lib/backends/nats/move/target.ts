@@ -1,0 +1,304 @@
+/**
+ * A bus on NATS as the new bus of a move. The move creates its stream, or takes one in which the bus is unused. It
+ * never deletes a stream, and keeps the settings and the other subjects of an existing one.
+ *
+ * A client cannot make the server sync. After a power cut, the stream may thus have a finished mark without the data.
+ * So the mark has counters, by which the same command finds out that it must copy the bus again.
+ *
+ * @module
+ */
+import { sleep } from "../../../platform/async/timers.ts";
+import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
+import { errorMessage } from "../../../platform/runtime/errors.ts";
+import type { MoveTarget } from "../../store/move/move.ts";
+import type { MoveSource } from "../../store/move/source.ts";
+import { listGroups } from "../../store/work/job_store.ts";
+import { parseNatsAddress } from "../address.ts";
+import { classifyNatsError, describeJetStreamError } from "../error_reason.ts";
+import { parseStoredHeaders } from "../headers.ts";
+import { type ConsumerInfo, jetstreamManager, type StreamInfo } from "../library.ts";
+import { MISSING_FEATURES } from "../missing_features.ts";
+import type { NatsOptions } from "../options.ts";
+import { ServerConnection } from "../server_connection.ts";
+import { LOCK_NAME, updateConfig } from "../stream/config.ts";
+import { findStreamName, toDefaultStreamName } from "../stream/search.ts";
+import { DEFAULT_REPLICAS, isStreamNotFound, requestStreamInfo, Stream, type StreamOptions } from "../stream/stream.ts";
+import { subjectsOverlap } from "../subject.ts";
+import { fetchConsumerInfo, fetchGroupInfos, GroupConsumer } from "../work/group_consumer.ts";
+import { BusCopy, inspectBus } from "./bus_copy.ts";
+import {
+  checkAccountLimits,
+  checkStreamLimits,
+  checkStreamSettings,
+  createUnfitError,
+  formatCount,
+  type MessageLimits,
+} from "./limits.ts";
+import {
+  COUNTER_NAMES,
+  findMovedIdentity,
+  type MoveCounters,
+  type MoveEnd,
+  type MoveMark,
+  readMark,
+  replaceMark,
+  UNMARKED_LEASE_MS,
+} from "./mark.ts";
+
+/** The first release 2.x whose streams have metadata. */
+const MIN_MINOR_VERSION = 10;
+
+/** The errors of a server, a cluster and an account that cannot reserve the bytes of a stream. */
+const NO_SPACE_PATTERN = /insufficient (storage|memory|resources)|resource limits exceeded|exceeds account limit/;
+
+/** The least reservation. A stream that is created with far fewer bytes keeps its events in tiny files. */
+const MIN_RESERVED_BYTES = 1024 * 1024;
+
+type State = Awaited<ReturnType<MoveTarget["readState"]>>;
+
+/** One bus on NATS, for the time of a move into it. Its methods throw a `BusError` if a request fails. */
+export class NatsTarget implements MoveTarget {
+  readonly address: string;
+  readonly notes = [
+    "events get new ids on NATS; the old ones still work as positions",
+    `the history of the jobs stays behind: ${MISSING_FEATURES.history.reason}`,
+  ];
+  readonly #connection: ServerConnection;
+  readonly #prefix: string;
+  readonly #name: string;
+  readonly #replicas: number | undefined;
+  /** The bytes that the events need, once {@linkcode findLosses} has read them. */
+  #neededBytes = 0;
+
+  private constructor(connection: ServerConnection, prefix: string, name: string, replicas: number | undefined) {
+    this.address = connection.address;
+    this.#connection = connection;
+    this.#prefix = prefix;
+    this.#name = name;
+    this.#replicas = replicas;
+  }
+
+  /**
+   * Connects, and finds the name of the stream.
+   *
+   * @throws {BusError} If the server cannot be reached, is too old, or cannot have a stream for the prefix.
+   */
+  static async open(address: string, options: NatsOptions): Promise<NatsTarget> {
+    const parsed = parseNatsAddress(address);
+    const { prefix, redacted } = parsed;
+    const connection = await ServerConnection.open(parsed, options);
+    try {
+      const { version, minorVersion } = readVersion(connection);
+      if (minorVersion < MIN_MINOR_VERSION) {
+        throw createUnfitError(redacted, `it runs NATS ${version}; use NATS 2.${MIN_MINOR_VERSION} or later`);
+      }
+      const found = options.stream ?? await findStreamName(connection, prefix);
+      if (typeof found !== "string" && found.kind !== "missing") throw createUnfitError(redacted, found.explanation);
+      const name = typeof found === "string" ? found : toDefaultStreamName(prefix);
+      connection.monitorHealth((nats) => requestStreamInfo(nats, name));
+      return new NatsTarget(connection, prefix, name, options.replicas);
+    } catch (error) {
+      await connection.close();
+      throw error;
+    }
+  }
+
+  readState(identity: string): Promise<State> {
+    return this.#request(async () => {
+      const stream = await this.#findStream();
+      if (stream === undefined) return "new";
+      const mark = stream.moveMark;
+      if (mark === undefined) return await this.#readUnmarkedState(stream, identity);
+      if (mark.identity !== identity) return "other";
+      return mark.end === undefined || await this.#hasLostData(stream, mark.end) ? "unfinished" : "finished";
+    });
+  }
+
+  async #readUnmarkedState(stream: Stream, identity: string): Promise<State> {
+    const { manager, name, prefix } = stream;
+    const consumers = await this.#connection.request(() => Array.fromAsync(manager.consumers.list(name)));
+    if (consumers.some((consumer) => isReader(consumer, stream))) return "other";
+    const last = await stream.fetchMessage({ last_by_subj: `${prefix}.>` });
+    if (last !== null) {
+      // A power cut can undo the mark, and leave the events.
+      return findMovedIdentity(parseStoredHeaders(last)) === identity ? "unfinished" : "other";
+    }
+    if (stream.isExclusive && (await stream.fetchState()).last > 0) return "other";
+    using copy = new BusCopy(stream);
+    return (await copy.delayed.list()).length > 0 ? "other" : "new";
+  }
+
+  /** Whether the server has lost a part of a finished move, and a new copy would undo no later use of the bus. */
+  async #hasLostData(stream: Stream, { last, counters: expected }: MoveEnd): Promise<boolean> {
+    const actual = await this.#readCounters(stream);
+    // Each process refuses such a stream.
+    if (actual.events < last) return true;
+    const changes = COUNTER_NAMES.map((name) => actual[name] - expected[name]);
+    return changes.some((change) => change < 0) && changes.every((change) => change <= 0);
+  }
+
+  async #readCounters(stream: Stream): Promise<MoveCounters> {
+    const infos = await Promise.all(this.#listStreamNames().map((name) => this.#fetchInfo(name)));
+    const [events, work, later, retained, moved] = infos.map((info) => info?.state.last_seq ?? 0);
+    const removals = infos.reduce((sum, info) => sum + (info ? info.state.last_seq - info.state.messages : 0), 0);
+    const groups = [...(await fetchGroupInfos(stream)).values()].filter((info) => GroupConsumer.from(stream, info));
+    const deliveries = groups.reduce((sum, info) => sum + info.delivered.consumer_seq, 0);
+    return { events, work, later, retained, moved, removals, groups: groups.length, deliveries };
+  }
+
+  #listStreamNames(): string[] {
+    return [this.#name, ...["work", "later", "retained", "moved"].map((purpose) => `${this.#name}-${purpose}`)];
+  }
+
+  findLosses(source: MoveSource): Promise<void> {
+    return this.#request(async () => {
+      const stream = await this.#findStream();
+      const info = await this.#fetchInfo(this.#name);
+      if (info !== undefined) checkStreamSettings(info, this.address);
+      if (stream !== undefined) await this.#checkGroupNames(stream, source);
+      const demand = await inspectBus(source, this.#readLimits(stream));
+      this.#neededBytes = demand.bytes;
+      if (info !== undefined) {
+        const config = stream?.moveMark?.hasReservation ? { ...info.config, max_bytes: -1 } : info.config;
+        checkStreamLimits(source, { ...info, config }, demand, this.address);
+      }
+      // The account has passed this check before, and now counts the bytes of an interrupted move, too.
+      if (stream?.moveMark !== undefined) return;
+      const infos = await Promise.all(this.#listStreamNames().map((name) => this.#fetchInfo(name)));
+      const streams = infos.filter((found) => found === undefined).length;
+      const replicas = info?.config.num_replicas ?? this.#replicas ??
+        (this.#connection.isClustered ? DEFAULT_REPLICAS : 1);
+      const manager = await jetstreamManager(this.#connection.nats, { checkAPI: false });
+      await checkAccountLimits(manager, { ...demand, streams, replicas }, this.address);
+    });
+  }
+
+  /** Refuses a group whose consumer's name another bus of the stream has taken. */
+  async #checkGroupNames(stream: Stream, { store }: MoveSource): Promise<void> {
+    for (const { name } of listGroups(store.sql)) {
+      const info = await fetchConsumerInfo(stream, name);
+      if (info === undefined || GroupConsumer.from(stream, info) !== undefined) continue;
+      throw createUnfitError(
+        this.address,
+        `its stream has a consumer ${info.name}, which the group ${name} needs; name another stream`,
+      );
+    }
+  }
+
+  claim(identity: string): Promise<void> {
+    return this.#request(async () => {
+      const existing = await this.#findStream();
+      const state = existing && await this.readState(identity);
+      const usedError = createUnfitError(this.address, "it has just been used; name a new one");
+      if (state === "finished" || state === "other") throw usedError;
+      const stream = await this.#mark(existing, identity);
+      if (stream.moveMark?.identity !== identity) throw usedError;
+      if (stream.moveMark.hasReservation) await this.#replaceMark(stream, { identity });
+      if (state !== "new") return;
+      await sleep(UNMARKED_LEASE_MS);
+      if (await this.#readUnmarkedState(stream, identity) === "new") return;
+      await this.#replaceMark(stream, undefined);
+      throw usedError;
+    });
+  }
+
+  /**
+   * Marks the stream, or creates it with its mark, unless the move of another bus has done so. A client learns whether
+   * a server has room only by reserving that with `max_bytes`.
+   */
+  async #mark(existing: Stream | undefined, identity: string): Promise<Stream> {
+    const toConfig = (info?: StreamInfo) => {
+      const old = info && readMark(info.config, this.#prefix);
+      if (old !== undefined && old.identity !== identity) return {};
+      // A cluster compares the bytes with the room on its nodes only when it places a stream.
+      const reserves = info === undefined ||
+        (info.config.max_bytes <= 0 && info.state.last_seq === 0 && !this.#connection.isClustered);
+      const mark = { identity, hasReservation: reserves || old?.hasReservation };
+      const metadata = replaceMark(info?.config.metadata, this.#prefix, mark);
+      return reserves ? { metadata, max_bytes: Math.max(this.#neededBytes, MIN_RESERVED_BYTES) } : { metadata };
+    };
+    try {
+      if (existing !== undefined) await updateConfig(existing, toConfig);
+      return await this.#openStream({ create: true, config: toConfig() });
+    } catch (error) {
+      if (!NO_SPACE_PATTERN.test(errorMessage(error))) throw error;
+      throw createUnfitError(
+        this.address,
+        `it has no room for ${formatCount(this.#neededBytes)} bytes; raise the limit of its storage, or prune the bus`,
+      );
+    }
+  }
+
+  /** Replaces or removes the mark, and ends the reservation of the old one. */
+  async #replaceMark(stream: Stream, mark: MoveMark | undefined): Promise<void> {
+    await updateConfig(stream, ({ config }) => ({
+      metadata: replaceMark(config.metadata, this.#prefix, mark),
+      ...readMark(config, this.#prefix)?.hasReservation && { max_bytes: -1 },
+    }));
+  }
+
+  async copy(source: MoveSource): Promise<void> {
+    try {
+      const stream = await this.#openStream({ create: false });
+      const { identity } = stream.moveMark ?? {};
+      if (identity === undefined) throw new Error("another program has removed the mark of the move");
+      using copy = new BusCopy(stream);
+      const end = await copy.run(source, this.#readLimits(stream), identity);
+      await this.#replaceMark(stream, { identity, end: { ...end, counters: await this.#readCounters(stream) } });
+    } catch (error) {
+      // The listener of the source refuses a new loss.
+      if (toErrorCode(error) === "conflict") throw error;
+      const message = `cannot finish the move to ${this.address}: ${describeJetStreamError(error)}`;
+      throw new BusError(classifyNatsError(error), `${message}; run the same command again`, { cause: error });
+    }
+  }
+
+  #readLimits(stream: Stream | undefined): MessageLimits {
+    const maxBytes = Math.min(this.#connection.maxPayload, stream?.publishPolicy.maxMessageBytes ?? Infinity);
+    return { maxBytes, ...readVersion(this.#connection) };
+  }
+
+  async #findStream(): Promise<Stream | undefined> {
+    return await this.#fetchInfo(this.#name) && await this.#openStream({ create: false });
+  }
+
+  #openStream(options: Pick<StreamOptions, "create" | "config">): Promise<Stream> {
+    const streamOptions = { ...options, name: this.#name, replicas: this.#replicas, ignoresMove: true };
+    return Stream.open(this.#connection, this.#prefix, streamOptions);
+  }
+
+  async #fetchInfo(name: string): Promise<StreamInfo | undefined> {
+    try {
+      return await this.#connection.requestJetStream((nats) => requestStreamInfo(nats, name));
+    } catch (error) {
+      if (!isStreamNotFound(error)) throw error;
+    }
+  }
+
+  async #request<Result>(request: () => Promise<Result>): Promise<Result> {
+    try {
+      return await request();
+    } catch (error) {
+      if (error instanceof BusError) throw error;
+      const message = `cannot move a bus to ${this.address}: ${describeJetStreamError(error)}`;
+      throw new BusError(classifyNatsError(error), message, { cause: error });
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#connection.close();
+  }
+}
+
+/** Whether a consumer is a work group, a subscriber or a hub of a bus. */
+function isReader({ name, config }: ConsumerInfo, { prefix, isExclusive }: Stream): boolean {
+  if (!/^(ollie|work)-/.test(name) || name === LOCK_NAME) return false;
+  const subjects = config.filter_subjects ?? (config.filter_subject ? [config.filter_subject] : []);
+  return isExclusive || subjects.some((subject) => subjectsOverlap(subject, `${prefix}.>`));
+}
+
+function readVersion({ info }: ServerConnection): Pick<MessageLimits, "version" | "minorVersion"> {
+  const version = info?.version ?? "";
+  const [major, minor] = version.split(".").map(Number);
+  return { version, minorVersion: major > 2 ? Infinity : minor };
+}

@@ -1,0 +1,266 @@
+/** A move to NATS that would lose something, is interrupted, or finds a stream or a process there. */
+import assert from "node:assert/strict";
+import type { JetStreamManager, StreamConfig } from "../../../../../lib/backends/nats/library.ts";
+import { NatsBus } from "../../../../../lib/backends/nats/nats_bus.ts";
+import { until } from "../../../../support/deadline.ts";
+import { OLLIE, ollie, Running, succeed } from "../../../../support/ollie.ts";
+import { REJECT_ON_LOSS, takeJob } from "../../../../support/reading.ts";
+import type { NatsServer } from "../nats_server.ts";
+import { type OldBus, read, readAfter, testMove } from "./moving.ts";
+
+const UNFINISHED = /a move to it has not finished; wait for ollie move, or run that again/;
+
+/** The option that ends a move after its first page of events. */
+const INTERRUPT = {
+  onProgress(phase: string) {
+    if (phase === "copying") throw new Error("interrupted");
+  },
+};
+
+/** Gives a bus three events, a dead and a waiting job, a retained event and a schedule. Returns the first id. */
+function fill(old: OldBus): Promise<string> {
+  return old.use(async (bus) => {
+    const { id } = await bus.publish("n", "1", { key: "k" });
+    await bus.publish("n", "2");
+    await bus.publish("state", "3", { headers: { retain: "true" } });
+    await bus.publish("later", "4", { due: "2200-01-01T00:00:00Z" });
+    await using jobs = bus.work("g", "n");
+    await (await takeJob(jobs)).fail();
+    return id;
+  });
+}
+
+/** Checks that a bus has what {@linkcode fill} has given to the old one, and no more. */
+async function checkFilled(address: string, firstId: string): Promise<void> {
+  await using bus = await NatsBus.open(address);
+  assert.deepEqual((await read(bus, ">")).texts, ["1", "2", "3"]);
+  assert.deepEqual(await readAfter(bus, firstId), ["2", "3"]);
+  assert.deepEqual((await read(bus, ">", { from: "retained" })).texts, ["3"]);
+  assert.deepEqual((await bus.later?.list())?.map(({ topic }) => topic), ["later"]);
+  assert.deepEqual((await bus.groups?.jobs("g"))?.map(({ state }) => state), ["dead", "waiting"]);
+  assert.equal((await bus.publish("n", "1", { key: "k" })).duplicate, true);
+}
+
+async function ask<Result>(server: NatsServer, request: (manager: JetStreamManager) => Promise<Result>) {
+  let result: Result | undefined;
+  await server.administer(async (manager) => result = await request(manager));
+  return result;
+}
+
+function addStream(server: NatsServer, config: Partial<StreamConfig> = {}) {
+  return ask(server, ({ streams }) => streams.add({ subjects: ["ollie.>"], ...config, name: "MINE" }));
+}
+
+function listStreams(server: NatsServer) {
+  return ask(server, ({ streams }) => Array.fromAsync(streams.list(), ({ config, state }) => [config, state.last_seq]));
+}
+
+/** Checks that a move fails before it changes either bus. */
+async function checkRefused(old: OldBus, server: NatsServer, reason: RegExp): Promise<void> {
+  const streams = await listStreams(server);
+  await assert.rejects(old.moveTo(server.url()), reason);
+  assert.deepEqual(await listStreams(server), streams);
+  await old.use((bus) => read(bus, ">"));
+}
+
+testMove("a move lists all losses before it writes, and the copy finds no others", async (old, server) => {
+  const ids = await old.use(async (bus) => {
+    const removed = await bus.publish("removed", "x");
+    {
+      const options = { order: "id", limit: 2, rate: { jobs: 9, periodMs: 1000 }, history: 5 } as const;
+      await using jobs = bus.work("g", ">", options);
+      await (await takeJob(jobs)).fail();
+    }
+    await bus.prune({ keep: 0, force: true });
+    const large = await bus.publish("large", new Uint8Array(5000));
+    await bus.publish("large", new Uint8Array(5000), { ttlMs: 0 });
+    await bus.publish("n", "urgent", { priority: 1, headers: { "nats-rollup": "all", lang: "de" } });
+    await bus.publish("n", "hook", { key: "k", deduplicationWindow: "days" });
+    const cron = await bus.publish("report", "x", { cron: "0 0 L * *", timeZone: "UTC" });
+    return { removed: removed.id, large: large.id, cron: cron.id };
+  });
+  const invalid = "2026-01-01T00:00:00,000000000+00:00_a..b";
+  for (const name of [invalid, "2026-01-01T00:00:01,000000000+00:00_a b"]) {
+    Deno.writeTextFileSync(`${old.path}/events/${name}`, "script");
+  }
+  await checkRefused(old, server, /some things would be lost/);
+  const { losses } = old;
+  assert.deepEqual(
+    losses.map((loss) => loss.replace(/: .*/, "")).sort(),
+    [
+      "each header nats-rollup",
+      `the event ${invalid}`,
+      `the event ${ids.large}`,
+      `the job ${invalid} of the group g`,
+      `the job ${ids.removed} of the group g`,
+      `the job ${ids.large} of the group g`,
+      "the option --limit of the group g",
+      "the option --order of the group g",
+      "the option --rate of the group g",
+      "the priorities in the group g",
+      `the schedule ${ids.cron} of report`,
+      'the spelling of the topic "a b"',
+      "the window of days of keys",
+    ].sort(),
+  );
+  await old.moveTo(server.url(), { force: true });
+  assert.deepEqual(old.losses, losses);
+  await using bus = await NatsBus.open(server.url());
+  assert.deepEqual((await read(bus, ">")).texts.sort(), ["hook", "script", "urgent"]);
+  assert.equal((await bus.publish("n", "hook", { key: "k" })).duplicate, true);
+}, { kinds: ["directory"], config: "max_payload: 4096" });
+
+testMove(
+  "the limits of a stream are a loss if it removes events, and an error if it refuses them",
+  async (old, server) => {
+    await fill(old);
+    await addStream(server, { max_msgs: 2, discard: "new" });
+    await checkRefused(old, server, /has a max_msgs of 2, and the bus needs 3; raise that limit/);
+    await ask(server, ({ streams }) => streams.update("MINE", { discard: "old" }));
+    await checkRefused(old, server, /some things would be lost/);
+    assert.match(old.losses.join(), /^the oldest events, .*max_msgs of 2$/);
+    await old.moveTo(server.url(), { force: true });
+    await using bus = await NatsBus.open(server.url());
+    assert.deepEqual((await read(bus, ">")).texts, ["2", "3"]);
+    assert.deepEqual((await bus.groups?.jobs("g"))?.map(({ state }) => state), ["waiting"]);
+  },
+);
+
+for (
+  const [limit, config, reason] of [
+    ["server's storage", "jetstream { max_file_store: 100000 }", /it has no room for 20\d,\d+ bytes/],
+    [
+      "account's streams",
+      "accounts { A { jetstream { max_streams: 2 }, users: [{ user: me, password: x }] } }\nno_auth_user: me",
+      /its account has a max_streams of 2, and needs 5/,
+    ],
+  ] as const
+) {
+  testMove(`a bus beyond the limit of the ${limit} is refused`, async (old, server) => {
+    await old.use((bus) => bus.publish("n", new Uint8Array(200_000)));
+    await checkRefused(old, server, reason);
+  }, { config });
+}
+
+testMove("a bus with events, a schedule or a subscriber is refused", async (old, server) => {
+  await fill(old);
+  const uses = [
+    (bus: NatsBus) => bus.publish("n", "mine"),
+    (bus: NatsBus) => bus.publish("n", "mine", { due: "2200-01-01T00:00:00Z" }),
+    (bus: NatsBus) => bus.subscribe("n").ready,
+  ];
+  for (const use of uses) {
+    await server.restartEmpty();
+    await using bus = await NatsBus.open(server.url(), { createStream: true });
+    await use(bus);
+    await checkRefused(old, server, /that is another bus/);
+  }
+});
+
+testMove("an interrupted move keeps an operator's stream, its settings and its other buses", async (old, server) => {
+  const id = await fill(old);
+  const created = await addStream(server, { subjects: ["ollie.>", "other.>"], max_age: 1e15, metadata: { team: "a" } });
+  await using other = await NatsBus.open(server.url("other"));
+  await other.publish("n", "before", { headers: { retain: "true" } });
+  await other.publish("n", "later", { due: "2200-01-01T00:00:00Z" });
+  await assert.rejects(old.moveTo(server.url(), INTERRUPT), /interrupted; run the same command again/);
+  await other.publish("n", "between");
+  await old.moveTo(server.url());
+  await checkFilled(server.url(), id);
+  assert.deepEqual((await read(other, ">")).texts, ["before", "between"]);
+  assert.deepEqual((await read(other, ">", { from: "retained" })).texts, ["before"]);
+  assert.equal((await other.later?.list())?.length, 1);
+  const info = await ask(server, ({ streams }) => streams.info("MINE"));
+  const { max_age, max_bytes, metadata } = info?.config ?? {};
+  assert.deepEqual([info?.created, max_age, max_bytes, metadata?.team], [created?.created, 1e15, -1, "a"]);
+});
+
+testMove("each process refuses the bus during a move, also one that had it open", async (old, server) => {
+  const id = await fill(old);
+  await using withoutStream = await NatsBus.open(server.url());
+  await using live = withoutStream.subscribe(">", REJECT_ON_LOSS);
+  await live.ready;
+  await addStream(server);
+  await using early = await NatsBus.open(server.url());
+  await assert.rejects(old.moveTo(server.url(), INTERRUPT));
+
+  await assert.rejects(NatsBus.open(server.url()), UNFINISHED);
+  await assert.rejects(NatsBus.open(server.url("ollie.part")), UNFINISHED);
+  await assert.rejects(live.next(), /restart this process/);
+  const uses = [
+    () => early.publish("n", "x"),
+    () => early.publish("n", "x", { headers: { retain: "true" } }),
+    () => early.publish("n", "x", { due: "2200-01-01T00:00:00Z" }),
+    () => early.subscribe("n").next(),
+    () => read(early, ">", { from: "retained" }),
+    () => early.work("h").next(),
+    async () => await early.later?.list(),
+    async () => await early.groups?.list(),
+    () => early.prune({ keep: 0 }),
+    () => early.ping(),
+  ];
+  for (const use of uses) await assert.rejects(use, UNFINISHED);
+  await old.moveTo(server.url());
+  for (const use of uses) await assert.rejects(use, /a bus has moved there since this process opened it/);
+  await checkFilled(server.url(), id);
+});
+
+testMove("a move fails if another program publishes among its events", async (old, server) => {
+  await old.use((bus) => Promise.all(Array.from({ length: 5000 }, () => bus.publish("n", "x"))));
+  const nats = await server.connect();
+  const onProgress = (phase: string) => phase === "copying" && nats.publish("ollie.n", "foreign");
+  await assert.rejects(old.moveTo(server.url(), { onProgress }), /another program publishes to ollie\.>/);
+  await nats.close();
+});
+
+testMove("the same move changes nothing after a finished one", async (old, server) => {
+  await old.use(async (bus) => {
+    await bus.publish("n", "1");
+    await using jobs = bus.work("g", "none");
+    await jobs.ready;
+  });
+  await old.moveTo(server.url());
+  await using bus = await NatsBus.open(server.url());
+  for (const use of [() => {}, () => bus.groups?.delete("g"), () => bus.publish("n", "new")]) {
+    await use();
+    const streams = await listStreams(server);
+    assert.equal(await old.moveTo(server.url()), undefined);
+    assert.deepEqual(await listStreams(server), streams);
+  }
+});
+
+for (const lost of ["ollie/msgs", "ollie/obs", "ollie-work/msgs", "ollie-later/msgs", "ollie-moved"]) {
+  testMove(`the same move copies the bus again if a power cut has lost ${lost}`, async (old, server) => {
+    const id = await fill(old);
+    await old.moveTo(server.url());
+    await server.kill();
+    Deno.removeSync(server.locateStream(lost), { recursive: true });
+    await server.restart();
+    if (lost === "ollie/msgs") await assert.rejects(NatsBus.open(server.url()), /it has lost moved events/);
+    assert.equal(await old.moveTo(server.url()), 3);
+    await checkFilled(server.url(), id);
+  });
+}
+
+testMove("the same move goes on if a power cut has lost its mark", async (old, server) => {
+  const id = await fill(old);
+  await assert.rejects(old.moveTo(server.url(), INTERRUPT));
+  await ask(server, ({ streams }) => streams.update("ollie", { metadata: {} }));
+  await old.moveTo(server.url());
+  await checkFilled(server.url(), id);
+});
+
+testMove("ollie move takes the options of NATS, and finishes the move of a killed process", async (old, server) => {
+  await old.use((bus) => Promise.all(Array.from({ length: 20_000 }, (_, at) => bus.publish("n", `${at}`))));
+  const args = ["move", "--stream", "EVENTS", "--replicas", "1", `sqlite:${old.path}`, server.url()];
+  {
+    await using _killed = new Running([...OLLIE, ...args]);
+    const countEvents = () => ask(server, async ({ streams }) => (await streams.info("EVENTS")).state.messages);
+    await until("the first events", async () => Boolean(await countEvents().catch(() => 0)));
+  }
+  const { code, stderr } = await ollie(args);
+  assert.equal(code, 0, stderr);
+  assert.match(await succeed(...args), /has already moved to nats:/);
+  await using bus = await NatsBus.open(server.url(), { stream: "EVENTS" });
+  assert.deepEqual((await read(bus, ">")).texts, Array.from({ length: 20_000 }, (_, at) => `${at}`));
+});
