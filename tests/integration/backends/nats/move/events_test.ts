@@ -217,3 +217,25 @@ testMove("schedules keep their ids and keys, and those that fell due are publish
   await bus.publish("backup", "missed", { cron: "0 0 29 2 *", timeZone: "Europe/Berlin" });
   assert.equal((await bus.later?.list())?.length, 2);
 }, FROM_BOTH);
+
+testMove(
+  "a user who may not read the archive can ask by time, and a retry of theirs is refused",
+  async (old, server) => {
+    const producer = { id: "tab", sequence: 0, oldest: 0, firstSentAt: Date.now() };
+    await old.use(async (bus) => {
+      await publishAt(bus, 1, "n", "old");
+      await bus.publish("n", "sent", { producer });
+    });
+    const toUrl = (user: string) => server.url().replace("//", `//${user}:x@`);
+    await old.moveTo(toUrl("mover"));
+    await using bus = await NatsBus.open(toUrl("me"));
+    assert.deepEqual((await read(bus, ">", { from: { since: toTime(2) } })).texts, ["sent"]);
+    await assert.rejects(bus.publish("n", "sent", { producer }), { code: "unknown-outcome" });
+  },
+  {
+    config: `authorization { users = [
+    { user: mover, password: x, permissions: { publish: ["ollie.>", "$JS.>", "_ollie.>"], subscribe: "_INBOX.>" } },
+    { user: me, password: x, permissions: { publish: { deny: "$JS.API.STREAM.MSG.GET.ollie-moved" } } }
+  ] }`,
+  },
+);
