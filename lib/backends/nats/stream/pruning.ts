@@ -195,7 +195,7 @@ export class StreamPruning implements PruneRun, CountingRun {
     const holds = await this.#loadHolds();
     if (await holds?.forbidsPurge() || (!force && await holds?.hasAnyUpTo(chunk.until))) return false;
     signal?.throwIfAborted();
-    await this.stream.manager.streams.purge(this.stream.name, { seq: chunk.until + 1 });
+    await this.stream.purge({ seq: chunk.until + 1 });
     this.removed.events += counted.events;
     this.removed.bytes += counted.size;
     this.#recount(chunk, []);
@@ -257,11 +257,10 @@ export class StreamPruning implements PruneRun, CountingRun {
 
   /** Removes the oldest events of a rule, so that subscribers which miss them get a gap. */
   async #removeOldest(rule: Rule, events: readonly EventSummary[]): Promise<readonly EventSummary[]> {
-    const { name, manager } = this.stream;
     if (!coversStream(this.stream, rule, this.#counts.rules)) {
       if (this.#records !== undefined) await this.#recordRemoval(rule, events);
     } else if (!await (await this.#loadHolds())?.forbidsPurge()) {
-      await manager.streams.purge(name, { seq: events[events.length - 1].sequence + 1 });
+      await this.stream.purge({ seq: events[events.length - 1].sequence + 1 });
       return events;
     }
     // The server may handle the requests in any order, and a replaced value must not become the latest again.
@@ -308,9 +307,9 @@ function partitionByRecency(events: readonly EventSummary[]): [EventSummary[], E
 }
 
 /** Deletes an event without overwriting its bytes. Returns whether it was stored. */
-async function deleteEvent({ manager, name }: Stream, sequence: number): Promise<boolean> {
+async function deleteEvent(stream: Stream, sequence: number): Promise<boolean> {
   try {
-    return await manager.streams.deleteMessage(name, sequence, false);
+    return await stream.request(() => stream.manager.streams.deleteMessage(stream.name, sequence, false));
   } catch (error) {
     // The code is the same if the stream forbids the removal.
     if (error instanceof JetStreamApiError && /no message found|sequence \d+ not found/.test(error.message)) {

@@ -80,8 +80,8 @@ export class StreamRetention implements RetentionTarget {
  */
 export async function checkRetention(stream: Stream, rules: readonly Rule[], log: Log): Promise<void> {
   checkRules(stream, rules);
-  const { name, manager } = stream;
-  const { config } = await stream.requestOnce("read the limits", () => manager.streams.info(name));
+  const { name } = stream;
+  const { config } = await stream.requestOnce("read the limits", () => stream.fetchInfo());
   for (const limit of ["max_age", "max_msgs", "max_bytes", "max_msgs_per_subject"] as const) {
     if (config[limit] <= 0 || (config.discard === "new" && (limit === "max_msgs" || limit === "max_bytes"))) continue;
     log(`the stream ${name} has the limit ${limit}, which also removes unfinished jobs; "nats stream edit" removes it`);
@@ -121,7 +121,7 @@ async function findCopiesToPrune(retained: NatsRetainedEvents, rules: readonly R
   const maxBytes = Math.min(...rules.map(({ maxBytes = Infinity }) => maxBytes));
   const stream = maxBytes < Infinity ? (await retained.sideStream.open(false))?.stream : undefined;
   if (stream === undefined) return undefined;
-  const { bytes, messages } = (await stream.manager.streams.info(stream.name)).state;
+  const { bytes, messages } = (await stream.fetchInfo()).state;
   // As JSON, the headers of an event can take twice their bytes.
   return 2 * bytes + messages * ROW_OVERHEAD_BYTES > maxBytes ? stream : undefined;
 }

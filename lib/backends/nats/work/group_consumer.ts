@@ -360,21 +360,6 @@ export async function fetchGroupInfos(stream: Stream): Promise<Map<string, Consu
   return infos;
 }
 
-/** Returns the names of the consumers in the cluster's metadata. Only the cluster's leader answers this request. */
-async function listConsumerNames({ connection: { nats }, manager, name }: Stream): Promise<string[]> {
-  const subject = `${manager.getOptions().apiPrefix}.CONSUMER.NAMES.${name}`;
-  for (const names: string[] = [];;) {
-    const body = JSON.stringify({ offset: names.length });
-    const response = await nats.request(subject, body, { timeout: REQUEST_TIMEOUT_MS });
-    const { consumers, total, error } = response.json<
-      { consumers?: string[] | null; total: number; error?: ApiError }
-    >();
-    if (error !== undefined) throw new JetStreamApiError(error);
-    names.push(...consumers ?? []);
-    if (!consumers?.length || names.length >= total) return names;
-  }
-}
-
 /** Returns the subjects of a consumer. */
 export function listConsumerSubjects({ config }: ConsumerInfo): string[] {
   return config.filter_subjects ?? [config.filter_subject ?? ">"];

@@ -61,11 +61,10 @@ export class GroupHolds {
   }
 
   async #findFirstHeld(): Promise<number> {
-    const { manager, name } = this.#stream;
     const queries = this.#groups.flatMap(({ info }) =>
       listConsumerSubjects(info).map((subject) => ({ seq: findLastFinished(info) + 1, next_by_subj: subject }))
     );
-    const messages = await Promise.all(queries.map((query) => manager.streams.getMessage(name, query)));
+    const messages = await Promise.all(queries.map((query) => this.#stream.fetchMessage(query)));
     return Math.min(...messages.map((message) => message?.seq ?? Infinity));
   }
 
