@@ -122,6 +122,11 @@ export const PERMISSION_CASES: readonly PermissionCase[] = [
     flags: { read: "lib,/tmp/b", write: "/tmp/b", net: "HOST:8080" },
   },
   {
+    args: "move /tmp/b sqlite:/home/me/bus.db",
+    retained: "read and write files",
+    flags: { read: "lib,/tmp/b,/home/me", write: "/tmp/b,/home/me" },
+  },
+  {
     args: "work -g all /tmp/a -- cat",
     retained: "start programs, and call the C library; its worker: read and write `/tmp/a`",
     flags: { read: "lib,/tmp/a", write: "/tmp/a", run: "", ffi: "" },

@@ -1,5 +1,6 @@
 /** The table in docs/reference/permissions.md: its flags suffice, and each of their values is needed. */
 import assert from "node:assert/strict";
+import { dirname } from "node:path";
 import "../../../lib/servers/iroh/mod.ts";
 import { openRawBus } from "../../../lib/backends/mod.ts";
 import {
@@ -79,13 +80,15 @@ async function attempt(
   const words = ["run", "--quiet", "--no-prompt", ...formatFlags(flags), `${ROOT}cli.ts`, ...args];
   if (isServer(args[0]) || args[0] === "link" || args[0] === "work") {
     // A link creates the identity of its source only the first time.
-    if (args[0] === "link") {
-      if (exists(args[1])) Deno.removeSync(args[1], { recursive: true });
-      await publishRed(args[1]);
-    }
+    if (args[0] === "link") await recreateBus(args[1]);
     await using running = new Running([Deno.execPath(), ...words]);
     const line = await running.stderr.next();
     return / (serving|copying from|working on) /.test(line ?? "") || `${line}\n`;
+  }
+  if (args[0] === "move") {
+    await recreateBus(args[1]);
+    const parent = dirname(args[2].replace("sqlite:", ""));
+    for (const { name } of Deno.readDirSync(parent)) Deno.removeSync(`${parent}/${name}`, { recursive: true });
   }
   // An attempt that resumes after another one must find an event.
   await publishRed(address);
@@ -97,6 +100,11 @@ async function attempt(
     stderr: "piped",
   }).output();
   return success || new TextDecoder().decode(stderr);
+}
+
+async function recreateBus(path: string): Promise<void> {
+  if (exists(path)) Deno.removeSync(path, { recursive: true });
+  await publishRed(path);
 }
 
 async function publishRed(address: string): Promise<void> {
