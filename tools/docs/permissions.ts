@@ -124,7 +124,7 @@ export const PERMISSION_CASES: readonly PermissionCase[] = [
   {
     args: "move /tmp/b sqlite:/home/me/bus.db",
     retained: "read and write files",
-    flags: { read: "lib,/tmp/b,/home/me", write: "/tmp/b,/home/me" },
+    flags: { read: "", write: "/tmp/b,/home/me" },
   },
   {
     args: "work -g all /tmp/a -- cat",

@@ -1,5 +1,6 @@
 /** The shell examples of the README and of the guides run, and print what the pages say. */
 import { globSync } from "node:fs";
+import { NatsServer } from "../backends/nats/nats_server.ts";
 import { TestRedis } from "../backends/redis/redis_server.ts";
 import { startMosquitto } from "./mosquitto.ts";
 import { parseExamples, runPage, runsHere } from "../../support/page.ts";
@@ -8,12 +9,16 @@ import { parseExamples, runPage, runsHere } from "../../support/page.ts";
 const TESTED_ELSEWHERE =
   /\/(9p|access|files|history|home-server|http|hub|install|iroh|monitoring|mqtt|ntfy|redis|scale|webhooks|work|\w+-protocol|systemd\/README)\.md$/;
 
+/** Debian's NATS is too old for a move. */
+const CURRENT_NATS = `nats-server() { ${NatsServer.program} "$@"; }\n`;
+
 const pages = globSync("docs/**/*.md").filter((path) => !TESTED_ELSEWHERE.test(path)).sort();
 
 for (const page of ["README.md", ...pages]) {
   const code = parseExamples(page).filter(runsHere).map(({ code }) => code).join("");
   if (code === "") continue;
   Deno.test(`the shell examples of ${page} run, and print what it says`, async () => {
+    if (page === "docs/guides/move.md") return await runPage(page, { definition: CURRENT_NATS });
     if (page !== "docs/guides/migrating.md") return await runPage(page);
     // This page is for readers who have such servers.
     await using redis = await TestRedis.start();

@@ -93,7 +93,7 @@ Deno.test("a database that a private directory has moved to stays private in a p
 Deno.test("a move refuses an empty database that another user has put in the place of the new one", async () => {
   using machine = new Machine(0o2770);
   const to = `sqlite:${machine.path}/shared/new.db`;
-  await machine.succeed("member", `ollie work -g g --drain ${to} -- true; ollie jobs delete -g g ${to}`);
+  await machine.succeed("member", `ollie pub -d x ${to} a; sqlite3 ${to.slice("sqlite:".length)} "DELETE FROM epochs"`);
   const { stderr } = await machine.run("owner", `ollie pub -d secret ./own a; ollie move ./own ${to}`);
   assert.match(stderr, /it admits other users than the old bus does/);
 });
@@ -102,7 +102,7 @@ Deno.test("a user who may only read a bus cannot move it, and creates nothing", 
   using machine = new Machine(0o755);
   await machine.succeed("owner", "ollie pub -d 1 $bus a");
   assert.match((await machine.run("reader", "ollie move $bus sqlite:new.db")).stderr, /permission denied/);
-  assert.equal(await machine.succeed("reader", "ollie events $bus"), "1");
+  assert.equal(await machine.succeed("reader", "ollie events $bus"), "1\n");
 });
 
 Deno.test("root moves no file that a link of the owner leads to", async () => {
