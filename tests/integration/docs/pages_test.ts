@@ -18,7 +18,7 @@ for (const page of ["README.md", ...pages]) {
   const code = parseExamples(page).filter(runsHere).map(({ code }) => code).join("");
   if (code === "") continue;
   Deno.test(`the shell examples of ${page} run, and print what it says`, async () => {
-    if (page === "docs/guides/move.md") return await runPage(page, { definition: CURRENT_NATS });
+    if (/(move|machines)\.md$/.test(page)) return await runPage(page, { definition: CURRENT_NATS });
     if (page !== "docs/guides/migrating.md") return await runPage(page);
     // This page is for readers who have such servers.
     await using redis = await TestRedis.start();
