@@ -183,9 +183,15 @@ export class ServerConnection {
     return this.info?.cluster !== undefined;
   }
 
+  /** The second number of the server's release 2.x; `Infinity` for a later one. */
+  get minorVersion(): number {
+    const [major, minor = 0] = (this.info?.version ?? "").split(".").map(Number);
+    return major > 2 ? Infinity : major === 2 ? minor : 0;
+  }
+
   /** Whether the server is NATS 2.9, the oldest supported release, which needs some workarounds. */
   get isVersion29(): boolean {
-    return this.info?.version.startsWith("2.9.") ?? false;
+    return this.minorVersion === 9;
   }
 
   /**

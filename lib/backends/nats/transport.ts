@@ -21,6 +21,7 @@ import {
   NatsConnectionImpl,
   ProtocolHandler,
   type Server,
+  type ServerInfo,
   type Transport,
 } from "./library.ts";
 
@@ -32,12 +33,6 @@ const CLOSE_TIMEOUT_MS = 500;
 const INFO_LINE_PATTERN = /^INFO\s+([^\r\n]+)\r\n/;
 /** Maximum length of the server's `INFO` line, in bytes. It lists all servers of a cluster. */
 const MAX_INFO_BYTES = 1024 * 1024;
-
-/** The fields of the server's `INFO` line that matter here. */
-interface ServerInfo {
-  readonly tls_required?: boolean;
-  readonly tls_available?: boolean;
-}
 
 /** A connection to one server. */
 export class TcpTransport implements Transport {
@@ -77,7 +72,7 @@ export class TcpTransport implements Transport {
       this.#connection = stream;
       const info = await this.#readInfo();
       // The client's own check. Its rule is to encrypt whenever the server supports it.
-      checkOptions(info as Parameters<typeof checkOptions>[0], options);
+      checkOptions(info, options);
       if (info.tls_required || info.tls_available) {
         this.#connection = await startTls(this.#caCerts);
         this.#isEncrypted = true;

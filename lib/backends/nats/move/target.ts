@@ -88,9 +88,9 @@ export class NatsTarget implements MoveTarget {
     const { prefix, redacted } = parsed;
     const connection = await ServerConnection.open(parsed, options);
     try {
-      const { version, minorVersion } = readVersion(connection);
+      const { info, minorVersion } = connection;
       if (minorVersion < MIN_MINOR_VERSION) {
-        throw createUnfitError(redacted, `it runs NATS ${version}; use NATS 2.${MIN_MINOR_VERSION} or later`);
+        throw createUnfitError(redacted, `it runs NATS ${info?.version}; use NATS 2.${MIN_MINOR_VERSION} or later`);
       }
       const found = options.stream ?? await findStreamName(connection, prefix);
       if (typeof found !== "string" && found.kind !== "missing") throw createUnfitError(redacted, found.explanation);
@@ -254,8 +254,9 @@ export class NatsTarget implements MoveTarget {
   }
 
   #readLimits(stream: Stream | undefined): MessageLimits {
-    const maxBytes = Math.min(this.#connection.maxPayload, stream?.publishPolicy.maxMessageBytes ?? Infinity);
-    return { maxBytes, ...readVersion(this.#connection) };
+    const { info, maxPayload, minorVersion } = this.#connection;
+    const maxBytes = Math.min(maxPayload, stream?.publishPolicy.maxMessageBytes ?? Infinity);
+    return { maxBytes, version: info?.version ?? "", minorVersion };
   }
 
   async #findStream(): Promise<Stream | undefined> {
@@ -295,10 +296,4 @@ function isReader({ name, config }: ConsumerInfo, { prefix, isExclusive }: Strea
   if (!/^(ollie|work)-/.test(name) || name === LOCK_NAME) return false;
   const subjects = config.filter_subjects ?? (config.filter_subject ? [config.filter_subject] : []);
   return isExclusive || subjects.some((subject) => subjectsOverlap(subject, `${prefix}.>`));
-}
-
-function readVersion({ info }: ServerConnection): Pick<MessageLimits, "version" | "minorVersion"> {
-  const version = info?.version ?? "";
-  const [major, minor] = version.split(".").map(Number);
-  return { version, minorVersion: major > 2 ? Infinity : minor };
 }

@@ -347,8 +347,7 @@ export class Stream {
 
   /** Whether the server has at least the release 2.`minor`. */
   hasMinorVersion(minor: number): boolean {
-    const [serverMajor = 0, serverMinor = 0] = (this.connection.info?.version ?? "").split(".").map(Number);
-    return serverMajor > 2 || (serverMajor === 2 && serverMinor >= minor);
+    return this.connection.minorVersion >= minor;
   }
 
   /**
