@@ -25,6 +25,7 @@ import { decodeBase64 } from "../../platform/encoding/base64.ts";
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
+import { MISSING_FEATURES } from "./missing_features.ts";
 
 /** The header by which a stream recognizes a repeated event. */
 export const MESSAGE_ID_HEADER = "Nats-Msg-Id";
@@ -90,7 +91,7 @@ export function encodeHeaders(
   for (const [name, value] of Object.entries(headers ?? {})) {
     if (RESERVED_NAME_PATTERN.test(name)) {
       throw new RefusedEventError(
-        `cannot publish the header ${name} to NATS: nats- and ollie- begin reserved names; give it another name`,
+        `cannot publish the header ${name} to NATS: ${MISSING_FEATURES.reservedHeaders.reason}; give it another name`,
         { code: "invalid" },
       );
     }

@@ -46,7 +46,7 @@ export async function openDatabaseOrigin(name: string, file: string, locks: Lock
 }
 
 /** Waits a moment until no connection has a database open, also of this process or of another program. */
-export function awaitUnusedDatabase(name: string, path: string, locks: LockTable): Promise<void> {
+function awaitUnusedDatabase(name: string, path: string, locks: LockTable): Promise<void> {
   return awaitUnused({ name, paths: [path], isUnused: () => runIfUnused(path, () => true) ?? false }, locks);
 }
 

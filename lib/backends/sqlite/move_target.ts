@@ -24,7 +24,7 @@ import {
 import { formatPosition } from "../store/log.ts";
 import { awaitUnused } from "../store/move/exclusion.ts";
 import { readFence } from "../store/move/fence.ts";
-import type { MoveTarget } from "../store/move/move.ts";
+import type { MoveTarget, TargetState } from "../store/move/move.ts";
 import type { MoveSource, SourceRow, SourceStore } from "../store/move/source.ts";
 import { GroupPosition } from "../store/work/group_position.ts";
 import { type Group, listGroups } from "../store/work/job_store.ts";
@@ -66,7 +66,7 @@ export class DatabaseTarget implements MoveTarget {
     return this.#connection ??= await DatabaseConnection.open(this.#path, "move");
   }
 
-  async readState(identity: string): ReturnType<MoveTarget["readState"]> {
+  async readState(identity: string): Promise<TargetState> {
     if (lstatIfExists(this.#path) === undefined) return "new";
     const { path, sql, table } = await this.#connect();
     const isUnfinished = sql.readPragma("application_id") === UNFINISHED_APPLICATION_ID;

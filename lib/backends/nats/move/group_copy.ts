@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { findExpiry, hasPassed } from "../../../core/event/headers.ts";
+import { hasPassed } from "../../../core/event/headers.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
 import { WORKER_LOST_REASON } from "../../../core/work/rules.ts";
 import { sleep } from "../../../platform/async/timers.ts";
@@ -20,7 +20,7 @@ import type { Group, JobRow, StoredWorkerOptions } from "../../store/work/job_st
 import { type ConsumerConfig, errors, type Msg } from "../library.ts";
 import { readMessage } from "../message.ts";
 import { MISSING_FEATURES } from "../missing_features.ts";
-import { formatNak } from "../work/delivered_job.ts";
+import { formatNak, toAttemptedJob } from "../work/delivered_job.ts";
 import { GroupConsumer } from "../work/group_consumer.ts";
 import { applyAnswer, type AttemptedJob, type JobRecord, toRecord } from "../work/job_records.ts";
 import type { GroupSource } from "../work/nats_groups.ts";
@@ -200,16 +200,14 @@ export class GroupCopy {
         if (delivery?.consumerSequence !== ++deliveries || delivery.deliveries > 1 || message.reply === undefined) {
           throw new Error(`the consumer of the group ${group} has lost a delivery`);
         }
-        const { id, time, topic } = delivery.event;
         sequence = delivery.sequence;
-        if (this.#matches(topic)) remaining--;
+        if (this.#matches(delivery.event.topic)) remaining--;
         while (this.#open[openIndex] < sequence) openIndex++;
         if (this.#open[openIndex] !== sequence) {
           answers.push([message.reply, "+ACK"]);
           continue;
         }
-        const job = { id, time, topic, expires: findExpiry(delivery.event), deliveries: 1, failures: 0 };
-        const record = convertJob(job, this.#tried.get(sequence));
+        const record = convertJob(toAttemptedJob({ ...delivery, record: undefined }), this.#tried.get(sequence));
         written.push(record);
         requeues.push({ subject: message.reply, due: record.due });
       }
@@ -246,9 +244,7 @@ async function awaitJobs(consumer: GroupConsumer, count: number, end: number): P
       if (error instanceof errors.NoRespondersError) return [];
       throw error;
     });
-    if (messages.length > 0 || await stream.fetchMessage({ seq: end }) === null) {
-      return messages;
-    }
+    if (messages.length > 0 || await stream.fetchMessage({ seq: end }) === null) return messages;
   }
   throw new Error(`the consumer of the group ${group} does not deliver its jobs`);
 }

@@ -76,9 +76,9 @@ export class LogCopy {
     );
     if (rows.length > 0) {
       const keys = rows.map(([, , id]) => DATABASE_ID_FORMAT.toKey(id)).sort();
-      const [[lastSeq], [minKey], [maxKey]] = [rows[rows.length - 1], keys, keys.slice(-1)];
+      const [lastSeq] = rows[rows.length - 1];
       await this.#destination.archive.write(`page-${this.#pages.length}`, rows);
-      this.#pages.push({ lastSeq, after, last: this.#lastSequence, minKey, maxKey });
+      this.#pages.push({ lastSeq, after, last: this.#lastSequence, minKey: keys[0], maxKey: keys[keys.length - 1] });
     }
     return sequences;
   }
@@ -88,10 +88,8 @@ export class LogCopy {
     const { stream, publisher } = this.#destination;
     const { time, topic, payload, headers, via } = event;
     const options = { headers, via, producer: { id: this.#producerId, sequence: seq, oldest: seq }, isChained: true };
-    const { id } = await publisher.publish(topicToSubject(stream.prefix, topic), payload, options, [[
-      TIME_HEADER,
-      time,
-    ]]);
+    const subject = topicToSubject(stream.prefix, topic);
+    const { id } = await publisher.publish(subject, payload, options, [[TIME_HEADER, time]]);
     this.#ledger.rename(oldId, id);
     if (this.#retainedSeqs.has(seq)) await this.#retain(id, event);
     return id;

@@ -10,7 +10,7 @@
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
-import type { MoveTarget } from "../../store/move/move.ts";
+import type { MoveTarget, TargetState } from "../../store/move/move.ts";
 import type { MoveSource } from "../../store/move/source.ts";
 import { listGroups } from "../../store/work/job_store.ts";
 import { parseNatsAddress } from "../address.ts";
@@ -53,8 +53,6 @@ const NO_SPACE_PATTERN = /insufficient (storage|memory|resources)|resource limit
 
 /** The least reservation. A stream that is created with far fewer bytes keeps its events in tiny files. */
 const MIN_RESERVED_BYTES = 1024 * 1024;
-
-type State = Awaited<ReturnType<MoveTarget["readState"]>>;
 
 /** One bus on NATS, for the time of a move into it. Its methods throw a `BusError` if a request fails. */
 export class NatsTarget implements MoveTarget {
@@ -103,7 +101,7 @@ export class NatsTarget implements MoveTarget {
     }
   }
 
-  readState(identity: string): Promise<State> {
+  readState(identity: string): Promise<TargetState> {
     return this.#request(async () => {
       const stream = await this.#findStream();
       if (stream === undefined) return "new";
@@ -114,7 +112,7 @@ export class NatsTarget implements MoveTarget {
     });
   }
 
-  async #readUnmarkedState(stream: Stream, identity: string): Promise<State> {
+  async #readUnmarkedState(stream: Stream, identity: string): Promise<TargetState> {
     const { manager, name, prefix } = stream;
     const consumers = await this.#connection.request(() => Array.fromAsync(manager.consumers.list(name)));
     if (consumers.some((consumer) => isReader(consumer, stream))) return "other";
@@ -138,7 +136,7 @@ export class NatsTarget implements MoveTarget {
   }
 
   async #readCounters(stream: Stream): Promise<MoveCounters> {
-    const infos = await Promise.all(this.#listStreamNames().map((name) => this.#fetchInfo(name)));
+    const infos = await this.#fetchAllInfos();
     const [events, work, later, retained, moved] = infos.map((info) => info?.state.last_seq ?? 0);
     const removals = infos.reduce((sum, info) => sum + (info ? info.state.last_seq - info.state.messages : 0), 0);
     const groups = [...(await fetchGroupInfos(stream)).values()].filter((info) => GroupConsumer.from(stream, info));
@@ -146,8 +144,10 @@ export class NatsTarget implements MoveTarget {
     return { events, work, later, retained, moved, removals, groups: groups.length, deliveries };
   }
 
-  #listStreamNames(): string[] {
-    return [this.#name, ...["work", "later", "retained", "moved"].map((purpose) => `${this.#name}-${purpose}`)];
+  /** Returns the descriptions of the bus's stream and of its side streams. */
+  #fetchAllInfos(): Promise<(StreamInfo | undefined)[]> {
+    const suffixes = ["", "-work", "-later", "-retained", "-moved"];
+    return Promise.all(suffixes.map((suffix) => this.#fetchInfo(this.#name + suffix)));
   }
 
   findLosses(source: MoveSource): Promise<void> {
@@ -164,8 +164,7 @@ export class NatsTarget implements MoveTarget {
       }
       // The account has passed this check before, and now counts the bytes of an interrupted move, too.
       if (stream?.moveMark !== undefined) return;
-      const infos = await Promise.all(this.#listStreamNames().map((name) => this.#fetchInfo(name)));
-      const streams = infos.filter((found) => found === undefined).length;
+      const streams = (await this.#fetchAllInfos()).filter((found) => found === undefined).length;
       const replicas = info?.config.num_replicas ?? this.#replicas ??
         (this.#connection.isClustered ? DEFAULT_REPLICAS : 1);
       const manager = await jetstreamManager(this.#connection.nats, { checkAPI: false });

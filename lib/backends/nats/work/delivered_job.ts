@@ -43,7 +43,9 @@ export interface Delivery {
 }
 
 /** Returns the job of a delivery. */
-export function toAttemptedJob({ event, deliveries, record }: Delivery): AttemptedJob {
+export function toAttemptedJob(
+  { event, deliveries, record }: Pick<Delivery, "event" | "deliveries" | "record">,
+): AttemptedJob {
   const { id, time, topic } = event;
   const { failures = 0, reason } = record ?? {};
   return { id, time, topic, expires: findExpiry(event), deliveries, failures, reason };

@@ -35,18 +35,17 @@ export interface MoveOrigin extends Disposable {
   fence(address: string): Promise<void>;
 }
 
+/** The state of a new bus: `new` if it is missing or unused, and `other` if it holds another bus or a part of one. */
+export type TargetState = "new" | "unfinished" | "finished" | "other";
+
 /** The new bus of a move. */
 export interface MoveTarget extends AsyncDisposable {
   /** The address of the bus, without secrets. It is the same in any working directory. */
   readonly address: string;
   /** The changes that each move here brings, as sentences. They need no `force`. */
   readonly notes?: readonly string[];
-  /**
-   * Returns how far the move of a bus has come here. It writes nothing.
-   *
-   * @returns `new` if this bus is missing or has never been used, and `other` if it holds another bus or a part of one
-   */
-  readState(identity: string): Promise<"new" | "unfinished" | "finished" | "other">;
+  /** Returns the state of the move of a bus to this one. It writes nothing. */
+  readState(identity: string): Promise<TargetState>;
   /** Reads all pages of a bus, and reports each loss that {@linkcode copy} would report. It writes nothing. */
   findLosses(source: MoveSource): Promise<void>;
   /**
