@@ -10,8 +10,8 @@ import {
   type RawBus,
   type RawSubscription,
 } from "../../lib/backends/mod.ts";
-import { formatName } from "../../lib/backends/store/event_name.ts";
 import { NinepClient } from "../../lib/backends/ninep/client.ts";
+import { formatName } from "../../lib/backends/store/event_name.ts";
 import { NinepError } from "../../lib/protocols/ninep/error.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { link, UnreadableEventError } from "../../mod.ts";

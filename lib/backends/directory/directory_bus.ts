@@ -40,6 +40,7 @@ import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { TableCatalog } from "../store/catalog.ts";
+import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "../store/event_name.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
 import { type LoadEvent, parsePosition, SharedEventCache, TableLog } from "../store/log.ts";
 import { checkFence } from "../store/move/fence.ts";
@@ -59,7 +60,6 @@ import {
   tryOpenSharedIndex,
 } from "./index/open.ts";
 import { checkSubdirectory } from "./layout.ts";
-import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "../store/event_name.ts";
 import { ensureBusDirectory } from "./presence.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";

@@ -25,9 +25,9 @@ import { syncIfReadable } from "../../platform/files/writer.ts";
 import { errorReason, hasCode, isOutOfDescriptors } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { realTime } from "../../platform/time/clock.ts";
+import { parseName } from "../store/event_name.ts";
 import type { RowContent } from "../store/event_table.ts";
 import { checkSubdirectory } from "./layout.ts";
-import { parseName } from "../store/event_name.ts";
 import { readSidecars } from "./sidecars.ts";
 
 /** Time between two checks of the directory's permissions, in milliseconds. */

@@ -11,11 +11,11 @@ import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import type { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../platform/sqlite/sqlite.ts";
+import { FILE_NAME_ID_FORMAT } from "../store/event_name.ts";
 import type { TableHead } from "../store/event_table.ts";
 import type { Offset, TableReader } from "../store/log.ts";
 import { DirectoryFollower, type FollowerOptions } from "./follower.ts";
 import type { EventIndex } from "./index/event_index.ts";
-import { FILE_NAME_ID_FORMAT } from "../store/event_name.ts";
 
 /** Reads a directory through one index. */
 export class DirectoryReader implements TableReader {

@@ -16,8 +16,8 @@ import { isSharedDirectory, readRegularFile } from "../../platform/files/regular
 import { errorReason, isOutOfDescriptors, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { realTime } from "../../platform/time/clock.ts";
-import { checkSubdirectory, statEvent } from "./layout.ts";
 import { isSpeltByOllie, mayBeCopiedByLink, mayHaveHeaders } from "../store/event_name.ts";
+import { checkSubdirectory, statEvent } from "./layout.ts";
 
 /** Time from the arrival of an event for which readers wait for its sidecar files, in milliseconds. */
 const SIDECAR_TIMEOUT_MS = 10_000;

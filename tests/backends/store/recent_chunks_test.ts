@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import * as sqlite from "node:sqlite";
-import { formatName } from "../../../lib/backends/store/event_name.ts";
 import { DirectoryBus, type RawBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { DatabaseTable } from "../../../lib/backends/sqlite/schema.ts";
+import { formatName } from "../../../lib/backends/store/event_name.ts";
 import { EventTable, LOG_SCHEMA } from "../../../lib/backends/store/event_table.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

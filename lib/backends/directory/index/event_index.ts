@@ -18,6 +18,14 @@ import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import {
+  FILE_NAME_ID_FORMAT,
+  isEventName,
+  parseNameTopic,
+  sortKeyToName,
+  toLowerBoundKey,
+  toSortKey,
+} from "../../store/event_name.ts";
+import {
   EventTable,
   LOG_SCHEMA,
   MAX_INLINE_BYTES,
@@ -29,14 +37,6 @@ import {
 } from "../../store/event_table.ts";
 import { EventFiles, fingerprintFile } from "../event_files.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
-import {
-  FILE_NAME_ID_FORMAT,
-  isEventName,
-  parseNameTopic,
-  sortKeyToName,
-  toLowerBoundKey,
-  toSortKey,
-} from "../../store/event_name.ts";
 import { isAwaited, readSidecars, type Sidecars } from "../sidecars.ts";
 import type { IndexDatabase } from "./database.ts";
 import { parsePrunedNames, type PrunedName, readPrunedFile } from "./last_pruned.ts";

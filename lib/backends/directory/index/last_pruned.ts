@@ -17,9 +17,9 @@ import {
   syncPath,
 } from "../../../platform/files/writer.ts";
 import { isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { isEventName, parseNameTopic } from "../../store/event_name.ts";
 import type { EventTable } from "../../store/event_table.ts";
 import { ensureSubdirectory } from "../layout.ts";
-import { isEventName, parseNameTopic } from "../../store/event_name.ts";
 
 /** Maximum number of topics with a record of their own. Prune writes the file for each slice of events. */
 const MAX_TOPICS = 500;

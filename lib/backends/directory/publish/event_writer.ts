@@ -32,9 +32,9 @@ import {
 import { errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { OpenFile } from "../../../platform/runtime/system.ts";
 import { realTime } from "../../../platform/time/clock.ts";
+import { isEventName, type Origin, parseNameTime } from "../../store/event_name.ts";
 import type { NewEvent } from "../../store/ledger.ts";
 import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
-import { isEventName, type Origin, parseNameTime } from "../../store/event_name.ts";
 
 /** Maximum number of events in a batch. Each holds a file open. */
 const MAX_BATCH_SIZE = 100;

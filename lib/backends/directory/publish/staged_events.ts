@@ -17,10 +17,10 @@ import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { catchRefusal } from "../../../platform/sqlite/group_commit.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { type Clock, systemClock, toEpochMs } from "../../../platform/time/clock.ts";
+import { isEventName, parseNameTime } from "../../store/event_name.ts";
 import { Ledger } from "../../store/ledger.ts";
 import { Producers } from "../../store/producers.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
-import { isEventName, parseNameTime } from "../../store/event_name.ts";
 import type { DirectoryDatabase, SharedDatabase } from "../work/database.ts";
 import { type BatchLedger, type Decision, type Failure, isBeingWritten, type StagedWrite } from "./event_writer.ts";
 

@@ -15,6 +15,7 @@
 import type { RawSubscribeOptions, RawSubscription } from "../../../core/bus/bus.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
 import { realTime } from "../../../platform/time/clock.ts";
+import { FILE_NAME_ID_FORMAT, isEventName } from "../../store/event_name.ts";
 import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
 import { WriteRetrier } from "../../store/work/job_client.ts";
 import { TableHost } from "../../store/work/table_host.ts";
@@ -22,7 +23,6 @@ import { isSyncFailure } from "../event_files.ts";
 import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
-import { FILE_NAME_ID_FORMAT, isEventName } from "../../store/event_name.ts";
 import type { DirectoryDatabase, SharedDatabase } from "./database.ts";
 
 const WORK_SUBDIRECTORIES = ["work", "work/workers"] as const;

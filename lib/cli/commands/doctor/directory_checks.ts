@@ -7,9 +7,9 @@ import { hasIdentity, readOrCreateIdentity } from "../../../backends/directory/i
 import { LARGE_DIRECTORY_FILES, LARGE_DIRECTORY_REMEDY } from "../../../backends/directory/index/listing.ts";
 import { repairIndex } from "../../../backends/directory/index/repair.ts";
 import { checkSubdirectory, statEvent, type Subdirectory } from "../../../backends/directory/layout.ts";
-import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends/store/event_name.ts";
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
 import { INCOMPLETE_EVENT_REMEDY, readSidecars } from "../../../backends/directory/sidecars.ts";
+import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends/store/event_name.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { isTrustedPath } from "../../../platform/files/trust.ts";
