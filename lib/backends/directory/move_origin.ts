@@ -144,7 +144,7 @@ export class DirectoryOrigin implements MoveOrigin {
   }
 }
 
-/** Whether no process has a database open. One that is missing, damaged or another bus's is dealt with when it is opened. */
+/** Whether no process has a database open. One that is missing, damaged or another bus's counts as unused. */
 function isUnused(path: string): boolean {
   if (!checkDatabaseFiles(path)[0]?.size || !claimDatabase(path)) return true;
   try {

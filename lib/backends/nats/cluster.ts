@@ -52,7 +52,7 @@ export function isUnavailable(error: unknown): boolean {
   return error instanceof NoLeaderError || error instanceof errors.TimeoutError;
 }
 
-/** Whether no node listens for a request. Only a leader listens for acknowledgements, and a node that stops for none. */
+/** Whether no node listens for a request. Only a running leader listens for acknowledgements. */
 export function hasNoResponders(error: unknown): boolean {
   return error instanceof errors.NoRespondersError || (error instanceof Error && hasNoResponders(error.cause));
 }

@@ -34,7 +34,7 @@ export interface Offset extends EventIdParts {
   readonly passed: number;
   /** The purges that are no gap from here on: they preceded the subscription, or their gap was reported. */
   readonly purges?: Purges;
-  /** The subscriber's position on the bus that has moved here, while it says more: see `move/moved_replay.ts`. */
+  /** The subscriber's position on the old bus of a move, for as long as `move/moved_replay.ts` needs it. */
   readonly movedPosition?: Position;
 }
 

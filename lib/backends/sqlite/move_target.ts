@@ -33,8 +33,8 @@ import { prepareFiles } from "./files.ts";
 import { APPLICATION_ID, DatabaseTable, UNFINISHED_APPLICATION_ID } from "./schema.ts";
 
 /**
- * The tables whose rows need no change, each after those that it refers to. `lanes` is left out: it only saves searches,
- * and has positions.
+ * The tables whose rows need no change, each after those that it refers to. `lanes` is left out: it only saves
+ * searches, and has positions.
  */
 const PLAIN_TABLES = ["workers", "leases", "jobs", "attempts", "starts", "outbox", "keys", "schedules"];
 
@@ -94,7 +94,7 @@ export class DatabaseTarget implements MoveTarget {
     });
   }
 
-  /** Refuses a file that admits other users than the old bus does. One of them may have created it, to read the events. */
+  /** Refuses a file that admits other users than the old bus does. One of them may have created it, to read events. */
   #checkOwner(path: string): void {
     const { uid, gid, mode } = this.#options.permissions;
     const file = Deno.lstatSync(path);

@@ -20,7 +20,8 @@ export const UNFINISHED_APPLICATION_ID = 0x4f6c6c6d;
 
 /**
  * The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables.
- * A file of version 7 may lack the index `by_author`, which its first writer adds. Its view `events` may show keys in place of ids, which differ only after a move.
+ * A file of version 7 may lack the index `by_author`, which its first writer adds. Its view `events` may show keys in
+ * place of ids, which differ only after a move.
  */
 export const SCHEMA_VERSION = 7;
 

@@ -359,7 +359,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /**
-   * Takes over what a table knows beside its rows: its epochs, and the topics that had an event dated in the future.
+   * Copies the epochs of another table, and its record of the topics that had an event dated in the future.
    *
    * @param lastSeq the last number that was assigned
    */

@@ -58,7 +58,7 @@ interface Requeue {
   readonly due: number;
 }
 
-/** One group, on its way to a consumer. */
+/** The copy of one group. */
 export class GroupCopy {
   readonly #source: MoveSource;
   readonly #group: Group;

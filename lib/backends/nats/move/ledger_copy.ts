@@ -13,7 +13,7 @@ import type { ArchivedLedger } from "./archive.ts";
 
 const SELECT_KEYS = "SELECT topic, name, id, added + iif(long, ?1, ?2) AS until FROM keys WHERE until > ?3";
 
-/** The ledger of the old bus, on its way to the archive. */
+/** The copy of one ledger. */
 export class LedgerCopy {
   readonly #keys: readonly [topic: string, name: string, id: string, until: number][];
   readonly #receipts: readonly (readonly [producer: string, sequence: number, receipt: Receipt])[];

@@ -99,7 +99,7 @@ export class MovedLog {
     return await this.findSequence(seq - 1, signal);
   }
 
-  // NATS searches by the time when it stored an event, which for a moved one says nothing.
+  // NATS searches by the time when it stored an event, which for a moved event is the time of the move.
 
   /** Returns a sequence up to which all moved events are dated before a time. */
   async findStart(since: string, signal: AbortSignal): Promise<number> {

@@ -38,7 +38,7 @@ export class MovedReplay {
   /** The subscriber's position in the old log, and in the stream. */
   #position: OldOffset = { epoch: "0", seq: 0 };
   #offset: Offset;
-  /** The rows after the position. They end where a position of the stream says as much. */
+  /** The rows after the position. They end where a position of the stream is sufficient. */
   #rows: AsyncIterator<ArchivedRow, undefined> | undefined;
   #nextRow: ArchivedRow | undefined;
   #endSeq = 0;

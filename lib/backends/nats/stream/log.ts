@@ -249,7 +249,7 @@ export class NatsLog implements Log<Offset> {
     }
   }
 
-  /** Returns the place of an event's id, which may be from the bus that has moved here. */
+  /** Returns the sequence and the stream of an event's id, which may be from the bus that has moved here. */
   async #locateId(id: string): Promise<EventIdParts> {
     const before = await this.#moved?.findSequenceBefore(id, this.#query.signal);
     return before === undefined ? parseEventId(id) : { sequence: before + 1, streamId: this.#stream.id };

@@ -2,9 +2,9 @@
  * Removes the events of a stream that have expired, or are beyond the limits of their rules. A rule loses its oldest
  * events, up to the first one that a work group or a reader still needs.
  *
- * A purge removes many events in one request, but only the start of the whole stream is safe to purge. A subject may select
- * more than its filter. And after a purge by subject, a consumer of NATS 2.12 skips the events of its other subjects.
- * So other events are deleted one by one.
+ * A purge removes many events in one request, but only the start of the whole stream is safe to purge. A subject may
+ * select more than its filter. And after a purge by subject, a consumer of NATS 2.12 skips the events of its other
+ * subjects. So other events are deleted one by one.
  *
  * @module
  */
@@ -155,7 +155,7 @@ export class StreamPruning implements PruneRun, CountingRun {
       const isAllExcess = next !== undefined && isBeyondLimits(next, later);
       if (isAllExcess && chunk.until <= lastRead && await this.#tryPurgeChunk(rule, chunk)) continue;
 
-      // Another process may remove events at the same time, so count from the end, with what the chunk has now.
+      // Another process may remove events at the same time, so count from the end, with the chunk's current events.
       const events = (await Array.fromAsync(this.read(chunk))).flat();
       const own = events.filter(({ topic }) => isOfRule(topic));
       const fromEvent = { ...later };

@@ -179,7 +179,7 @@ class PushConsumer implements ConnectionListener, Disposable {
   /** Ends a consumer that is silent although its connection works. A lost connection ends it, too. */
   async #checkSilence(): Promise<void> {
     if (++this.#silentIntervals !== MAX_SILENT_INTERVALS) return;
-    // On an overloaded machine, a heartbeat may still be on its way.
+    // On an overloaded machine, a heartbeat may still be in flight.
     await this.#stream.connection.nats.flush().catch(() => {});
     if (this.#silentIntervals >= MAX_SILENT_INTERVALS && this.#stream.connection.isConnected) this.#end();
   }

@@ -1,7 +1,7 @@
 /**
  * Moves a directory or a database into a new store, with all its state.
  *
- * 1. Read the old bus, and list what would be lost. Nothing has been written yet.
+ * 1. Read the old bus, and list the losses. Nothing has been written yet.
  * 2. Claim the new bus, which then refuses use.
  * 3. Fence the old bus, which then refuses use, too, and names the new one.
  * 4. Copy. The last change makes the new bus usable.

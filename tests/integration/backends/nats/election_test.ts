@@ -1,4 +1,4 @@
-/** The calls of a bus while a JetStream cluster replaces a dead node that has led it, and all of the bus's streams and groups. */
+/** The calls of a bus while a JetStream cluster replaces the dead leader of its metadata, streams and groups. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { until } from "../../../support/deadline.ts";

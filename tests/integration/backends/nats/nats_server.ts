@@ -117,7 +117,7 @@ export class NatsServer extends ServerProcess {
     return Object.assign(nodes, { [Symbol.asyncDispose]: () => running.disposeAsync() });
   }
 
-  /** Returns the node that leads a cluster of {@linkcode startJetStreamCluster}, and so creates streams and consumers. */
+  /** Returns the leader of a cluster of {@linkcode startJetStreamCluster}, which creates streams and consumers. */
   static async findLeader(nodes: readonly NatsServer[]): Promise<NatsServer> {
     return nodes[Number((await nodes[0].#fetchLeaderName())?.slice("node".length))];
   }
