@@ -58,7 +58,7 @@ export const MISSING_FEATURES = {
   keepLatest: {
     name: "keeping the latest event of each topic",
     usage: "prune --keep-latest",
-    reason: "NATS purges all events of a subject up to a point",
+    reason: "NATS purges all events up to a point, also the latest of a topic",
   },
   perTopic: {
     name: "limits per topic",

@@ -10,7 +10,7 @@
 import type { RawBus } from "../../core/bus/bus.ts";
 import { trySubscribe } from "../../core/bus/subscription/probe.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { pickOptions } from "../../platform/runtime/options.ts";
 import { formatNinepAddress, type NinepAddress } from "../../protocols/ninep/address.ts";
 import { ClientLimiter, type ClientLimiterOptions } from "../../servers/auth/limiter.ts";
@@ -147,10 +147,13 @@ serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
  * @throws {BusError} If the bus cannot be reached.
  */
 async function connect(bus: RawBus): Promise<void> {
-  if (bus.catalog !== undefined) return;
-  const { refusal } = await trySubscribe(bus, PROBE_TOPIC);
-  // A server also starts on a bus that can be reached but is not ready.
-  if (refusal === undefined) return await bus.ping().catch(() => {});
+  const { refusal } = bus.catalog === undefined ? await trySubscribe(bus, PROBE_TOPIC) : {};
+  if (refusal === undefined) {
+    // A server also starts on a bus that can be reached but is not ready. A bus that has moved never becomes ready.
+    return await bus.ping().catch((error) => {
+      if (toErrorCode(error) === "conflict") throw error;
+    });
+  }
   // A bus that reports its identity can be reached. The server's login there then allows only other topics.
   await bus.identity().catch(() => Promise.reject(refusal));
 }

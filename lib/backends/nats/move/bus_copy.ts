@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { DEDUPLICATION_WINDOW_SECONDS } from "../../../core/bus/publish/options.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import type { MoveSource, SourceStore } from "../../store/move/source.ts";
 import { listGroups } from "../../store/work/job_store.ts";
@@ -50,7 +51,8 @@ export async function inspectBus(source: MoveSource, limits: MessageLimits): Pro
 /** Passes each page of the log to a writer, and finds the state of each group's jobs. */
 async function readBus(source: MoveSource, limits: MessageLimits, write: PageWriter) {
   const { sql } = source.store;
-  if (sql.get("SELECT 1 FROM keys WHERE long") !== undefined) {
+  const windowStart = Date.now() - 1000 * DEDUPLICATION_WINDOW_SECONDS.days;
+  if (sql.get("SELECT 1 FROM keys WHERE long AND added > ?", windowStart) !== undefined) {
     source.reportLoss(`the window of days of keys: ${MISSING_FEATURES.longKeys.reason}`);
   }
   const groups = listGroups(sql).flatMap((group) => GroupCopy.plan(source, group, limits) ?? []);

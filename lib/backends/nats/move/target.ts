@@ -115,6 +115,8 @@ export class NatsTarget implements MoveTarget {
   async #readUnmarkedState(stream: Stream, identity: string): Promise<TargetState> {
     const { manager, name, prefix } = stream;
     const consumers = await this.#connection.request(() => Array.fromAsync(manager.consumers.list(name)));
+    // That list lacks a group without a leader.
+    consumers.push(...(await fetchGroupInfos(stream)).values());
     if (consumers.some((consumer) => isReader(consumer, stream))) return "other";
     const last = await stream.fetchMessage({ last_by_subj: `${prefix}.>` });
     if (last !== null) {

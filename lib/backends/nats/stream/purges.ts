@@ -47,7 +47,7 @@ export interface PurgedRange {
  */
 export function parsePurges({ config, state }: StreamInfo): Purges {
   const ranges = tryOrUndefined<PurgedRange[]>(() => JSON.parse(config.metadata?.[METADATA_KEY] || "[]"));
-  if (!Array.isArray(ranges)) {
+  if (!Array.isArray(ranges) || !ranges.every((range) => Array.isArray(range?.except))) {
     throw new BusError(
       "failed",
       `cannot use the stream ${JSON.stringify(config.name)}: its metadata ${METADATA_KEY} is damaged; ` +

@@ -94,7 +94,9 @@ function checkRules(stream: Stream, rules: readonly Rule[]): void {
     new BusError("unsupported", `cannot prune the stream ${JSON.stringify(stream.name)}: ${reason}`);
   for (const rule of rules.filter(hasLimit)) {
     if (rule.keepLatest) {
-      throw createError("NATS cannot express keep-latest; leave it out, and publish with --retain instead");
+      throw createError(
+        `${MISSING_FEATURES.keepLatest.reason}; leave out keep-latest, and publish with --retain instead`,
+      );
     }
     if (rule.isPerTopic) {
       throw createError(`${MISSING_FEATURES.perTopic.reason}; use older-than, or a directory or a database`);

@@ -10,6 +10,7 @@ import { checkSubdirectory, statEvent, type Subdirectory } from "../../../backen
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
 import { INCOMPLETE_EVENT_REMEDY, readSidecars } from "../../../backends/directory/sidecars.ts";
 import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends/store/event_name.ts";
+import { readFence } from "../../../backends/store/move/fence.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { isTrustedPath } from "../../../platform/files/trust.ts";
@@ -57,6 +58,8 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
   if (!found) {
     return [problem("bus", `there is no bus at ${path}`, "check the path, or publish an event to create one")];
   }
+  const movedTo = readFence(path);
+  if (movedTo !== undefined) return [problem("bus", `${path} has moved to ${movedTo}`, "use that address")];
   const permissions = await checkPermissions(path, facts.account);
   const isReadable = hasRights("x", facts.rights["."]) && hasRights("rx", facts.rights.events);
   if (!isReadable && permissions.level === "problem") return [permissions];

@@ -350,10 +350,10 @@ testOnNats("retention warns of a limit of the stream, which ignores jobs", STREA
 });
 
 testOnNats("a stream refuses by name the rules that it cannot express", STREAM, async (bus, server) => {
-  await assert.rejects(openWithRetention(server, { keep: 1, keepLatest: true }), /cannot express keep-latest/);
+  await assert.rejects(openWithRetention(server, { keep: 1, keepLatest: true }), /leave out keep-latest/);
   await assert.rejects(openWithRetention(server, { keepPerTopic: 1 }), /no gaps for a limit per topic/);
   await assert.rejects(bus.prune({ maxBytesPerTopic: 1 }), /no gaps for a limit per topic/);
-  await assert.rejects(bus.prune({ keep: 1, keepLatest: true }), /cannot express keep-latest/);
+  await assert.rejects(bus.prune({ keep: 1, keepLatest: true }), /leave out keep-latest/);
 });
 
 if (NatsServer.hasSchedules) {
