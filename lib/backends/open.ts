@@ -105,7 +105,7 @@ const RULES: OptionRules<BusOptions> = {
  * | `unix:PATH`, `tcp:HOST:PORT` | the files of a 9P server, such as `ollie serve9p` | Deno |
  * | `ws://HOST:PORT`, `wss://HOST` | a hub, such as `ollie hub`; with a token, `ws://:TOKEN@HOST` | anywhere |
  * | `iroh://SECRET@ENDPOINT` | a hub without a public address, such as `ollie hub --iroh` | Deno |
- * | `nats://HOST:PORT/PREFIX`, `tls://…` | NATS, below a prefix; with a login, `USER:PASSWORD@HOST` | Deno |
+ * | `nats://HOST:PORT/PREFIX`, `tls://…` | NATS, below a prefix; with a login, `USER:PASSWORD@HOST` | Deno, Node, Bun |
  * | `redis://HOST:PORT/KEY`, `rediss://…` | a stream of Redis or Valkey; with a login, `USER:PASSWORD@HOST` | Deno |
  * | `redis+sentinel://HOST:PORT/NAME/KEY`, `redis+unix:///PATH?key=KEY` | the same, by Sentinel or socket | Deno |
  *

@@ -39,6 +39,7 @@ import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sq
 import { realTime } from "../../platform/time/clock.ts";
 import { ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
 import { type Offset, readNewRows } from "../store/log.ts";
+import { announceReader } from "../store/move/exclusion.ts";
 import { checkFence } from "../store/move/fence.ts";
 import { UntrustedFileError } from "./database_file.ts";
 import { isSyncFailure } from "./event_files.ts";
@@ -110,6 +111,8 @@ export class DirectoryFollower {
   #watcher: DirectoryWatcher | undefined;
   /** Resolves when the two loops of the last watcher have ended. */
   #watcherLoops: Promise<unknown> | undefined;
+  /** Keeps a move away, from the first use of a private index until the close. */
+  #readerLock: Disposable | undefined;
   readonly #ownEvents = new RecentOwnEvents();
 
   constructor(bus: PinnedPath, options: FollowerOptions) {
@@ -145,6 +148,8 @@ export class DirectoryFollower {
       await this.#unwatch();
       this.index?.database.close();
       this.index = undefined;
+      this.#readerLock?.[Symbol.dispose]();
+      this.#readerLock = undefined;
     });
   }
 
@@ -386,6 +391,7 @@ export class DirectoryFollower {
       throw error;
     }
     this.index = index;
+    if (index.database.directory !== `${this.#bus.path}/index`) this.#readerLock ??= announceReader(this.#bus.path);
     this.listener?.start(this.head);
     return index;
   }

@@ -54,7 +54,7 @@ export class DirectoryOrigin implements MoveOrigin {
     // A user who cannot write the fence must fail before the new bus is claimed.
     probeUserId(bus.path);
     using resources = new DisposableStack();
-    resources.use(lockAgainstMoves(path, bus.path));
+    resources.use(lockAgainstMoves(path, bus.path, this.#databasePaths, locks));
     this.identity = readOrCreateIdentity(bus);
     this.movedTo = readFence(bus.path);
     this.#moveLock = resources.move();
@@ -114,9 +114,12 @@ export class DirectoryOrigin implements MoveOrigin {
     }
   }
 
+  get #databasePaths(): string[] {
+    return [`${this.#bus.path}/index/${SHARED_INDEX_FILE}`, `${this.#bus.path}/work/${DATABASE_FILE}`];
+  }
+
   #awaitUnused(): Promise<void> {
-    const paths = [`${this.#bus.path}/index/${SHARED_INDEX_FILE}`, `${this.#bus.path}/work/${DATABASE_FILE}`];
-    return awaitUnused({ name: this.name, paths, isUnused }, this.#locks);
+    return awaitUnused({ name: this.name, paths: this.#databasePaths, isUnused }, this.#locks);
   }
 
   /** Publishes the files in `tmp/` that the ledger has accepted. Otherwise their keys would stand for no event. */

@@ -24,7 +24,7 @@ export async function openDatabaseOrigin(name: string, file: string, locks: Lock
   if (connection.writeError !== undefined) throw connection.writeError;
   const { path } = connection;
   const identity = connection.table.readIdentity();
-  const moveLock = lockAgainstMoves(name, `${path}-run`);
+  const moveLock = lockAgainstMoves(name, `${path}-run`, [path], locks);
   const movedTo = readFence(`${path}-run`);
   return {
     name,

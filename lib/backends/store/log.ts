@@ -404,6 +404,9 @@ export interface Offset extends TableHead {
 const POSITION_PATTERN =
   /^([0-9a-z]{1,12})\.(\d{1,15})(?:\.(\d{1,15})(?:\.(latest)|\.(\d{1,15})\.([\dT:,-]{23,29}))?)?$/;
 
+/** The start of a position on NATS, with the id of the stream. A bus meets one when it returns from a move. */
+const STREAM_POSITION_PATTERN = /^\d+-([0-9a-z]+)@\d/;
+
 /** Whether a text has the form of a position. */
 export function isPosition(text: string): boolean {
   return POSITION_PATTERN.test(text);
@@ -417,11 +420,13 @@ export function formatPosition({ epoch, seq, selection, isBeforeTombstone }: Off
 }
 
 /**
- * Parses a position.
+ * Parses a position. One of NATS is in an epoch that no table knows, so its subscriber gets a gap and all events.
  *
  * @throws {BusError} If the text is not a position.
  */
 export function parsePosition(text: string, ids: IdFormat): Offset {
+  const [, streamId] = STREAM_POSITION_PATTERN.exec(text) ?? [];
+  if (streamId !== undefined) return { epoch: streamId, seq: 0 };
   const { store, example } = ids;
   const [, epoch, seq, upTo, latest, floorSeq, time] = POSITION_PATTERN.exec(text) ?? [];
   if (epoch === undefined) {

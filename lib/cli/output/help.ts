@@ -71,18 +71,20 @@ export function formatBackendHelp(backend: Backend, stream: HelpStream): string 
 
 /** Lists an address of each backend and the default of a BUS, and names further help. */
 function formatFooter(buses: readonly Operand[], backends: readonly Backend[]): string {
-  const [bus] = buses;
-  if (bus === undefined) return `More: ${MANUAL_COMMAND}\n`;
-  const accepted = backends.filter((backend) =>
-    acceptsBackend(bus, backend) || bus.suggestions?.includes(backend.addresses[0])
-  );
-  const visible = accepted.map(({ addresses }) => addresses[0]);
-  const fallback = visible.includes("mem:") ? "mem:" : ".";
-  const value = bus.optional
-    ? `BUS (default: $OLLIE_BUS, or ${fallback})`
-    : buses.map(({ value }) => value).join(" and ");
-  return wrapAndIndent(`${value}: ${visible.join(", ")}`, 0) +
-    `More: ollie help ${accepted.at(-1)?.name} (explains that backend), ${MANUAL_COMMAND}\n`;
+  const last = buses.at(-1);
+  if (last === undefined) return `More: ${MANUAL_COMMAND}\n`;
+  const listAccepted = (bus: Operand) =>
+    backends.filter((backend) => acceptsBackend(bus, backend) || bus.suggestions?.includes(backend.addresses[0]));
+  const formatAddresses = (bus: Operand) => listAccepted(bus).map(({ addresses }) => addresses[0]).join(", ");
+  const lines = [...Map.groupBy(buses, formatAddresses)].map(([addresses, operands]) => {
+    const fallback = addresses.includes("mem:") ? "mem:" : ".";
+    const name = last.optional
+      ? `BUS (default: $OLLIE_BUS, or ${fallback})`
+      : operands.map(({ value }) => value).join(" and ");
+    return wrapAndIndent(`${name}: ${addresses}`, 0);
+  });
+  const backend = listAccepted(last).at(-1)?.name;
+  return `${lines.join("")}More: ollie help ${backend} (explains that backend), ${MANUAL_COMMAND}\n`;
 }
 
 function formatExamples(examples: Command["examples"]): string {

@@ -9,7 +9,7 @@ import { O_CLOEXEC, openLibc, toCString } from "../runtime/libc.ts";
 import { system } from "../runtime/system.ts";
 
 /** A line of `/proc/locks`, with the process and the inode. */
-const LOCK_PATTERN = /^\d+: POSIX +\w+ +\w+ +(\d+) \w+:\w+:(\d+) /gm;
+const LOCK_PATTERN = /^\d+: (?:POSIX|FLOCK) +\w+ +\w+ +(\d+) \w+:\w+:(\d+) /gm;
 
 /** The words with which Deno starts a script. They say nothing about the process, and can be hundreds of characters. */
 const RUNTIME_PATTERN = /^\S*deno run (?:-\S+ )*(?:\S+\.json )?\S*cli\.[jt]s\b/;

@@ -81,7 +81,8 @@ export async function findStreamName(connection: ServerConnection, prefix: strin
     ) {
       return {
         kind: "disabled",
-        explanation: "the server has no JetStream for this user; start it with -js, and add --create-stream",
+        explanation:
+          "the server has no JetStream for this user; start it with -js, and add --create-stream for a new bus",
       };
     }
     const explanation = connection.isClustered && isUnavailable(error)

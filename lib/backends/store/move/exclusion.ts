@@ -5,7 +5,7 @@
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import type { LockTable } from "../../../platform/files/lock_holders.ts";
-import { createSystemError } from "../../../platform/runtime/errors.ts";
+import { createSystemError, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { isLocked, retryWhileLocked } from "../../../platform/sqlite/sqlite.ts";
 
 /** Time for which a move waits for the processes that have a bus open, in milliseconds. `ollie pub` ends by itself. */
@@ -14,13 +14,30 @@ const IN_USE_TIMEOUT_MS = 2000;
 /**
  * Locks a directory of a bus against other moves, until the result is disposed.
  *
- * @throws {BusError} If another move has the lock.
+ * @param databases the files of the bus, whose users the error names, too
+ * @throws {BusError} If another move has the lock, or a reader has it by {@linkcode announceReader}.
  */
-export function lockAgainstMoves(name: string, directory: string): Disposable {
+export function lockAgainstMoves(
+  name: string,
+  directory: string,
+  databases: readonly string[],
+  locks: LockTable,
+): Disposable {
   const file = Deno.openSync(directory);
   if (file.tryLockSync(true)) return file;
   file.close();
-  throw new BusError("conflict", `cannot move ${name}: another ollie move is at work on it; wait for its end`);
+  const fallback = "a subscriber or another ollie move has it open; wait for its end";
+  throw createInUseError(name, locks.describeHolders([directory, ...databases]), fallback);
+}
+
+/**
+ * Shows to a move that this process reads a directory, until the result is disposed. A reader without the shared index
+ * has no database open that would show it. If this fails, the reader still ends at the fence.
+ */
+export function announceReader(directory: string): Disposable | undefined {
+  const file = tryOrUndefined(() => Deno.openSync(directory));
+  tryOrUndefined(() => file?.tryLockSync(false));
+  return file;
 }
 
 /** The databases of a bus, which its processes keep open. */
@@ -44,10 +61,15 @@ export async function awaitUnused({ name, paths, isUnused }: UsedFiles, locks: L
     }, { timeoutMs: IN_USE_TIMEOUT_MS });
   } catch (error) {
     if (!isLocked(error)) throw error;
-    const holders = locks.describeHolders(paths);
-    const reason = holders.length === 0
-      ? `another process has it open, or this user may not write it; find that with lsof ${paths.join(" ")}`
-      : `it is in use; stop these first:${holders.map((holder) => `\n  ${holder}`).join("")}`;
-    throw new BusError("conflict", `cannot use ${name} for a move: ${reason}`);
+    const fallback = `another process has it open, or this user may not write it; find that with lsof ${
+      paths.join(" ")
+    }`;
+    throw createInUseError(name, locks.describeHolders(paths), fallback);
   }
+}
+
+/** @param fallback the reason if no holder is known */
+function createInUseError(name: string, holders: readonly string[], fallback: string): BusError {
+  const reason = holders.length === 0 ? fallback : ["it is in use; stop these first:", ...holders].join("\n  ");
+  return new BusError("conflict", `cannot use ${name} for a move: ${reason}`);
 }

@@ -84,12 +84,15 @@ export async function moveBus(
     new BusError("conflict", `cannot move ${origin.name} to ${target.address}: ${reason}`);
   const { identity, movedTo } = origin;
   if (movedTo !== undefined && movedTo !== target.address) {
-    throw refuse(`it has moved to ${movedTo}; name that, or return to it first, as ollie help move describes`);
+    throw refuse(`it has moved to ${movedTo}; name that, or return to it first, as ollie manual describes`);
   }
   const state = await target.readState(identity);
   if (state === "finished" && movedTo !== undefined) return undefined;
   if (state === "finished") throw refuse("that has an earlier state of the same bus; name a new one");
-  if (state === "other") throw refuse("that is another bus; name a new one, or copy the events with ollie link");
+  if (state === "other") {
+    throw refuse("that is another bus, or in use; name a new one, and start no program with it before the move");
+  }
+  if (state === "new" && movedTo !== undefined) onNote?.(`${movedTo} is missing, so the move begins again`);
 
   for (const note of target.notes ?? []) onNote?.(note);
   const losses = new Set<string>();

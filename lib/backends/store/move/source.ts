@@ -90,7 +90,7 @@ export class MoveSource {
       return this.store.load(row);
     } catch (error) {
       if (!(error instanceof UnreadableEventError)) throw error;
-      this.reportLoss(error.message);
+      this.reportLoss(error.message.replace(/^cannot read /, ""));
     }
   }
 }

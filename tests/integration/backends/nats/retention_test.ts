@@ -92,7 +92,7 @@ if (NatsServer.program === "nats-server") {
     await until("a new leader", () => readState().then(() => true, () => false));
     await using bus = new NatsBus(survivor.url(), STREAM);
     assert.equal((await storedTexts(bus)).length, 6);
-    await assert.rejects(bus.prune({ keep: 0 }), /cannot prune the events/);
+    await assert.rejects(bus.prune({ keep: 0 }), /no leader/);
     assert.equal((await storedTexts(bus)).length, 6);
   });
 

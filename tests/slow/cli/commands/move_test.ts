@@ -63,7 +63,7 @@ Deno.test("no script can publish into a directory that has moved", async () => {
   assert(code === 1 && stderr.includes(to), stderr);
 });
 
-Deno.test("a subscriber that may only read a directory ends when that moves", async () => {
+Deno.test("ollie move names a subscriber that may only read the directory", async () => {
   using directory = temporaryDirectory();
   const [from, to] = [`${directory.path}/old`, `sqlite:${directory.path}/new.db`];
   make(from, [nameAt(0)]);
@@ -73,7 +73,10 @@ Deno.test("a subscriber that may only read a directory ends when that moves", as
   const flags = ["--no-check", "--no-prompt", "--allow-read", `--config=${import.meta.dirname}/../../../../deno.json`];
   await using reader = new Running([Deno.execPath(), "run", ...flags, `${directory.path}/read.ts`, from]);
   assert.equal(await reader.stdout.next(), "event");
-  await succeed("move", from, to);
+  const { code, stderr } = await ollie(["move", from, to]);
+  assert(code === 1 && stderr.includes(`\n  process ${reader.pid} (`), stderr);
+  // A subscriber that begins during a move is too late to stop it.
+  Deno.writeTextFileSync(`${from}/moved-to`, `This bus has moved to ${to}\n`);
   assert.match((await reader.stderr.rest()).join(), /it has moved to sqlite:/);
 });
 

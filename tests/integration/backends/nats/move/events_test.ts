@@ -239,3 +239,14 @@ testMove(
   ] }`,
   },
 );
+
+testMove("after a return to the old bus, a position of NATS gets a gap and all events", async (old, server) => {
+  await old.use((bus) => bus.publish("a", "old"));
+  await old.moveTo(server.url());
+  await using moved = await NatsBus.open(server.url());
+  await moved.publish("a", "new");
+  const [position] = (await read(moved, ">")).positions.toReversed();
+  const fence = old.kind === "directory" ? ["/moved-to", "/tmp"] : ["-run/moved-to"];
+  for (const suffix of fence) Deno.removeSync(old.path + suffix);
+  assert.deepEqual(await old.use((bus) => readAfter(bus, position)), ["gap", "old"]);
+}, FROM_BOTH);
