@@ -43,6 +43,7 @@ import { TableCatalog } from "../store/catalog.ts";
 import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "../store/event_name.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
 import { type LoadEvent, parsePosition, SharedEventCache, TableLog } from "../store/log.ts";
+import { announceReader } from "../store/move/exclusion.ts";
 import { checkFence } from "../store/move/fence.ts";
 import { StoreUpkeep } from "../store/upkeep.ts";
 import { StoredGroups } from "../store/work/groups.ts";
@@ -143,6 +144,8 @@ export class DirectoryBus extends AbstractBus {
   readonly #privateReaders = new Map<LogQuery, DirectoryReader>();
   #identity: string | undefined;
   #hasExisted = false;
+  /** Shows a server to a move, also while it has no clients. Each server pings its bus when it starts. */
+  #serverLock: Disposable | undefined;
   #hasReportedSlowListing = false;
   #pendingCleanup: Promise<unknown> = Promise.resolve();
 
@@ -380,6 +383,7 @@ export class DirectoryBus extends AbstractBus {
       checkSubdirectory(this.#bus.path, "events");
       this.#hasExisted = true;
       checkFence(this.#bus.path);
+      this.#serverLock ??= announceReader(this.#bus.path);
     } catch (error) {
       const isMissing = error instanceof Deno.errors.NotFound;
       if (isMissing && !this.#hasExisted) return;
@@ -392,6 +396,7 @@ export class DirectoryBus extends AbstractBus {
 
   /** Cancels all subscriptions. Published events stay. */
   protected override async closeBackend(): Promise<void> {
+    this.#serverLock?.[Symbol.dispose]();
     await this.#upkeep.close();
     await this.#workers.close();
     this.#subscriptions.cancelAll();

@@ -86,12 +86,13 @@ export class EventFiles {
    * Reads an event.
    *
    * @param row the event's row in the index, which may have cached its payload
+   * @param check may refuse a file that is read without a row, by throwing the reason
    * @returns the event; `"gone"` if the file is missing; `"none"` for a directory, or for a
    * name that is not an event's
    * @throws {UnreadableEventError} If the event is incomplete, cannot be read, or is larger than a payload may be.
    * @throws {BusError} If this process has too many open files. Another call may succeed.
    */
-  read(name: string, row?: RowContent): RawEvent | "gone" | "none" {
+  read(name: string, row?: RowContent, check?: (info: FileInfo) => void): RawEvent | "gone" | "none" {
     const path = `${this.#bus.path}/events/${name}`;
     const parsed = parseName(name);
     if (parsed === undefined) return "none";
@@ -101,7 +102,7 @@ export class EventFiles {
       // Read the sidecar files first, since prune removes them after the event.
       const { headers, via, fault } = readSidecars(this.#bus.path, name);
       if (fault !== undefined && Deno.lstatSync(path).isFile) throw new Error(fault);
-      const payload = (row && this.#readCached(name, row)) ?? readRegularFile(path, isShared, MAX_PAYLOAD_BYTES);
+      const payload = (row && this.#readCached(name, row)) ?? readRegularFile(path, isShared, MAX_PAYLOAD_BYTES, check);
       return new RawEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
     } catch (error) {
       if (error instanceof FileTooLargeError) throw new OversizedEventError(this.#bus.name, head, error.bytes);

@@ -9,13 +9,9 @@
 import { ignoreNotFound, lstatIfExists } from "../../platform/files/paths.ts";
 import type { LockTable } from "../../platform/files/lock_holders.ts";
 import { PinnedPath } from "../../platform/files/pinned_path.ts";
-import {
-  generateTemporaryPath,
-  inheritPermissions,
-  probeUserId,
-  removeQuietly,
-  writeFileAtomically,
-} from "../../platform/files/writer.ts";
+import { hasModeBit, inheritPermissions, probeUserId, writeFileAtomically } from "../../platform/files/writer.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import type { FileInfo } from "../../platform/runtime/system.ts";
 import { isCorrupt, runIfUnused, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { isEventName } from "../store/event_name.ts";
 import { LEDGER_SCHEMA } from "../store/ledger.ts";
@@ -43,6 +39,7 @@ export class DirectoryOrigin implements MoveOrigin {
   readonly #bus: PinnedPath;
   readonly #locks: LockTable;
   readonly #onProgress: ListingOptions["onProgress"];
+  readonly #isRoot: boolean;
   readonly #moveLock: Disposable;
 
   constructor(path: string, locks: LockTable, onProgress?: ListingOptions["onProgress"]) {
@@ -52,7 +49,7 @@ export class DirectoryOrigin implements MoveOrigin {
     this.#onProgress = onProgress;
     checkSubdirectory(bus.path, "events");
     // A user who cannot write the fence must fail before the new bus is claimed.
-    probeUserId(bus.path);
+    this.#isRoot = probeUserId(bus.path) === 0;
     using resources = new DisposableStack();
     resources.use(lockAgainstMoves(path, bus.path, this.#databasePaths, locks));
     this.identity = readOrCreateIdentity(bus);
@@ -68,12 +65,13 @@ export class DirectoryOrigin implements MoveOrigin {
     const sql = (await database.open())?.sql ?? resources.adopt(createEmptyLedger(), (sql) => sql.close());
     const index = resources.adopt(await this.#openIndex(), ({ database }) => database.close());
     await refreshIndex(index, { onProgress: this.#onProgress });
+    const check = this.#isRoot ? createOwnerCheck(this.#bus.path) : undefined;
     const held = resources.move();
     return {
       table: index,
       sql,
       load({ id }) {
-        const event = index.files.read(id);
+        const event = index.files.read(id, undefined, check);
         return typeof event === "string" ? undefined : event;
       },
       listProducers: () => new Producers(sql).list(),
@@ -101,7 +99,7 @@ export class DirectoryOrigin implements MoveOrigin {
     }
     // No file that is left in `tmp/` has been acknowledged, and its publisher now gets an error.
     while (!lstatIfExists(`${path}/tmp`)?.isFile) {
-      const oldPath = generateTemporaryPath(`${path}/tmp`);
+      const oldPath = `${path}/tmp-${crypto.randomUUID().slice(0, 8)}`;
       ignoreNotFound(() => Deno.renameSync(`${path}/tmp`, oldPath));
       try {
         writeFence("tmp", "replace");
@@ -109,7 +107,8 @@ export class DirectoryOrigin implements MoveOrigin {
         // A publisher has created the directory again.
         if (!(error instanceof Deno.errors.IsADirectory)) throw error;
       } finally {
-        removeQuietly(oldPath);
+        // A directory with files stays, since another program may have used it, too.
+        tryOrUndefined(() => Deno.removeSync(oldPath));
       }
     }
   }
@@ -145,6 +144,16 @@ export class DirectoryOrigin implements MoveOrigin {
   [Symbol.dispose](): void {
     this.#moveLock[Symbol.dispose]();
   }
+}
+
+/** Returns a check that refuses each file which the owner of a bus cannot read. Root gives the new bus to that user. */
+function createOwnerCheck(busPath: string): (file: FileInfo) => void {
+  const { uid } = Deno.statSync(busPath);
+  const { gid } = checkSubdirectory(busPath, "events");
+  return (file) => {
+    if (uid === 0 || file.uid === uid || hasModeBit(file, file.gid === gid ? 0o044 : 0o004)) return;
+    throw new Error("the owner of the bus may not read it");
+  };
 }
 
 /** Whether no process has a database open. One that is missing, damaged or another bus's counts as unused. */

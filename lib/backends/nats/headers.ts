@@ -31,6 +31,8 @@ import { MISSING_FEATURES } from "./missing_features.ts";
 export const MESSAGE_ID_HEADER = "Nats-Msg-Id";
 /** The header with which the server stores a message only if the last one of its subject has the given sequence. */
 export const EXPECTED_SEQUENCE_HEADER = "Nats-Expected-Last-Subject-Sequence";
+/** The condition that makes an event a probe for a duplicate. No stream reaches this sequence. */
+export const PROBE_HEADER: HeaderLine = ["Nats-Expected-Last-Sequence", `${Number.MAX_SAFE_INTEGER}`];
 /** The header in the copy of a retained event that has the id and the time of that event. */
 export const ORIGINAL_HEADER = "Ollie-Original";
 /**

@@ -15,6 +15,7 @@ import {
   ORIGINAL_HEADER,
   parseMessageHeaders,
   parseStoredHeaders,
+  PROBE_HEADER,
   readHeaders,
 } from "./headers.ts";
 import type { Msg } from "./library.ts";
@@ -126,11 +127,12 @@ export function toEventOffset(event: RawEvent): Offset {
  * Converts a message from a server without a stream. If the publisher has not dated it, the time of receipt counts.
  *
  * @param clock a clock that never returns the same time twice
- * @returns `undefined` for an old event that a move copies into a new stream
+ * @returns `moved` for an old event that a move copies into a new stream, and `probe` for a publisher's probe
  */
-export function readLiveMessage(prefix: string, message: Msg, clock: Clock): RawEvent | undefined {
+export function readLiveMessage(prefix: string, message: Msg, clock: Clock): RawEvent | "moved" | "probe" {
   const lines = parseMessageHeaders(message);
-  if (findMovedIdentity(lines) !== undefined) return undefined;
+  if (findMovedIdentity(lines) !== undefined) return "moved";
+  if (findHeaderValue(lines, PROBE_HEADER[0]) === PROBE_HEADER[1]) return "probe";
   const { messageId, time = formatTime(clock()), originalTime, via, headers } = readHeaders(lines);
   return new RawEvent({
     id: messageId ?? createFallbackId(time),

@@ -34,6 +34,7 @@ import {
   findHeaderValue,
   type HeaderLine,
   parseStoredHeaders,
+  PROBE_HEADER,
   PRODUCER_HEADER,
   readHeaders,
   toMsgHdrs,
@@ -64,9 +65,6 @@ const DUPLICATE_IN_PROCESS = 10_158;
 
 /** JetStream's error codes for an atomic batch with a message id that the stream has, or is about to store. */
 const BATCH_HAS_DUPLICATE = [10_201, DUPLICATE_IN_PROCESS];
-
-/** The condition of a probe. No stream reaches this sequence. */
-const PROBE_HEADER: HeaderLine = ["Nats-Expected-Last-Sequence", `${Number.MAX_SAFE_INTEGER}`];
 
 /** The errors of a node that stops or steps down. They have no codes of their own. */
 const STEPPING_DOWN_PATTERN = /store is closed|stream closed|^raft:/;

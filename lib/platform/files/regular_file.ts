@@ -63,13 +63,20 @@ function retryWhileReplaced<Result>(attempt: () => Result | undefined): Result {
  * @param isShared whether other users may replace it at any moment, see {@linkcode isSharedDirectory}. Then a pipe that
  * replaces the file after the check does not block. This needs Linux, and takes 13 µs in place of 9
  * @param maxBytes maximum size in bytes
+ * @param check receives the metadata of the very file that is read, and throws to refuse it
  * @throws {Deno.errors.NotFound} If the file is missing.
  * @throws {NotRegularFileError} If the path is a link, a directory, a pipe, a socket or a device.
  * @throws {FileTooLargeError} If the file is larger than `maxBytes`.
  */
-export function readRegularFile(path: string, isShared = false, maxBytes = Infinity): Uint8Array<ArrayBuffer> {
+export function readRegularFile(
+  path: string,
+  isShared = false,
+  maxBytes = Infinity,
+  check?: (info: FileInfo) => void,
+): Uint8Array<ArrayBuffer> {
   return retryWhileReplaced(() => {
     const expected = statRegularFile(path);
+    check?.(expected);
     if (expected.size > maxBytes) throw new FileTooLargeError(expected.size);
     return readIfUnchanged(path, expected, isShared);
   });

@@ -1,5 +1,6 @@
 /** A move from a directory or a database into a database keeps the answers of the bus, its positions and its jobs. */
 import assert from "node:assert/strict";
+import { globSync } from "node:fs";
 import { DirectoryOrigin } from "../../../lib/backends/directory/move_origin.ts";
 import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
 import { openDatabaseOrigin } from "../../../lib/backends/sqlite/move_origin.ts";
@@ -188,6 +189,15 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
     await use(from, (bus) => bus.publish("a", "2"));
   });
 }
+
+Deno.test("a move keeps the files that another program has put into tmp/", async () => {
+  using directory = temporaryDirectory();
+  const from = `${directory.path}/old`;
+  await use(from, (bus) => bus.publish("a", "1"));
+  Deno.writeTextFileSync(`${from}/tmp/notes`, "mine");
+  await move(from, `sqlite:${directory.path}/new.db`);
+  assert.deepEqual(globSync(`${from}/tmp-*/notes`).map((path) => Deno.readTextFileSync(path)), ["mine"]);
+});
 
 Deno.test("the groups of a directory whose index is gone run no job again after a move", async () => {
   using directory = temporaryDirectory();

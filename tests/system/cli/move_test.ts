@@ -116,3 +116,13 @@ Deno.test("root moves no file that a link of the owner leads to", async () => {
   assert.equal((await machine.run("root", `ollie move --force $bus ${to}`)).code, 0);
   assert.equal((await machine.succeed("owner", `ollie events ${to}`)).trim(), "1");
 });
+
+Deno.test("root gives the owner of a bus no event that is private to another user", async () => {
+  using machine = new Machine(0o2775);
+  const to = `sqlite:${machine.path}/shared/new.db`;
+  await machine.succeed("owner", "ollie pub -d 1 $bus a");
+  await machine.succeed("member", "umask 077; echo secret > $bus/events/2026-01-01T00:00:00Z_a");
+  const { stderr } = await machine.run("root", `ollie move --force $bus ${to}`);
+  assert.match(stderr, /leaves out the event .*: the owner of the bus may not read it/);
+  assert.equal(await machine.succeed("owner", `ollie events ${to}`), "1\n");
+});

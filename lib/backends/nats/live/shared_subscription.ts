@@ -102,7 +102,8 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
 
   #receive(message: Msg): void {
     const event = readLiveMessage(this.#prefix, message, this.#clock);
-    if (event === undefined) return this.fail(createRestartError(this.#connection.address));
+    if (event === "probe") return;
+    if (event === "moved") return this.fail(createRestartError(this.#connection.address));
     if (this.#bufferedEvents === undefined) return this.deliver(event);
     this.#bufferedEvents.push(event);
     this.#bufferedBytes += estimateQueuedBytes(event);

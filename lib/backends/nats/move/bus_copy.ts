@@ -118,6 +118,17 @@ export class BusCopy implements Disposable {
     return { ...logEnd, lastStoredAt, finishedAt, ledgerUntil };
   }
 
+  /** Whether the side streams have events of the bus. They outlast those in its own stream. */
+  async hasRetainedOrDelayed(): Promise<boolean> {
+    const { stream } = await this.retained.sideStream.open(false) ?? {};
+    if (await stream?.fetchMessage({ last_by_subj: this.#retainedFilter })) return true;
+    return (await this.delayed.list()).length > 0;
+  }
+
+  get #retainedFilter(): string {
+    return `${topicToSubject(this.retained.sideStream.prefix, this.stream.prefix)}.>`;
+  }
+
   /** Removes all that an interrupted move has written. The streams stay, so the bus never lacks its mark. */
   async #clear({ sql }: SourceStore): Promise<void> {
     const { stream, retained, archive, records } = this;
@@ -125,7 +136,7 @@ export class BusCopy implements Disposable {
     await this.delayed.clear();
     for (const [, info] of await fetchGroupInfos(stream)) await GroupConsumer.from(stream, info)?.delete();
     for (const group of listGroups(sql)) await records.remove(group.name, ">");
-    await purgeSideStream(retained.sideStream, `${topicToSubject(retained.sideStream.prefix, prefix)}.>`);
+    await purgeSideStream(retained.sideStream, this.#retainedFilter);
     await purgeSideStream(archive.sideStream, archive.subjectFilter);
     const filter = `${prefix}.>`;
     const last = await stream.fetchMessage({ last_by_subj: filter });

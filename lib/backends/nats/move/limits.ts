@@ -6,7 +6,7 @@
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import type { MoveSource } from "../../store/move/source.ts";
 import { isForbidden } from "../error_reason.ts";
-import { type JetStreamManager, RetentionPolicy, type StreamInfo } from "../library.ts";
+import { type JetStreamManager, RetentionPolicy, type StreamConfig, type StreamInfo } from "../library.ts";
 
 /** The server's features, and the size of a message. */
 export interface MessageLimits {
@@ -44,24 +44,31 @@ export function checkStreamSettings({ config }: StreamInfo, address: string): vo
 /**
  * Reports the events that the limits of a stream would remove.
  *
- * @throws {BusError} If the stream would refuse events, or has too few consumers.
+ * @param others the share of the stream that other buses use
+ * @throws {BusError} If the stream would refuse events, would remove those of other buses, or has too few consumers.
  */
-export function checkStreamLimits(source: MoveSource, { config }: StreamInfo, demand: Demand, address: string): void {
+export function checkStreamLimits(
+  source: MoveSource,
+  config: StreamConfig,
+  others: Pick<StreamInfo["state"], "messages" | "bytes" | "consumer_count">,
+  demand: Demand,
+  address: string,
+): void {
   const stream = `the stream ${JSON.stringify(config.name)}`;
   const limits = [
-    ["max_msgs", demand.events],
-    ["max_bytes", demand.bytes],
+    ["max_msgs", others.messages + demand.events],
+    ["max_bytes", others.bytes + demand.bytes],
     ["max_msgs_per_subject", demand.maxEventsPerTopic],
-    ["max_consumers", demand.groups + 1],
+    ["max_consumers", others.consumer_count + demand.groups + 1],
   ] as const;
   for (const [name, needed] of limits) {
     if (config[name] <= 0 || needed <= config[name]) continue;
     const reason = `${stream} has a ${name} of ${formatCount(config[name])}`;
     const removesOldest = name === "max_msgs_per_subject"
       ? !config.discard_new_per_subject
-      : name !== "max_consumers" && config.discard === "old";
+      : name !== "max_consumers" && config.discard === "old" && others.messages === 0;
     if (removesOldest) source.reportLoss(`the oldest events, also those of unfinished jobs: ${reason}`);
-    else throw createUnfitError(address, `${reason}, and the bus needs ${formatCount(needed)}; raise that limit`);
+    else throw createUnfitError(address, `${reason}, and needs ${formatCount(needed)}; raise that limit`);
   }
 }
 

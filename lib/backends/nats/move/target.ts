@@ -54,6 +54,9 @@ const NO_SPACE_PATTERN = /insufficient (storage|memory|resources)|resource limit
 /** The least reservation. A stream that is created with far fewer bytes keeps its events in tiny files. */
 const MIN_RESERVED_BYTES = 1024 * 1024;
 
+/** The state of a stream that nothing uses. */
+const UNUSED = { messages: 0, bytes: 0, consumer_count: 0 };
+
 /** One bus on NATS, for the time of a move into it. Its methods throw a `BusError` if a request fails. */
 export class NatsTarget implements MoveTarget {
   readonly address: string;
@@ -125,7 +128,7 @@ export class NatsTarget implements MoveTarget {
     }
     if (stream.isExclusive && (await stream.fetchState()).last > 0) return "other";
     using copy = new BusCopy(stream);
-    return (await copy.delayed.list()).length > 0 ? "other" : "new";
+    return await copy.hasRetainedOrDelayed() ? "other" : "new";
   }
 
   /** Whether the server has lost a part of a finished move, and a new copy would undo no later use of the bus. */
@@ -155,18 +158,25 @@ export class NatsTarget implements MoveTarget {
   findLosses(source: MoveSource): Promise<void> {
     return this.#request(async () => {
       const stream = await this.#findStream();
-      const info = await this.#fetchInfo(this.#name);
+      const [info, ...sideInfos] = await this.#fetchAllInfos();
       if (info !== undefined) checkStreamSettings(info, this.address);
+      const taken = sideInfos.find((side) => side?.config.subjects?.some((subject) => !subject.startsWith("_ollie.")));
+      if (taken !== undefined) {
+        const reason = `it needs the name of the stream ${JSON.stringify(taken.config.name)}; choose another --stream`;
+        throw createUnfitError(this.address, reason);
+      }
       if (stream !== undefined) await this.#checkGroupNames(stream, source);
       const demand = await inspectBus(source, this.#readLimits(stream));
       this.#neededBytes = demand.bytes;
       if (info !== undefined) {
         const config = stream?.moveMark?.hasReservation ? { ...info.config, max_bytes: -1 } : info.config;
-        checkStreamLimits(source, { ...info, config }, demand, this.address);
+        // After an interrupted move, the state also counts a part of this bus. The first attempt has passed this check.
+        const others = stream?.isExclusive || stream?.moveMark !== undefined ? UNUSED : info.state;
+        checkStreamLimits(source, config, others, demand, this.address);
       }
       // The account has passed this check before, and now counts the bytes of an interrupted move, too.
       if (stream?.moveMark !== undefined) return;
-      const streams = (await this.#fetchAllInfos()).filter((found) => found === undefined).length;
+      const streams = [info, ...sideInfos].filter((found) => found === undefined).length;
       const replicas = info?.config.num_replicas ?? this.#replicas ??
         (this.#connection.isClustered ? DEFAULT_REPLICAS : 1);
       const manager = await jetstreamManager(this.#connection.nats, { checkAPI: false });

@@ -412,3 +412,15 @@ Deno.test("all of many clients that create a stream at the same time can use it"
   await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   assert.deepEqual((await takeTexts(events, 20)).sort(), Array.from({ length: 20 }, (_, i) => `${i}`).sort());
 });
+
+testOnNats("a subscriber without a stream does not take a publisher's probe for an event", {}, async (bus, server) => {
+  await using events = bus.subscribe("n", REJECT_ON_LOSS);
+  await events.ready;
+  const nats = await server.connect();
+  const condition = headers();
+  condition.set("Nats-Expected-Last-Sequence", `${Number.MAX_SAFE_INTEGER}`);
+  nats.publish("ollie.n", "probe", { headers: condition });
+  nats.publish("ollie.n", "event");
+  await nats.drain();
+  assert.deepEqual(await takeTexts(events, 1), ["event"]);
+});

@@ -26,6 +26,15 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
     assert.equal(await succeed("move", from, to), `${from} has already moved to ${to}\n`);
   });
 
+  Deno.test(`ollie move names a 9P server without clients that has ${store} open`, async () => {
+    using directory = temporaryDirectory();
+    const from = `${scheme}${directory.path}/old`;
+    await succeed("pub", "-d", "red", from, "color");
+    await using server = (await startListening("serve9p", ["--listen", "tcp:0", from])).running;
+    const { code, stderr } = await ollie(["move", from, `sqlite:${directory.path}/new.db`]);
+    assert(code === 1 && stderr.includes(`\n  process ${server.pid} (`), stderr);
+  });
+
   Deno.test(`each subcommand refuses ${store} that has moved, and names the new bus`, async () => {
     using directory = temporaryDirectory();
     const [from, to] = [`${scheme}${directory.path}/old`, `sqlite:${directory.path}/new.db`];

@@ -115,7 +115,7 @@ testMove(
   async (old, server) => {
     await fill(old);
     await addStream(server, { max_msgs: 2, discard: "new" });
-    await checkRefused(old, server, /has a max_msgs of 2, and the bus needs 3; raise that limit/);
+    await checkRefused(old, server, /has a max_msgs of 2, and needs 3; raise that limit/);
     await ask(server, ({ streams }) => streams.update("MINE", { discard: "old" }));
     await checkRefused(old, server, /some things would be lost/);
     assert.match(old.losses.join(), /^the oldest events, .*max_msgs of 2$/);
@@ -155,6 +155,31 @@ testMove("a bus with events, a schedule or a subscriber is refused", async (old,
     await use(bus);
     await checkRefused(old, server, /that is another bus/);
   }
+});
+
+testMove("a move makes no room by removing the events of another bus", async (old, server) => {
+  await fill(old);
+  await addStream(server, { subjects: ["ollie.>", "other.>"], max_msgs: 4 });
+  await using other = await NatsBus.open(server.url("other"));
+  for (const text of "ab") await other.publish("n", text);
+  await checkRefused(old, server, /has a max_msgs of 4, and needs 5/);
+});
+
+testMove("a bus that has only a retained value left is refused", async (old, server) => {
+  await fill(old);
+  await addStream(server, { subjects: ["ollie.>", "other.>"] });
+  {
+    await using bus = await NatsBus.open(server.url());
+    await bus.publish("lamp", "on", { headers: { retain: "true" } });
+  }
+  await ask(server, ({ streams }) => streams.purge("MINE"));
+  await checkRefused(old, server, /that is another bus/);
+});
+
+testMove("a move is refused if another bus has the name of a side stream", async (old, server) => {
+  await fill(old);
+  await ask(server, ({ streams }) => streams.add({ name: "ollie-moved", subjects: ["other.>"] }));
+  await checkRefused(old, server, /needs the name of the stream "ollie-moved"/);
 });
 
 testMove("an interrupted move keeps an operator's stream, its settings and its other buses", async (old, server) => {
