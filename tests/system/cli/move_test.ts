@@ -43,9 +43,8 @@ for (
       {
         await using plain = startPublisher(from, `plain.${round}`, "");
         await using keyed = startPublisher(from, `keyed.${round}`, "--key $n");
-        await using early = startPublisher(to, `early.${round}`, "");
         // The new bus must not be created by a publisher.
-        if (readSize(fence) === 0) Deno.kill(-early.pid, "SIGSTOP");
+        await using early = startPublisher(readSize(fence) === 0 ? from : to, `early.${round}`, "");
         await using move = new Running([...OLLIE, "move", from, to]);
         let hasEnded = false;
         move.status.then(() => hasEnded = true);

@@ -103,7 +103,7 @@ testOnNats(
     const { read } = StreamReplay.prototype;
     StreamReplay.prototype.read = () => {
       StreamReplay.prototype.read = read;
-      return Promise.resolve({ arrivals: [], last: 0, isLast: true });
+      return Promise.resolve({ arrivals: [], messages: [], last: 0, isLast: true });
     };
     assert.deepEqual(await allTexts(bus, ">", { from: "latest", until: "now" }), ["1", "2"]);
   },

@@ -23,7 +23,7 @@ testOnNats(
       const batch = await read.call(this, until);
       StreamReplay.prototype.read = () => {
         StreamReplay.prototype.read = read;
-        return Promise.resolve({ arrivals: [], last: batch.last, isLast: true });
+        return Promise.resolve({ arrivals: [], messages: [], last: batch.last, isLast: true });
       };
       await bus.publish("a", "2");
       await take(live, 1);
