@@ -24,7 +24,7 @@ export function lockAgainstMoves(
   locks: LockTable,
 ): Disposable {
   const file = Deno.openSync(directory);
-  if (file.tryLockSync(true)) return file;
+  if (file.tryLockSync(true)) return toLock(file);
   file.close();
   const fallback = "a subscriber or another ollie move has it open; wait for its end";
   throw createInUseError(name, locks.describeHolders([directory, ...databases]), fallback);
@@ -37,7 +37,17 @@ export function lockAgainstMoves(
 export function announceReader(directory: string): Disposable | undefined {
   const file = tryOrUndefined(() => Deno.openSync(directory));
   tryOrUndefined(() => file?.tryLockSync(false));
-  return file;
+  return file && toLock(file);
+}
+
+/** To close the file would not do. A child process that another thread is starting shares its lock for a moment. */
+function toLock(file: Deno.FsFile): Disposable {
+  return {
+    [Symbol.dispose]() {
+      tryOrUndefined(() => file.unlockSync());
+      tryOrUndefined(() => file.close());
+    },
+  };
 }
 
 /** The databases of a bus, which its processes keep open. */
