@@ -95,8 +95,7 @@ export class GroupConsumer {
 
   /** Returns all groups of a bus, each with its present state. */
   static async list(stream: Stream): Promise<{ consumer: GroupConsumer; info: ConsumerInfo }[]> {
-    const names = (await listConsumerNames(stream)).filter((name) => name.startsWith(CONSUMER_PREFIX));
-    const infos = await Promise.all(names.map((name) => fetchConsumerInfo(stream, name.slice(CONSUMER_PREFIX.length))));
+    const infos = await Promise.all((await listGroupNames(stream)).map((group) => fetchConsumerInfo(stream, group)));
     return infos.flatMap((info) => {
       const consumer = info && GroupConsumer.from(stream, info);
       return info === undefined || consumer === undefined ? [] : [{ consumer, info }];
@@ -349,15 +348,18 @@ function isConsumerNotFound(error: unknown): boolean {
  */
 export async function fetchGroupInfos(stream: Stream): Promise<Map<string, ConsumerInfo>> {
   const infos = new Map<string, ConsumerInfo>();
-  const names = (await listConsumerNames(stream)).filter((name) => name.startsWith(CONSUMER_PREFIX));
-  await Promise.all(names.map(async (name) => {
-    const group = name.slice(CONSUMER_PREFIX.length);
+  await Promise.all((await listGroupNames(stream)).map(async (group) => {
     const info = await fetchConsumerInfo(stream, group);
     if (info === undefined) {
-      if ((await listConsumerNames(stream)).includes(name)) throw new Error(`the group ${group} has no leader`);
+      if ((await listGroupNames(stream)).includes(group)) throw new Error(`the group ${group} has no leader`);
     } else if (DESCRIPTION_PATTERN.test(info.config.description ?? "")) infos.set(group, info);
   }));
   return infos;
+}
+
+async function listGroupNames(stream: Stream): Promise<string[]> {
+  const names = (await listConsumerNames(stream)).filter((name) => name.startsWith(CONSUMER_PREFIX));
+  return names.map((name) => name.slice(CONSUMER_PREFIX.length));
 }
 
 /** Returns the subjects of a consumer. */
