@@ -171,6 +171,7 @@ export class DirectoryBus extends AbstractBus {
     this.#publisher = new CompletePublisher(bus, {
       clock: options.clock,
       sync: options.sync,
+      log: this.#log,
       onRenamed: (event, stored) => this.#reportOwnEvent(event, stored),
     });
     this.later = this.#publisher.schedules;
@@ -376,8 +377,10 @@ export class DirectoryBus extends AbstractBus {
     return this.#identity ??= readOrCreateIdentity(this.#bus);
   }
 
-  /** Checks that `events/` is there. It may be missing until a ping has found it, since the first event creates it. */
-  // deno-lint-ignore require-await -- so that an error becomes a rejection
+  /**
+   * Checks that `events/` is there, and opens all else that a publish needs. The directory may be missing until a ping
+   * has found it, since the first event creates it.
+   */
   override async ping(): Promise<void> {
     try {
       checkSubdirectory(this.#bus.path, "events");
@@ -392,11 +395,13 @@ export class DirectoryBus extends AbstractBus {
         : errorReason(error, this.#bus.path);
       throw wrapError(error, `cannot use ${this.#bus.name}: ${reason}`);
     }
+    await this.#publisher.checkHealth();
   }
 
   /** Cancels all subscriptions. Published events stay. */
   protected override async closeBackend(): Promise<void> {
     this.#serverLock?.[Symbol.dispose]();
+    this.#serverLock = undefined;
     await this.#upkeep.close();
     await this.#workers.close();
     this.#subscriptions.cancelAll();

@@ -7,7 +7,6 @@
  * @module
  */
 import { ignoreNotFound, lstatIfExists } from "../../platform/files/paths.ts";
-import type { LockTable } from "../../platform/files/lock_holders.ts";
 import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { hasModeBit, inheritPermissions, probeUserId, writeFileAtomically } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -37,21 +36,19 @@ export class DirectoryOrigin implements MoveOrigin {
   readonly identity: string;
   readonly movedTo: string | undefined;
   readonly #bus: PinnedPath;
-  readonly #locks: LockTable;
   readonly #onProgress: ListingOptions["onProgress"];
   readonly #isRoot: boolean;
   readonly #moveLock: Disposable;
 
-  constructor(path: string, locks: LockTable, onProgress?: ListingOptions["onProgress"]) {
+  constructor(path: string, onProgress?: ListingOptions["onProgress"]) {
     const bus = this.#bus = new PinnedPath(path);
     this.name = path;
-    this.#locks = locks;
     this.#onProgress = onProgress;
     checkSubdirectory(bus.path, "events");
     // A user who cannot write the fence must fail before the new bus is claimed.
     this.#isRoot = probeUserId(bus.path) === 0;
     using resources = new DisposableStack();
-    resources.use(lockAgainstMoves(path, bus.path, this.#databasePaths, locks));
+    resources.use(lockAgainstMoves(path, bus.path, this.#databasePaths));
     this.identity = readOrCreateIdentity(bus);
     this.movedTo = readFence(bus.path);
     this.#moveLock = resources.move();
@@ -60,7 +57,7 @@ export class DirectoryOrigin implements MoveOrigin {
   async open(): Promise<SourceStore> {
     await this.#awaitUnused();
     await using resources = new AsyncDisposableStack();
-    const database = resources.use(new SharedDatabase(this.#bus, "move"));
+    const database = resources.use(new SharedDatabase(this.#bus, { purpose: "move" }));
     await this.#finishStagedEvents(database);
     const sql = (await database.open())?.sql ?? resources.adopt(createEmptyLedger(), (sql) => sql.close());
     const index = resources.adopt(await this.#openIndex(), ({ database }) => database.close());
@@ -94,7 +91,7 @@ export class DirectoryOrigin implements MoveOrigin {
     if (this.movedTo === undefined) writeFence(FENCE_FILE, "create");
     await this.#awaitUnused();
     {
-      await using database = new SharedDatabase(this.#bus, "move");
+      await using database = new SharedDatabase(this.#bus, { purpose: "move" });
       await this.#finishStagedEvents(database);
     }
     // No file that is left in `tmp/` has been acknowledged, and its publisher now gets an error.
@@ -118,7 +115,7 @@ export class DirectoryOrigin implements MoveOrigin {
   }
 
   #awaitUnused(): Promise<void> {
-    return awaitUnused({ name: this.name, paths: this.#databasePaths, isUnused }, this.#locks);
+    return awaitUnused({ name: this.name, paths: this.#databasePaths, isUnused });
   }
 
   /** Publishes the files in `tmp/` that the ledger has accepted. Otherwise their keys would stand for no event. */

@@ -10,6 +10,7 @@
 import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { openRegularFile } from "../../platform/files/regular_file.ts";
+import { type Log, logToConsole } from "../../platform/runtime/callbacks.ts";
 import {
   createSystemError,
   hasCode,
@@ -41,7 +42,8 @@ import {
 } from "../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import type { Row } from "../store/event_table.ts";
-import { addAuthorIndex, releaseKeys } from "../store/ledger.ts";
+import { createReadOnlyError, FORMAT, migrate, retryMigration } from "../store/format.ts";
+import { releaseKeys } from "../store/ledger.ts";
 import { checkFence } from "../store/move/fence.ts";
 import type { SavedProducer } from "../store/producers.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
@@ -49,8 +51,9 @@ import { addExpiredJobs } from "../store/work/group_position.ts";
 import { releaseForgotten } from "../store/work/job_store.ts";
 import { type AppendedEvents, Appender } from "./appender.ts";
 import { CommitSignal, type SignalFiles } from "./commit_signal.ts";
-import { checkFinished, checkSchema, prepareFiles, prepareRunDirectory } from "./files.ts";
-import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
+import { checkFinished, checkFormat, prepareFiles, prepareRunDirectory } from "./files.ts";
+import { checkCopyUnchanged, isReadOnlyCopy, openReadOnlyCopy } from "./read_only_copy.ts";
+import { DatabaseTable, hasCurrentSchema, PAGE_BYTES } from "./schema.ts";
 import { identifyFiles, type Inodes, StampChecker, verifyIfUnused, writeStamp } from "./stamp.ts";
 
 /** Size of the WAL in bytes at which it is recycled. Its checkpoint blocks the event loop for some milliseconds. */
@@ -95,6 +98,7 @@ interface WriteAccess {
   readonly lock: FileLock;
   readonly reserve: OpenFile;
   readonly signalFiles: SignalFiles;
+  readonly files: DatabaseFiles;
   readonly inodes: Inodes;
 }
 
@@ -131,7 +135,8 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   readonly #appender: Appender;
   /** The files for writing, or the reason why this process may only read. */
   readonly #writeAccess: WriteAccess | Error;
-  readonly #files: DatabaseFiles;
+  /** The files as they were opened. A copy on a read-only disk has no WAL. */
+  readonly #files: DatabaseFiles | Pick<DatabaseFiles, "file">;
   #writerFiles: WriterFiles | undefined;
   /** The size and the time of the database's file when a commit has last checked its content. */
   #checkedFileVersion: string | undefined;
@@ -148,48 +153,52 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   /** When a worker or prune last found the disk full, on the clock of `realTime.now()`. */
   #diskFullAt = -Infinity;
 
-  static open(path: string, purpose: Purpose): Promise<DatabaseConnection> {
-    return retryWhileLocked(() => {
+  /** Opens a database, and migrates it if it has an older format. `log` receives the report of that. */
+  static open(path: string, purpose: Purpose, log: Log = logToConsole): Promise<DatabaseConnection> {
+    const open = () => {
       for (let attempt = 1;; attempt++) {
         try {
-          return new DatabaseConnection(prepareFiles(path, purpose === "bus"), purpose);
+          return new DatabaseConnection(prepareFiles(path, purpose === "bus"), purpose, log);
         } catch (error) {
           // Until this connection has its lock, another program that closes the database may remove the side files.
           const isRemoved = error instanceof ReplacedFilesError || isSystemError(error, "NotFound");
           if (!isRemoved || attempt === MAX_OPEN_ATTEMPTS) throw error;
         }
       }
-    });
+    };
+    return retryMigration(() => retryWhileLocked(open));
   }
 
-  private constructor(path: string, purpose: Purpose) {
+  private constructor(path: string, purpose: Purpose, log: Log) {
     using resources = new DisposableStack();
     this.path = path;
     this.#purpose = purpose;
     this.#checkFence();
-    // On an overlay file system, this gives the WAL its final inode.
-    tryOrUndefined(() => openRegularFile(`${path}-wal`, { write: true }).close());
-    // SQLite names no reason if it cannot open a file.
-    this.#files = { file: system.lstatSync(path), wal: resources.use(openRegularFile(`${path}-wal`)).statSync() };
-    this.#stamps = isLastingThread() ? new StampChecker(path) : undefined;
-    if (!(this.#stamps?.verify() ?? verifyIfUnused(path))) {
-      throw new Error(
-        "the file was replaced, but the log of the old one is left; " +
-          `stop all programs that use it, then move ${path}-wal away; ` +
-          "it has the last events of the old file, so to read them, put both into another directory",
-      );
-    }
-    this.readOnlySql = resources.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
-    // A snapshot cannot be retried. It waits only while a connection recovers the WAL. This is Deno's default.
-    this.readOnlySql.exec("PRAGMA busy_timeout = 5000");
-    checkSchema(this.readOnlySql);
+    const files = isReadOnlyCopy(path) ? undefined : openFiles(path, resources);
+    this.#files = files ?? { file: system.lstatSync(path) };
+    this.#stamps = files && verifyStamps(path);
+    this.readOnlySql = files ? openForReading(path) : openReadOnlyCopy(path);
+    resources.defer(() => this.readOnlySql.close());
+    const format = checkFormat(this.readOnlySql);
     if (purpose !== "move") checkFinished(this.readOnlySql);
-    checkFilesInPlace(path, this.#files);
-    const access = this.#writeAccess = openForWriting(path, resources);
+    this.#checkFilesInPlace();
+    const access = this.#writeAccess = files ? openForWriting(path, files, resources) : createReadOnlyDiskError();
+    if (isError(access)) {
+      if (format < FORMAT) throw createReadOnlyError("database", path, format);
+    } else {
+      this.#enableWal(access);
+      if (format < FORMAT) {
+        // The lock of the reading connection would prevent the migration. A new one takes none until its first query.
+        const lockedSql = this.readOnlySql;
+        this.readOnlySql = openForReading(path);
+        lockedSql.close();
+        this.#migrate(access, log);
+      }
+      this.#joinWriters(access, purpose === "bus", resources);
+    }
     this.sql = isError(access) ? this.readOnlySql : access.sql;
     this.sql.exec("PRAGMA cache_size = -8000; PRAGMA temp_store = MEMORY");
     this.commitSignal = new CommitSignal(path, isError(access) ? undefined : access.signalFiles);
-    if (!isError(access)) this.#joinWriters(access, purpose === "bus", resources);
     const table = this.table = new DatabaseTable(this.sql);
     this.#appender = new Appender(table);
     // A program may exit without closing its bus.
@@ -197,20 +206,41 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     this.#resources = resources.move();
   }
 
-  #joinWriters(access: WriteAccess, recovers: boolean, resources: DisposableStack): void {
-    const { sql, lock } = access;
-    if (!this.readOnlySql.usesWal) {
-      // A copy by VACUUM INTO has another journal mode.
-      sql.exec("PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL");
-      // Reading joins the new WAL. Otherwise `sql` would be its last connection, and remove it.
-      checkSchema(this.readOnlySql);
+  /** Gives a WAL to a copy by VACUUM INTO, which has another journal mode. */
+  #enableWal({ sql }: WriteAccess): void {
+    if (this.readOnlySql.usesWal) return;
+    sql.exec("PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL");
+    this.#joinWal();
+  }
+
+  /** Lets the reading connection join the WAL. Otherwise the writing one would be the last, and remove it. */
+  #joinWal(): void {
+    this.readOnlySql.readPragma("schema_version");
+  }
+
+  #migrate(access: WriteAccess, log: Log): void {
+    const { sql, inodes } = access;
+    // The stamp comes before the steps, so that it names the schema cookie which the file has without its WAL.
+    const onBegin = () => writeStamp(sql, inodes);
+    const run = () => migrate(sql, { store: "database", path: this.path, log, hasCurrentSchema, onBegin });
+    try {
+      run();
+    } catch (error) {
+      if (!isOutOfSpaceError(error)) throw error;
+      // Prune cannot make room before the migration, so that may use all of the reserve.
+      emptyWal(access, "remove");
+      run();
+    } finally {
+      this.#joinWal();
     }
-    this.#writerFiles = resources.use(new WriterFiles(this.path, this.#files));
+  }
+
+  #joinWriters(access: WriteAccess, recovers: boolean, resources: DisposableStack): void {
+    const { lock, files } = access;
+    this.#writerFiles = resources.use(new WriterFiles(this.path, files));
     // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.
-    if (recovers && this.#files.wal.size > 0 && lock.tryLock("exclusive")) emptyWal(access, "publish");
+    if (recovers && files.wal.size > 0 && lock.tryLock("exclusive")) emptyWal(access, "publish");
     if (!lock.tryLock("shared")) throw createSystemError("Busy");
-    // This commit must have no stamp. As the first one of a WAL, that would name only the new schema cookie.
-    addAuthorIndex(sql);
   }
 
   // Checks.
@@ -243,15 +273,22 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   checkFiles(): { readonly walBytes: number } {
     if (this.#resources.disposed) throw new Error("the bus was closed");
     try {
-      const { wal } = checkFilesInPlace(this.path, this.#files);
+      const walBytes = this.#checkFilesInPlace();
       this.#writerFiles?.check();
       this.#checkFence();
       if (this.#stamps?.verify() === false) throw new ReplacedFilesError("database");
-      return { walBytes: wal.size };
+      return { walBytes };
     } catch (error) {
       this.#lastCheck = undefined;
       throw error;
     }
+  }
+
+  /** Returns the size of the WAL. */
+  #checkFilesInPlace(): number {
+    if ("wal" in this.#files) return checkFilesInPlace(this.path, this.#files).wal.size;
+    checkCopyUnchanged(this.path, this.#files.file);
+    return 0;
   }
 
   #checkFence(): void {
@@ -429,8 +466,37 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   }
 }
 
+function openFiles(path: string, resources: DisposableStack): DatabaseFiles {
+  // On an overlay file system, this gives the WAL its final inode.
+  tryOrUndefined(() => openRegularFile(`${path}-wal`, { write: true }).close());
+  // SQLite names no reason if it cannot open a file.
+  return { file: system.lstatSync(path), wal: resources.use(openRegularFile(`${path}-wal`)).statSync() };
+}
+
+/** Checks that a database belongs to its WAL. Returns the checker, if this thread can keep one. */
+function verifyStamps(path: string): StampChecker | undefined {
+  const stamps = isLastingThread() ? new StampChecker(path) : undefined;
+  if (stamps?.verify() ?? verifyIfUnused(path)) return stamps;
+  throw new Error(
+    "the file was replaced, but the log of the old one is left; " +
+      `stop all programs that use it, then move ${path}-wal away; ` +
+      "it has the last events of the old file, so to read them, put both into another directory",
+  );
+}
+
+function openForReading(path: string): Sqlite {
+  const sql = new Sqlite(path, { readOnly: true });
+  // A snapshot cannot be retried. It waits only while a connection recovers the WAL. This is Deno's default.
+  sql.exec("PRAGMA busy_timeout = 5000");
+  return sql;
+}
+
+function createReadOnlyDiskError(): Error {
+  return Object.assign(new Error("it is on a read-only disk; copy it to a writable one"), { code: "EROFS" });
+}
+
 /** Opens the files that a writer needs. Returns the reason if this process may only read. */
-function openForWriting(path: string, resources: DisposableStack): WriteAccess | Error {
+function openForWriting(path: string, files: DatabaseFiles, resources: DisposableStack): WriteAccess | Error {
   const open = (name: string) => resources.use(openRegularFile(`${path}-run/${name}`, { read: true, write: true }));
   let reserve: OpenFile;
   try {
@@ -445,7 +511,7 @@ function openForWriting(path: string, resources: DisposableStack): WriteAccess |
   const options = { getFailureMarker: () => `${path}-run/failed`, maxWalBytes: MAX_WAL_BYTES };
   const sql = resources.adopt(new DurableSqlite(path, options), (sql) => sql.close());
   const signalFiles = { all: open("all/commit"), followers: open("followers/commit") };
-  return { sql, lock, reserve, signalFiles, inodes: identifyFiles(path) };
+  return { sql, lock, reserve, signalFiles, files, inodes: identifyFiles(path) };
 }
 
 /** Tries to empty the WAL, so that the file alone holds the bus. Frees the part of the reserve that a kind may use. */

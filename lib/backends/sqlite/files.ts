@@ -55,21 +55,15 @@ import {
   Sqlite,
 } from "../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../platform/time/clock.ts";
-import { AUTHOR_INDEX } from "../store/ledger.ts";
-import {
-  APPLICATION_ID,
-  DATABASE_SCHEMA,
-  EVENTS_VIEW,
-  PAGE_BYTES,
-  SCHEMA_VERSION,
-  UNFINISHED_APPLICATION_ID,
-} from "./schema.ts";
+import { FORMAT, readFormat } from "../store/format.ts";
+import { isReadOnlyCopy } from "./read_only_copy.ts";
+import { APPLICATION_ID, DATABASE_SCHEMA, hasCurrentSchema, PAGE_BYTES, UNFINISHED_APPLICATION_ID } from "./schema.ts";
 
 /** Maximum time for which a process that creates or checks a file gives it a second name, in milliseconds. */
 const TEMPORARY_LINK_MS = 3000;
 
 /**
- * Checks a database, and creates its side files.
+ * Checks a database, and creates its side files unless its disk is read-only.
  *
  * @param permissions those of a new database, in place of the ones that its directory suggests
  * @returns the path of the database, without symbolic links
@@ -83,6 +77,7 @@ export function prepareFiles(requestedPath: string, create: boolean, permissions
   confirmPath(path);
   const file = system.lstatSync(path);
   if (!file.isFile) throw new NotRegularFileError(file);
+  if (file.size > 0 && isReadOnlyCopy(path)) return path;
   checkLocalFileSystem(path, path, file);
   const hasSideFiles = lstatIfExists(`${path}-shm`) !== undefined;
   if (!hasSideFiles) checkSingleName(file);
@@ -155,7 +150,7 @@ function createDatabase(path: string, requested: Permissions | undefined): void 
     const connection = resources.adopt(new Sqlite(system.realPathSync(temporary)), (sql) => sql.close());
     const schema = DATABASE_SCHEMA.join(";");
     connection.exec(`PRAGMA journal_mode = MEMORY; PRAGMA page_size = ${PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;
-      PRAGMA fullfsync = ON; BEGIN; PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${SCHEMA_VERSION};
+      PRAGMA fullfsync = ON; BEGIN; PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${FORMAT};
       ${schema}; INSERT INTO identity VALUES ('${generateIdentity()}'); COMMIT; PRAGMA journal_mode = WAL`);
     resources.dispose();
     // Another process may have been faster.
@@ -191,7 +186,7 @@ function checkMount(path: string): void {
   );
 }
 
-/** Refuses the file of another program before it gets side files. `checkSchema` refuses one that has a WAL anyway. */
+/** Refuses the file of another program before it gets side files. `checkFormat` refuses one that has a WAL anyway. */
 function checkApplication(path: string): void {
   using resources = new DisposableStack();
   const sql = resources.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
@@ -207,7 +202,13 @@ function checkApplication(path: string): void {
 function checkApplicationId(sql: Sqlite): void {
   const id = sql.readPragma("application_id");
   if (id === APPLICATION_ID || id === UNFINISHED_APPLICATION_ID) return;
-  throw new Error("it is the database of another program; name another file");
+  const isDump = id === 0 && sql.readPragma("user_version") === 0 && sql.readSchema().includes(DATABASE_SCHEMA[0]);
+  if (!isDump) throw new Error("it is the database of another program; name another file");
+  throw new Error(
+    "it was restored from a .dump, which leaves out the settings of the file; run this SQL on it with sqlite3: " +
+      `PRAGMA auto_vacuum = INCREMENTAL; VACUUM; PRAGMA application_id = ${APPLICATION_ID}; ` +
+      `PRAGMA user_version = ${readFormat(sql, "database")}`,
+  );
 }
 
 /** @throws {Error} If a move has yet to fill the database. */
@@ -247,19 +248,12 @@ function isOwnedByWriter({ uid, gid }: FileInfo, database: FileInfo): boolean {
     ((mode & GROUP_WRITE) !== 0 && gid === database.gid);
 }
 
-/** Checks that a database has the tables of this version of Ollie. It may have others, such as a user's own views. */
-export function checkSchema(sql: Sqlite): void {
+/** Checks that this version of Ollie can use or migrate a database, and returns its format. */
+export function checkFormat(sql: Sqlite): number {
   checkApplicationId(sql);
-  const version = sql.readPragma("user_version");
-  if (version !== SCHEMA_VERSION) {
-    const remedy = version > SCHEMA_VERSION ? "upgrade Ollie" : "export its events with the Ollie that has made it";
-    throw new Error(`its schema has version ${version}, and this Ollie knows version ${SCHEMA_VERSION}; ${remedy}`);
-  }
-  const actualSchema = sql.readSchema();
-  const required = DATABASE_SCHEMA.filter((statement) => statement !== AUTHOR_INDEX && statement !== EVENTS_VIEW);
-  if (!required.every((statement) => actualSchema.includes(statement))) {
-    throw new CorruptDatabaseError("its tables were changed");
-  }
+  const format = readFormat(sql, "database");
+  if (format === FORMAT && !hasCurrentSchema(sql)) throw new CorruptDatabaseError("its tables were changed");
+  return format;
 }
 
 /** Returns the reason of an error of a database, with its remedy. */

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import type { LockTable } from "../../platform/files/lock_holders.ts";
 import { copyPermissions, writeFileAtomically } from "../../platform/files/writer.ts";
 import { runIfUnused } from "../../platform/sqlite/sqlite.ts";
 import { awaitUnused, lockAgainstMoves } from "../store/move/exclusion.ts";
@@ -18,20 +17,20 @@ import { checkFinished } from "./files.ts";
  *
  * @param name the name of the bus, for errors
  */
-export async function openDatabaseOrigin(name: string, file: string, locks: LockTable): Promise<MoveOrigin> {
+export async function openDatabaseOrigin(name: string, file: string): Promise<MoveOrigin> {
   await using connection = await DatabaseConnection.open(file, "move");
   checkFinished(connection.sql);
   if (connection.writeError !== undefined) throw connection.writeError;
   const { path } = connection;
   const identity = connection.table.readIdentity();
-  const moveLock = lockAgainstMoves(name, `${path}-run`, [path], locks);
+  const moveLock = lockAgainstMoves(name, `${path}-run`, [path]);
   const movedTo = readFence(`${path}-run`);
   return {
     name,
     identity,
     movedTo,
     async open() {
-      await awaitUnusedDatabase(name, path, locks);
+      await awaitUnusedDatabase(name, path);
       return toSourceStore(await DatabaseConnection.open(path, "move"));
     },
     async fence(address) {
@@ -39,15 +38,15 @@ export async function openDatabaseOrigin(name: string, file: string, locks: Lock
       if (movedTo === undefined) {
         writeFileAtomically(`${path}-run/${FENCE_FILE}`, formatFence(address), permissions, "create").close();
       }
-      await awaitUnusedDatabase(name, path, locks);
+      await awaitUnusedDatabase(name, path);
     },
     [Symbol.dispose]: () => moveLock[Symbol.dispose](),
   };
 }
 
 /** Waits a moment until no connection has a database open, also of this process or of another program. */
-function awaitUnusedDatabase(name: string, path: string, locks: LockTable): Promise<void> {
-  return awaitUnused({ name, paths: [path], isUnused: () => runIfUnused(path, () => true) ?? false }, locks);
+function awaitUnusedDatabase(name: string, path: string): Promise<void> {
+  return awaitUnused({ name, paths: [path], isUnused: () => runIfUnused(path, () => true) ?? false });
 }
 
 function toSourceStore(connection: DatabaseConnection): SourceStore {

@@ -8,7 +8,6 @@
  */
 import type { SQLInputValue } from "node:sqlite";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import type { LockTable } from "../../platform/files/lock_holders.ts";
 import { lstatIfExists } from "../../platform/files/paths.ts";
 import { caller, inspectPath } from "../../platform/files/trust.ts";
 import { hasModeBit, type Permissions, probeUserId } from "../../platform/files/writer.ts";
@@ -42,23 +41,17 @@ const PLAIN_TABLES = ["workers", "leases", "jobs", "attempts", "starts", "outbox
 const BATCH_BYTES = 4 * 1024 * 1024;
 const ROW_OVERHEAD_BYTES = 256;
 
-/** Options of a {@linkcode DatabaseTarget}. */
-export interface DatabaseTargetOptions {
-  readonly locks: LockTable;
-  /** The permissions of the file, if it is missing. */
-  readonly permissions: Permissions;
-}
-
 /** One database, for the time of a move into it. Its methods throw the errors of SQLite and of the system. */
 export class DatabaseTarget implements MoveTarget {
   readonly address: string;
   readonly #path: string;
-  readonly #options: DatabaseTargetOptions;
+  readonly #permissions: Permissions;
   #connection: DatabaseConnection | undefined;
 
-  constructor(path: string, options: DatabaseTargetOptions) {
+  /** @param permissions those of the file, if it is missing */
+  constructor(path: string, permissions: Permissions) {
     this.#path = path;
-    this.#options = options;
+    this.#permissions = permissions;
     this.address = `sqlite:${inspectPath(path).path}`;
   }
 
@@ -80,10 +73,10 @@ export class DatabaseTarget implements MoveTarget {
   }
 
   async claim(identity: string): Promise<void> {
-    const path = prepareFiles(this.#path, true, this.#options.permissions);
+    const path = prepareFiles(this.#path, true, this.#permissions);
     const connection = await this.#connect();
     const isUnused = () => connection.tryExcludeWriters();
-    await awaitUnused({ name: this.address, paths: [path], isUnused }, this.#options.locks);
+    await awaitUnused({ name: this.address, paths: [path], isUnused });
     if (!["new", "unfinished"].includes(await this.readState(identity))) {
       throw new BusError("conflict", `cannot move a bus to ${this.address}: it has just been used; name a new one`);
     }
@@ -96,7 +89,7 @@ export class DatabaseTarget implements MoveTarget {
 
   /** Refuses a file that admits other users than the old bus does. One of them may have created it, to read events. */
   #checkOwner(path: string): void {
-    const { uid, gid, mode } = this.#options.permissions;
+    const { uid, gid, mode } = this.#permissions;
     const file = Deno.lstatSync(path);
     const allowedMode = file.gid === gid ? mode : mode & 0o606 | (mode & 0o006) << 3;
     const isOwn = file.uid === uid || file.uid === 0 || file.uid === (caller.uid ?? probeUserId(`${path}-run`));

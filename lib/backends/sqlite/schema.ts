@@ -1,5 +1,5 @@
 /**
- * The format of a database: its version and its tables.
+ * The tables of a database. Each change of them needs a step in `../store/format.ts`.
  *
  * @module
  */
@@ -9,6 +9,7 @@ import { CorruptDatabaseError, type Sqlite } from "../../platform/sqlite/sqlite.
 import { formatEpochMs, MAX_SKEW_MS, parseEpochMs } from "../../platform/time/clock.ts";
 import { DATABASE_ID_FORMAT, isCopyId } from "../store/database_id.ts";
 import { EventTable, LOG_SCHEMA, parseMetadata, type Row, type RowContent } from "../store/event_table.ts";
+import { FORMAT_VIEW } from "../store/format.ts";
 import { LEDGER_SCHEMA } from "../store/ledger.ts";
 import { JOB_SCHEMA } from "../store/work/job_store.ts";
 
@@ -18,17 +19,10 @@ export const APPLICATION_ID = 0x4f6c6c69;
 /** `Ollm` in ASCII: the application id of a database that a move has yet to fill. */
 export const UNFINISHED_APPLICATION_ID = 0x4f6c6c6d;
 
-/**
- * The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables.
- * A file of version 7 may lack the index `by_author`, which its first writer adds. Its view `events` may show keys in
- * place of ids, which differ only after a move.
- */
-export const SCHEMA_VERSION = 7;
-
 export const PAGE_BYTES = 4096;
 
 /** The events for other programs: docs/reference/sqlite.md. */
-export const EVENTS_VIEW = `CREATE VIEW events AS SELECT seq, substr(key, instr(key, '/') + 1) AS id,
+const EVENTS_VIEW = `CREATE VIEW events AS SELECT seq, substr(key, instr(key, '/') + 1) AS id,
     printf('%.4s-%.2s-%.2sT%.2s:%.2s:%.2s.%.9sZ', key, substr(key, 5), substr(key, 7), substr(key, 9), substr(key, 11),
       substr(key, 13), substr(key, 15)) AS time,
     replace(replace(name, '%2F', '/'), '%25', '%') AS topic, json_extract(metadata, '$.headers') AS headers,
@@ -47,7 +41,14 @@ export const DATABASE_SCHEMA: readonly string[] = [
   // The table `producers` has been written `saves` times, and covers the log up to `seq`.
   "CREATE TABLE saved_producers (id INTEGER PRIMARY KEY, saves INTEGER NOT NULL, seq INTEGER NOT NULL) STRICT",
   EVENTS_VIEW,
+  FORMAT_VIEW,
 ];
+
+/** Whether a database has the tables of this version of Ollie. It may have others, such as a user's own views. */
+export function hasCurrentSchema(sql: Sqlite): boolean {
+  const schema = sql.readSchema();
+  return DATABASE_SCHEMA.every((statement) => schema.includes(statement));
+}
 
 /** The events of a database. Their rows hold the payloads. */
 export class DatabaseTable extends EventTable {

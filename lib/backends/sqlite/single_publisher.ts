@@ -5,6 +5,7 @@
  */
 import { DatabaseSync } from "node:sqlite";
 import type { Publisher } from "../../core/bus/bus.ts";
+import { retainLockAccess } from "../../platform/files/lock_holders.ts";
 import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
 import { checkEvent } from "../store/ledger.ts";
 import { DatabaseConnection } from "./connection.ts";
@@ -13,6 +14,7 @@ import { toBusError } from "./files.ts";
 /** Returns a publisher that opens the file for each event. */
 export function createSinglePublisher(path: string, sync: boolean): Publisher {
   provideSqlite({ DatabaseSync });
+  retainLockAccess();
   const fail = (action: string) => (error: unknown) => Promise.reject(toBusError(`${action} sqlite:${path}`, error));
   return {
     async publish(topic, payload, options) {

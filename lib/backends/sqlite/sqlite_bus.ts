@@ -23,6 +23,7 @@ import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.t
 import { unrefTimer } from "../../platform/async/timers.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { PinnedPath } from "../../platform/files/pinned_path.ts";
+import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { toError, warn } from "../../platform/runtime/errors.ts";
 import { system } from "../../platform/runtime/system.ts";
 import { catchRefusal, CHANGE_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
@@ -80,6 +81,7 @@ export class SqliteBus extends AbstractBus {
   readonly #file: PinnedPath;
   readonly #name: string;
   readonly #sync: boolean;
+  readonly #log: Log;
   readonly #catalog: DatabaseCatalog;
   readonly #schedules: Schedules;
   readonly #workers: Workers;
@@ -101,6 +103,7 @@ export class SqliteBus extends AbstractBus {
     const connect = () => this.#connect();
     this.#file = new PinnedPath(path);
     this.#sync = sync;
+    this.#log = guardCallbacks(upkeepOptions).log;
     this.catalog = this.#catalog = new DatabaseCatalog(name, connect);
     this.later = this.#schedules = new Schedules({
       name,
@@ -134,7 +137,7 @@ export class SqliteBus extends AbstractBus {
   }
 
   #connect(): Promise<DatabaseConnection> {
-    return this.#connection ??= DatabaseConnection.open(this.#file.path, "bus").catch((error) => {
+    return this.#connection ??= DatabaseConnection.open(this.#file.path, "bus", this.#log).catch((error) => {
       this.#connection = undefined;
       throw toBusError(`open ${this.#name}`, error);
     });

@@ -284,8 +284,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Whether the tables are intact and agree with each other. It takes seconds for a million events. */
   isConsistent(): boolean {
-    const [check] = this.database.all<{ integrity_check: string }>("PRAGMA integrity_check(1)");
-    return check.integrity_check === "ok" && this.database.withSnapshot(() => this.#summaries.isConsistent());
+    return this.database.passesIntegrityCheck() && this.database.withSnapshot(() => this.#summaries.isConsistent());
   }
 
   // Changes. Call them in a transaction.

@@ -19,18 +19,13 @@ import {
 import { deriveScheduleId, type Recurrence, resolveRecurrence, shortenId } from "../../core/bus/publish/recurrence.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import type { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
-import { isLocked, type Sqlite } from "../../platform/sqlite/sqlite.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Clock, formatEpochMs, MAX_SKEW_MS, systemClock, toEpochMs } from "../../platform/time/clock.ts";
 import { formatMetadata } from "./event_table.ts";
 import { PRODUCER_SCHEMA, Producers } from "./producers.ts";
 
 /** The author of a row of `schedules`. Another program may have written metadata that is not JSON. */
 export const SCHEDULE_AUTHOR = `iif(json_valid(metadata), json_extract(metadata, '$.headers."${PUBLISHED_BY}"'), NULL)`;
-
-/** The index of the authors. An older ledger lacks it, and works without it until {@linkcode addAuthorIndex}. */
-export const AUTHOR_INDEX =
-  `CREATE INDEX by_author ON schedules (${SCHEDULE_AUTHOR}) WHERE ${SCHEDULE_AUTHOR} NOT NULL`;
 
 /**
  * The tables. Times that are numbers are milliseconds since 1970.
@@ -48,22 +43,8 @@ export const LEDGER_SCHEMA: readonly string[] = [
     topic TEXT NOT NULL, cron TEXT, zone TEXT, last INTEGER, since INTEGER, metadata TEXT, payload BLOB NOT NULL) STRICT`,
   "CREATE INDEX by_due ON schedules (due)",
   "CREATE INDEX recurring ON schedules (since) WHERE since NOT NULL",
-  AUTHOR_INDEX,
+  `CREATE INDEX by_author ON schedules (${SCHEDULE_AUTHOR}) WHERE ${SCHEDULE_AUTHOR} NOT NULL`,
 ];
-
-/**
- * Adds the index of the authors to an older ledger. If the file is read-only or the disk is full, a later process does.
- *
- * @throws {Error} If another process holds the lock.
- */
-export function addAuthorIndex(sql: DurableSqlite): void {
-  const hasIndex = () => sql.get("SELECT 1 FROM sqlite_schema WHERE name = 'by_author'") !== undefined;
-  try {
-    if (!hasIndex()) sql.commit(() => hasIndex() || sql.exec(AUTHOR_INDEX));
-  } catch (error) {
-    if (isLocked(error)) throw error;
-  }
-}
 
 /** The window of a key in milliseconds, by the column `long`. */
 const WINDOWS_MS = [1000 * DEDUPLICATION_WINDOW_SECONDS.minutes, 1000 * DEDUPLICATION_WINDOW_SECONDS.days];

@@ -12,7 +12,6 @@ import { moveBus, type MoveTarget } from "../../backends/store/move/move.ts";
 import { parseDatabasePath } from "../../core/bus/address.ts";
 import type { BusLocation } from "../../core/bus/backend.ts";
 import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
-import { LockTable } from "../../platform/files/lock_holders.ts";
 import { getParentDirectory } from "../../platform/files/paths.ts";
 import { inspectPath } from "../../platform/files/trust.ts";
 import { copyPermissions, inheritPermissions, type Permissions, STICKY_BIT } from "../../platform/files/writer.ts";
@@ -85,17 +84,16 @@ export async function run(args: readonly string[]): Promise<number> {
   const isDirectory = findBackend(from).name === "directory";
   const permissions = choosePermissions(location, isDirectory);
   await confineIfExposed([...listWrittenFiles(from), ...listWrittenFiles(to, { creates: true, permissions })]);
-  using locks = new LockTable();
   dropPermissionsExcept("read", "write", ...listRequiredPermissions(await findBackend(to).access(to)));
 
   try {
     using bar = new ProgressBar();
     const { onProgress, log } = bar.toBusOptions("ollie move");
     using origin = isDirectory
-      ? new DirectoryOrigin(location.path, locks, onProgress)
-      : await openDatabaseOrigin(location.name, location.path, locks);
+      ? new DirectoryOrigin(location.path, onProgress)
+      : await openDatabaseOrigin(location.name, location.path);
     await using target: MoveTarget = await nats?.NatsTarget.open(to, busOptions) ??
-      new DatabaseTarget(parseDatabasePath(to), { locks, permissions });
+      new DatabaseTarget(parseDatabasePath(to), permissions);
     const onLoss = (description: string) => log(`${values.force ? "leaves out" : "would lose"} ${description}`);
     const events = await moveBus(origin, target, { force: values.force === true, onLoss, onNote: log, onProgress });
     bar[Symbol.dispose]();

@@ -3,15 +3,20 @@
  *
  * @module
  */
+import { SharedDatabase } from "../../backends/directory/work/database.ts";
 import { openRawBus } from "../../backends/open_raw.ts";
 import { findBackend } from "../../backends/registry.ts";
+import { FormatError } from "../../backends/store/format.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
 import { resolvePath } from "../../platform/files/paths.ts";
+import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { caller, createCheckedDirectories } from "../../platform/files/trust.ts";
 import { formatUrlHostPort } from "../../platform/network/address.ts";
+import type { Log } from "../../platform/runtime/callbacks.ts";
 import { errorReason, formatMissingPermission } from "../../platform/runtime/errors.ts";
 import { hasPermission } from "../../platform/runtime/system.ts";
 import { CommandError } from "../errors.ts";
+import { logLine } from "../output/failure.ts";
 import type { StartMessage } from "./worker.ts";
 import { checkFiles, listWrittenFiles } from "./written_files.ts";
 
@@ -24,20 +29,20 @@ export interface WorkerLaunch {
 
 /** Prepares the bus, and starts its worker. The worker reports on the first port. */
 export async function launchWorker({ module, access, message }: WorkerLaunch, ports: MessagePort[]): Promise<Worker> {
-  const address = await prepareBus(message.served.address);
+  const address = await prepareBus(message.served.address, (text) => logLine(message.commandName, text));
   const worker = createSandboxedWorker(new URL(module), await findBackend(address).access(address), ...access);
   worker.postMessage({ ...message, served: { ...message.served, address }, caller }, ports);
   return worker;
 }
 
-/** Creates the files of a bus, if it has some. Returns the address at which the worker opens the bus. */
-async function prepareBus(address: string): Promise<string> {
+/** Creates or migrates the files of a bus, if it has some. Returns the address at which the worker opens the bus. */
+async function prepareBus(address: string, log: Log): Promise<string> {
   const backend = findBackend(address);
   if (backend.locate === undefined) return address;
   const { path } = await backend.locate(address);
   if (backend.name === "sqlite") {
     // The worker may not create files beside the database.
-    await using bus = await openRawBus(address);
+    await using bus = await openRawBus(address, { log });
     await bus.identity();
     return `sqlite:${resolvePath(path)}`;
   }
@@ -49,8 +54,20 @@ async function prepareBus(address: string): Promise<string> {
     throw new CommandError(`cannot make the bus ${path}: ${errorReason(cause, path)}`, { cause });
   }
   checkFiles(listWrittenFiles(address));
+  await migrateDirectory(path, log);
   // Deno checks some calls against the path as it is written, and others against the path without links.
   return `dir:${resolvePath(path)}`;
+}
+
+/** Migrates `work/` in this thread, since the worker could not name a process that prevents that. */
+async function migrateDirectory(path: string, log: Log): Promise<void> {
+  await using database = new SharedDatabase(new PinnedPath(path), { log });
+  try {
+    await database.open();
+  } catch (error) {
+    // After another failure, the server still serves the events, and reports that it is not ready.
+    if (error instanceof FormatError) throw database.toBusError(`open ${path}`, error);
+  }
 }
 
 /** The resources that a worker may use. */

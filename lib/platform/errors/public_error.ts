@@ -36,8 +36,8 @@ const LOCATION_PATTERN = new RegExp(
  * ```
  */
 export function formatPublicError(error: unknown): string {
-  // The system quotes its paths.
-  const message = error instanceof BusError ? error.message : errorReason(error);
+  // The system quotes its paths. A list of processes has their command lines.
+  const [message] = (error instanceof BusError ? error.message : errorReason(error)).split(/; [^;]*\n {2}process /);
   const [first, second] = message.matchAll(LOCATION_PATTERN).filter(([, quoted]) => quoted === undefined);
   if (first === undefined) return message;
   const rest = message.slice(first.index + first[0].length, second?.index);

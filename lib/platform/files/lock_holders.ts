@@ -5,8 +5,8 @@
  * @module
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
-import { O_CLOEXEC, openLibc, toCString } from "../runtime/libc.ts";
-import { system } from "../runtime/system.ts";
+import { type Libc, O_CLOEXEC, openLibc, toCString } from "../runtime/libc.ts";
+import { isDeno, loadNodeFs, system } from "../runtime/system.ts";
 
 /** A line of `/proc/locks`, with the process and the inode. */
 const LOCK_PATTERN = /^\d+: (?:POSIX|FLOCK) +\w+ +\w+ +(\d+) \w+:\w+:(\d+) /gm;
@@ -16,42 +16,49 @@ const RUNTIME_PATTERN = /^\S*deno run (?:-\S+ )*(?:\S+\.json )?\S*cli\.[jt]s\b/;
 
 const MAX_COMMAND_LENGTH = 200;
 
-/** The locks of this machine. Create it before the process drops the permission to load a library. */
-export class LockTable implements Disposable {
-  // Deno itself reads `/proc` only with all permissions.
-  readonly #libc = openLibc();
+/** The C library, if the process keeps it. Deno itself reads `/proc` only with all permissions. */
+let retainedLibc: ReturnType<typeof openLibc>;
 
-  /**
-   * Describes the other processes that have locked one of some files.
-   *
-   * @returns texts such as `process 4711 (ollie hub /tmp/a)`; none without Linux, or if the system hides them
-   */
-  describeHolders(paths: readonly string[]): string[] {
-    // The device is left out, since an overlay and Btrfs report another one here than to `stat`.
-    const inodes = paths.map((path) => `${tryOrUndefined(() => system.lstatSync(path).ino)}`);
-    const locks = [...this.#read("/proc/locks").matchAll(LOCK_PATTERN)];
-    const pids = new Set(locks.flatMap(([, pid, inode]) => inodes.includes(inode) ? Number(pid) : []));
-    return [...pids].filter((pid) => pid > 0 && pid !== Deno.pid).sort((a, b) => a - b).map((pid) => {
-      const words = this.#read(`/proc/${pid}/cmdline`).replaceAll("\0", " ").trim();
-      const command = words.replace(RUNTIME_PATTERN, "ollie").replace(/\/\/[^/\s]*@/g, "//");
-      return command === "" ? `process ${pid}` : `process ${pid} (${command.slice(0, MAX_COMMAND_LENGTH)})`;
-    });
-  }
+/** Lets {@linkcode describeLockHolders} work after this thread has dropped the permission to load a library. */
+export function retainLockAccess(): void {
+  retainedLibc ??= openLibc();
+}
 
-  #read(path: string): string {
-    const libc = this.#libc?.symbols;
-    const descriptor = libc?.open(toCString(path), O_CLOEXEC) ?? -1;
-    if (libc === undefined || descriptor < 0) return "";
-    const [buffer, decoder] = [new Uint8Array(4096), new TextDecoder()];
-    let text = "";
-    for (let bytes; (bytes = Number(libc.read(descriptor, buffer, BigInt(buffer.length)))) > 0;) {
-      text += decoder.decode(buffer.subarray(0, bytes), { stream: true });
-    }
-    libc.close(descriptor);
-    return text;
-  }
+/**
+ * Describes the other processes that have locked one of some files.
+ *
+ * @returns texts such as `process 4711 (ollie hub /tmp/a)`; none without Linux, or if the system hides them
+ */
+export function describeLockHolders(paths: readonly string[]): string[] {
+  // The device is left out, since an overlay and Btrfs report another one here than to `stat`.
+  const inodes = paths.map((path) => `${tryOrUndefined(() => system.lstatSync(path).ino)}`);
+  const locks = [...readProcFile("/proc/locks").matchAll(LOCK_PATTERN)];
+  const pids = new Set(locks.flatMap(([, pid, inode]) => inodes.includes(inode) ? Number(pid) : []));
+  return [...pids].filter((pid) => pid > 0 && pid !== system.pid).sort((a, b) => a - b).map((pid) => {
+    const words = readProcFile(`/proc/${pid}/cmdline`).replaceAll("\0", " ").trim();
+    const command = words.replace(RUNTIME_PATTERN, "ollie").replace(/\/\/[^/\s]*@/g, "//");
+    return command === "" ? `process ${pid}` : `process ${pid} (${command.slice(0, MAX_COMMAND_LENGTH)})`;
+  });
+}
 
-  [Symbol.dispose](): void {
-    this.#libc?.close();
+/** Returns the text of a file; an empty one if it cannot be read. */
+function readProcFile(path: string): string {
+  if (!isDeno) return tryOrUndefined(() => loadNodeFs().readFileSync(path, "utf8")) ?? "";
+  const library = retainedLibc ?? openLibc();
+  if (library === undefined) return "";
+  const text = readWithLibc(library.symbols, path);
+  if (library !== retainedLibc) library.close();
+  return text;
+}
+
+function readWithLibc(libc: Libc, path: string): string {
+  const descriptor = libc.open(toCString(path), O_CLOEXEC);
+  if (descriptor < 0) return "";
+  const [buffer, decoder] = [new Uint8Array(4096), new TextDecoder()];
+  let text = "";
+  for (let bytes; (bytes = Number(libc.read(descriptor, buffer, BigInt(buffer.length)))) > 0;) {
+    text += decoder.decode(buffer.subarray(0, bytes), { stream: true });
   }
+  libc.close(descriptor);
+  return text;
 }

@@ -10,7 +10,7 @@ import { errorStack } from "./errors.ts";
 export type Log = (message: string) => void;
 
 /** The log of a program that has passed none. `reportError` would end a process of Deno, and Node lacks it. */
-function logToConsole(message: string): void {
+export function logToConsole(message: string): void {
   console.error(`ollie: ${message}`);
 }
 

@@ -77,6 +77,11 @@ export function isFailedOpen(error: unknown): boolean {
   return matchesSqliteError(error, /unable to open/);
 }
 
+/** Whether a write has failed since SQLite could open the database only for reading. */
+export function isReadOnly(error: unknown): boolean {
+  return matchesSqliteError(error, /readonly database/);
+}
+
 /** Whether an error is `SQLITE_IOERR_FSYNC`. */
 export function isFailedSync(error: unknown): boolean {
   return isError(error) && "errcode" in error && error.errcode === 1034;
@@ -143,11 +148,14 @@ export class Sqlite {
 
   /**
    * @param location the path of the file, or `:memory:`
+   * @param options `image` has the bytes of a file, with which a database in memory begins
    * @throws {Error} If this runtime has no SQLite.
    */
-  constructor(location: string, { readOnly = false } = {}) {
+  constructor(location: string, { readOnly = false, image }: { readOnly?: boolean; image?: Uint8Array } = {}) {
     sqlite ??= loadSqlite();
     this.#connection = new sqlite.DatabaseSync(location, { readOnly });
+    // Deno has this method, but not its type.
+    if (image) (this.#connection as DatabaseSync & { deserialize(image: Uint8Array): void }).deserialize(image);
   }
 
   /** The file that was opened. SQLite follows links, but reads and writes nothing before the first query. */
@@ -180,6 +188,11 @@ export class Sqlite {
   /** Whether the database has a write-ahead log. */
   get usesWal(): boolean {
     return this.get<{ journal_mode: string }>("PRAGMA journal_mode")?.journal_mode === "wal";
+  }
+
+  /** Reads all pages, and returns whether they are sound. */
+  passesIntegrityCheck(): boolean {
+    return this.all<{ integrity_check: string }>("PRAGMA integrity_check(1)")[0].integrity_check === "ok";
   }
 
   /** Counts the rows that this connection has changed. */

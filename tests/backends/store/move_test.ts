@@ -6,7 +6,6 @@ import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../lib/
 import { openDatabaseOrigin } from "../../../lib/backends/sqlite/move_origin.ts";
 import { DatabaseTarget } from "../../../lib/backends/sqlite/move_target.ts";
 import { moveBus, type MoveOptions } from "../../../lib/backends/store/move/move.ts";
-import { LockTable } from "../../../lib/platform/files/lock_holders.ts";
 import { PRIVATE_FILE } from "../../../lib/platform/files/writer.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -15,9 +14,8 @@ import { make, nameAt } from "../directory/bus_files.ts";
 /** Moves a bus into a database, as `ollie move` does. */
 async function move(from: string, to: string, options: Partial<MoveOptions> = {}): Promise<number | undefined> {
   const [fromPath, toPath] = [from, to].map((address) => address.replace(/^sqlite:/, ""));
-  using locks = new LockTable();
-  using origin = from === fromPath ? new DirectoryOrigin(from, locks) : await openDatabaseOrigin(from, fromPath, locks);
-  await using target = new DatabaseTarget(toPath, { locks, permissions: PRIVATE_FILE });
+  using origin = from === fromPath ? new DirectoryOrigin(from) : await openDatabaseOrigin(from, fromPath);
+  await using target = new DatabaseTarget(toPath, PRIVATE_FILE);
   return await moveBus(origin, target, { force: false, onLoss() {}, onProgress() {}, ...options });
 }
 

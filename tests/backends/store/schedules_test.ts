@@ -55,10 +55,11 @@ for (const [scheme, file] of [["dir:", "bus/work/groups.db"], ["sqlite:", "bus"]
       await bus.publish("b", "", { due: FAR });
     }
     const sql = new Sqlite(`${directory.path}/${file}`);
-    sql.exec("DROP INDEX by_author; UPDATE schedules SET metadata = 'not JSON' WHERE topic = 'b'");
+    sql.exec("DROP INDEX by_author; DROP VIEW ollie_format; PRAGMA user_version = 7");
+    sql.exec("UPDATE schedules SET metadata = 'not JSON' WHERE topic = 'b'");
     sql.close();
 
-    await using bus = await openRawBus(address);
+    await using bus = await openRawBus(address, { log() {} });
     assert.deepEqual((await bus.later?.list())?.map(({ author, size }) => [author, size]), [["ann", 2], [
       undefined,
       0,

@@ -21,9 +21,11 @@ import {
   isCorrupt,
   isOutOfSpaceError,
   retryWhileLocked,
+  runIfUnused,
   Sqlite,
 } from "../../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../../platform/time/clock.ts";
+import { FORMAT, FormatError, FormatInUseError, retryMigration } from "../../store/format.ts";
 import {
   checkConnection,
   checkDatabaseFiles,
@@ -78,12 +80,13 @@ export class IndexDatabase extends Sqlite {
   }
 
   /**
-   * Opens the database in a directory. Replaces one that is missing or damaged, has another schema, or belongs to
+   * Opens the database in a directory. Replaces one that is missing or damaged, has an older format, or belongs to
    * another directory.
    *
    * @param directory an existing directory that is not a symbolic link
    * @param schema the statements that create the tables
    * @throws {UntrustedFileError} If one of the files is not a plain one.
+   * @throws {FormatError} If it has a newer format, or an older one and is in use.
    */
   static async open(directory: string, name: string, schema: readonly string[]): Promise<IndexDatabase> {
     const path = resolveDatabasePath(directory, name);
@@ -91,35 +94,47 @@ export class IndexDatabase extends Sqlite {
     // SQLite locks out readers while the first connection recovers the WAL, and while the last one checkpoints it.
     const tryOpen = () => retryWhileLocked(openOnce, { timeoutMs: INDEX_LOCK_TIMEOUT_MS });
     const existing = await tryOpen();
-    if (existing !== undefined) return existing;
+    if (existing instanceof IndexDatabase) return existing;
     using _lock = await openLockFile(`${directory}/lock`, INDEX_LOCK_TIMEOUT_MS);
-    const createdMeanwhile = await tryOpen();
-    if (createdMeanwhile !== undefined) return createdMeanwhile;
+    const found = await tryOpen();
+    if (found instanceof IndexDatabase) return found;
+    if (found === "older") await retryMigration(() => removeOlderIndex(path));
     const wasDamaged = checkDatabaseFiles(path)[0] !== undefined;
     await createDatabase(directory, path, schema);
     const created = await tryOpen();
-    if (created === undefined) throw new CorruptDatabaseError("it was changed while it was created");
+    if (!(created instanceof IndexDatabase)) throw new CorruptDatabaseError("it was changed while it was created");
     created.wasDamaged = wasDamaged;
     return created;
   }
 
-  static #openExisting(directory: string, path: string, schema: readonly string[]): IndexDatabase | undefined {
-    if (!checkDatabaseFiles(path)[0]?.size || !claimDatabase(path)) return undefined;
+  static #openExisting(
+    directory: string,
+    path: string,
+    schema: readonly string[],
+  ): IndexDatabase | "older" | "unusable" {
+    if (!checkDatabaseFiles(path)[0]?.size || !claimDatabase(path)) return "unusable";
     const database = checkConnection(new IndexDatabase(directory, path), path);
+    let format: number;
     try {
       database.#configure();
       // Another user may have added a trigger or a view that never ends.
       const actualSchema = database.readSchema();
       database.#files = checkDatabaseFiles(path);
+      // Formats that differ only in other tables share the index, and so keep its positions.
       if (actualSchema === schema.toSorted().join()) return database;
+      format = database.readPragma("user_version");
     } catch (error) {
-      if (!isCorrupt(error)) {
-        database.close();
-        throw error;
-      }
+      database.close();
+      if (isCorrupt(error)) return "unusable";
+      throw error;
     }
     database.close();
-    return undefined;
+    if (format <= FORMAT) return format < FORMAT ? "older" : "unusable";
+    throw new FormatError(
+      "unsupported",
+      `its index has format ${format}, and this Ollie knows formats up to ${FORMAT}; ` +
+        `upgrade Ollie, or stop the programs of the newer one and remove ${directory}`,
+    );
   }
 
   #configure(): void {
@@ -230,7 +245,7 @@ async function createDatabase(directory: string, path: string, schema: readonly 
   try {
     // Small pages, since each event changes several of them. The switch to WAL cannot use a journal file.
     database.exec(`PRAGMA page_size = 2048; PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;
-      BEGIN; ${schema.join(";")}; COMMIT; PRAGMA journal_mode = WAL`);
+      BEGIN; ${schema.join(";")}; PRAGMA user_version = ${FORMAT}; COMMIT; PRAGMA journal_mode = WAL`);
   } finally {
     database.close();
   }
@@ -238,6 +253,15 @@ async function createDatabase(directory: string, path: string, schema: readonly 
   Deno.renameSync(temporary, path);
   syncParent(path);
   reserveDiskSpace(directory);
+}
+
+/** Removes an index of an older format, unless it is in use. Its subscribers would receive all events again. */
+function removeOlderIndex(path: string): void {
+  const isRemoved = runIfUnused(path, () => {
+    Deno.removeSync(path);
+    return true;
+  });
+  if (!isRemoved) throw new FormatInUseError("its index has an earlier format, and cannot be rebuilt", path);
 }
 
 /** Removes a database. The processes that use it notice that, and make a new one. */

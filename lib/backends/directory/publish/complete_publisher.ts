@@ -13,14 +13,17 @@ import { describeNetworkFileSystem } from "../../../platform/files/network_file_
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { readRegularFile } from "../../../platform/files/regular_file.ts";
-import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
+import { probeUserId } from "../../../platform/files/writer.ts";
+import type { Log } from "../../../platform/runtime/callbacks.ts";
+import { isOutOfDescriptors, isWriteRefused } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import { type Clock, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { parseEpochNs } from "../../../platform/time/parse.ts";
 import { formatName, ORIGINS } from "../../store/event_name.ts";
+import { FormatError } from "../../store/format.ts";
 import { checkEvent, needsLedger, type NewEvent } from "../../store/ledger.ts";
 import { Schedules } from "../../store/schedules.ts";
-import { statEvent } from "../layout.ts";
+import { checkSubdirectory, statEvent } from "../layout.ts";
 import { SharedDatabase } from "../work/database.ts";
 import { ABANDONED_FILE_AGE_MS, type EventFile, findOrigin, isBeingWritten } from "./event_writer.ts";
 import { DirectoryPublisher, type DirectoryPublisherOptions } from "./publisher.ts";
@@ -36,10 +39,10 @@ export class CompletePublisher extends DirectoryPublisher {
   readonly #staged: StagedEvents;
   readonly #clock: Clock;
 
-  constructor(path: string | PinnedPath, options: DirectoryPublisherOptions = {}) {
-    const { clock = systemClock } = options;
+  constructor(path: string | PinnedPath, options: DirectoryPublisherOptions & { readonly log?: Log } = {}) {
+    const { clock = systemClock, log } = options;
     const bus = PinnedPath.from(path);
-    const database = new SharedDatabase(bus);
+    const database = new SharedDatabase(bus, { log });
     const staged = new StagedEvents(database, clock);
     super(bus, options, staged);
     this.database = database;
@@ -51,7 +54,10 @@ export class CompletePublisher extends DirectoryPublisher {
       open: async () => (await database.open())?.sql,
       async openForScheduler() {
         // A subscriber may lack the rights. It or the server reports a directory that cannot be used at all.
-        const opened = await database.open().catch((error) => isCorrupt(error) ? Promise.reject(error) : undefined);
+        const opened = await database.open().catch((error) => {
+          if (isCorrupt(error) || error instanceof FormatError) throw error;
+          return undefined;
+        });
         if (opened !== undefined) await staged.finish();
         return opened?.sql;
       },
@@ -151,6 +157,22 @@ export class CompletePublisher extends DirectoryPublisher {
     if (checkOtherWriter(path, 0) === "killed") ignoreNotFound(() => Deno.removeSync(path));
   }
 
+  /**
+   * Opens the files that a publish needs, as far as they exist. A process that may only read the bus needs none.
+   *
+   * @throws {BusError} If one of them is unusable.
+   */
+  async checkHealth(): Promise<void> {
+    try {
+      for (const part of ["tmp", "headers", "via", "work"] as const) {
+        ignoreNotFound(() => checkSubdirectory(this.bus.path, part));
+      }
+      if (!this.database.isOnNetwork) await (await this.database.open())?.checkHealth();
+    } catch (error) {
+      if (mayPublish(this.bus.path)) throw this.database.toBusError(`use ${this.bus.name}`, error);
+    }
+  }
+
   /** Waits for the events that are being written, and closes the database. */
   override async close(): Promise<void> {
     await this.schedules.stop();
@@ -166,6 +188,17 @@ export class CompletePublisher extends DirectoryPublisher {
       if (isOutOfDescriptors(error)) throw error;
       return false;
     }
+  }
+}
+
+/** Whether this process has the right to write an event's file. */
+function mayPublish(busPath: string): boolean {
+  try {
+    const hasTmp = ignoreNotFound(() => checkSubdirectory(busPath, "tmp")) !== undefined;
+    probeUserId(hasTmp ? `${busPath}/tmp` : busPath);
+    return true;
+  } catch (error) {
+    return !isWriteRefused(error);
   }
 }
 

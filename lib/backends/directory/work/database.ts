@@ -9,7 +9,7 @@ import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { describeNetworkFileSystem, isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
-import { findExistingPath } from "../../../platform/files/paths.ts";
+import { findExistingPath, lstatIfExists } from "../../../platform/files/paths.ts";
 import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { isSameInode, openRegularFile } from "../../../platform/files/regular_file.ts";
 import {
@@ -19,6 +19,7 @@ import {
   inheritPermissions,
   syncParent,
 } from "../../../platform/files/writer.ts";
+import { type Log, logToConsole } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage, errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo, OpenFile } from "../../../platform/runtime/system.ts";
 import { DurableSqlite, resizeReserve } from "../../../platform/sqlite/durable_sqlite.ts";
@@ -34,7 +35,8 @@ import {
   Sqlite,
 } from "../../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import { addAuthorIndex, AUTHOR_INDEX, LEDGER_SCHEMA } from "../../store/ledger.ts";
+import { FIRST_FORMAT, FORMAT, FORMAT_VIEW, FormatError, migrate, retryMigration } from "../../store/format.ts";
+import { LEDGER_SCHEMA } from "../../store/ledger.ts";
 import { checkFence } from "../../store/move/fence.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
 import { JOB_SCHEMA } from "../../store/work/job_store.ts";
@@ -50,11 +52,12 @@ import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 /** The name of the database in `DIR/work/`. */
 export const DATABASE_FILE = "groups.db";
 
-/** The tables. `publish/staged_events.ts` explains the last one. */
+/** The tables. Each change needs a step in `store/format.ts`. `publish/staged_events.ts` explains `staged`. */
 const SCHEMA = [
   ...JOB_SCHEMA,
   ...LEDGER_SCHEMA,
   "CREATE TABLE staged (id INTEGER PRIMARY KEY AUTOINCREMENT, sync INTEGER NOT NULL, files TEXT NOT NULL) STRICT",
+  FORMAT_VIEW,
 ];
 
 /**
@@ -73,6 +76,14 @@ const LOCK_WARNING_DELAY_MS = 5000;
 /** Size of the WAL in bytes at which it is recycled. */
 const MAX_WAL_BYTES = 1024 * 1024;
 
+/** Options of a {@linkcode SharedDatabase}. */
+interface SharedDatabaseOptions {
+  /** Only a move may open the database of a bus that has moved. `@default {"bus"}` */
+  readonly purpose?: "bus" | "move";
+  /** Receives the report of a migration. */
+  readonly log?: Log;
+}
+
 /** The database of a bus, for all its parts. It opens at its first use, and again if its file has been replaced. */
 export class SharedDatabase implements AsyncDisposable {
   readonly bus: PinnedPath;
@@ -81,12 +92,13 @@ export class SharedDatabase implements AsyncDisposable {
   /** Opens and closes the database one call at a time. */
   readonly #openCloseQueue = new SingleFlight();
   readonly #purpose: "bus" | "move";
+  readonly #log: Log;
   #isOnNetwork: boolean | undefined;
 
-  /** @param purpose Only a move may open the database of a bus that has moved. */
-  constructor(bus: PinnedPath, purpose: "bus" | "move" = "bus") {
+  constructor(bus: PinnedPath, { purpose = "bus", log = logToConsole }: SharedDatabaseOptions = {}) {
     this.bus = bus;
     this.#purpose = purpose;
+    this.#log = log;
   }
 
   /** Whether the directory is on a network file system, or will be once it is created. It then has no database. */
@@ -116,13 +128,14 @@ export class SharedDatabase implements AsyncDisposable {
       if (this.current?.isRemoved) this.#close();
       if (this.current !== undefined) return this.current;
       this.#checkFence();
+      checkScheduleFiles(this.bus.path);
       if (!create) Deno.lstatSync(`${this.bus.path}/work/${DATABASE_FILE}`);
       if (this.isOnNetwork) {
         throw Object.assign(new Error(describeNetworkFileSystem(this.bus.name)), { code: "unsupported" });
       }
       if (create) { for (const part of ["events", "work"] as const) ensureSubdirectory(this.bus.path, part); }
       using resources = new DisposableStack();
-      const database = resources.use(await DirectoryDatabase.open(this.bus, create));
+      const database = resources.use(await retryMigration(() => DirectoryDatabase.open(this.bus, create, this.#log)));
       // A move sets its fence, and then waits for the open connections. This one may have come too late for that.
       this.#checkFence();
       resources.move();
@@ -176,6 +189,8 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     this.sql.recycleWal();
     this.#reserve.fill();
   });
+  /** The error that has shown the file to be damaged. */
+  #damage: unknown;
   #isClosed = false;
 
   private constructor(bus: PinnedPath, path: string, file: FileInfo) {
@@ -195,12 +210,12 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   }
 
   /**
-   * Opens the database.
+   * Opens the database, and migrates it if it has an older format.
    *
    * @param create whether to create the database if it is missing; `work/` must then exist
    * @throws {Deno.errors.NotFound} If the database is missing.
    */
-  static async open(bus: PinnedPath, create: boolean): Promise<DirectoryDatabase> {
+  static async open(bus: PinnedPath, create: boolean, log: Log): Promise<DirectoryDatabase> {
     const busPath = bus.path;
     const workDirectory = checkSubdirectory(busPath, "work");
     const path = resolveDatabasePath(`${busPath}/work`, DATABASE_FILE);
@@ -217,7 +232,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     }
     const database = new DirectoryDatabase(bus, path, file);
     try {
-      await database.#retry(() => database.#prepare(), true);
+      await database.#retry(() => database.#prepare(log), true);
       return database;
     } catch (error) {
       database.sql.close();
@@ -225,21 +240,17 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     }
   }
 
-  #prepare(): void {
+  #prepare(log: Log): void {
     const { sql } = this;
+    // Small pages, since each job changes several of them. The switch to WAL cannot use a journal file.
+    if (!sql.usesWal) sql.exec("PRAGMA page_size = 1024; PRAGMA journal_mode = MEMORY; PRAGMA journal_mode = WAL");
     if (sql.readSchema() === "") {
-      // Small pages, since each job changes several of them. The switch to WAL cannot use a journal file.
-      if (!sql.usesWal) {
-        sql.exec("PRAGMA page_size = 1024; PRAGMA journal_mode = MEMORY; PRAGMA journal_mode = WAL");
-      }
-      sql.commit(() => sql.readSchema() === "" && sql.exec(SCHEMA.join(";")));
+      sql.commit(() => sql.readSchema() === "" && sql.exec(`${SCHEMA.join(";")}; PRAGMA user_version = ${FORMAT}`));
     }
-    // Another user may have added a trigger or a view that never ends.
-    const knownSchemas = [SCHEMA, SCHEMA.filter((statement) => statement !== AUTHOR_INDEX)];
-    if (!knownSchemas.map((schema) => schema.toSorted().join()).includes(sql.readSchema())) {
+    migrate(sql, { store: "directory", path: this.#path, log, hasCurrentSchema });
+    if (!hasCurrentSchema(sql)) {
       throw new CorruptDatabaseError("the database in work/ has other tables than Ollie writes");
     }
-    addAuthorIndex(sql);
     this.#files = new WriterFiles(this.#path, { file: this.#file, wal: Deno.lstatSync(`${this.#path}-wal`) });
   }
 
@@ -251,6 +262,14 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     } catch (error) {
       if (error instanceof ReplacedFilesError) return true;
       throw error;
+    }
+  }
+
+  /** Checks that the tables of a publisher can be read, and that no change has met damage elsewhere. */
+  async checkHealth(): Promise<void> {
+    if (this.#damage !== undefined) throw this.#damage;
+    for (const table of ["keys", "producers", "schedules", "staged"]) {
+      await this.#retry(() => this.sql.get(`SELECT 1 FROM ${table} NOT INDEXED LIMIT 1`), false);
     }
   }
 
@@ -278,6 +297,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
           return operation();
         }, { timeoutMs: LOCK_WARNING_DELAY_MS });
       } catch (error) {
+        if (isCorrupt(error)) this.#damage = error;
         if (!isOutOfSpaceError(error) || (isFull && !(usesReserve && this.#reserve.release()))) throw error;
       }
     }
@@ -346,6 +366,23 @@ class DiskReserve {
     createLockFile(path);
     return openRegularFile(path, { read: true, write: true });
   }
+}
+
+/** Whether a database has only the tables of this version. Another user may have added a trigger that never ends. */
+function hasCurrentSchema(sql: Sqlite): boolean {
+  return sql.readSchema() === SCHEMA.toSorted().join();
+}
+
+/** Refuses a bus that has schedules as files, as before the first format. They would never be published. */
+function checkScheduleFiles(busPath: string): void {
+  if (!lstatIfExists(`${busPath}/later`)?.isDirectory) return;
+  const hasFiles = (part: string) => tryOrUndefined(() => [...Deno.readDirSync(`${busPath}/later/${part}`)].length > 0);
+  if (!hasFiles("events") && !hasFiles("recurring")) return;
+  throw new FormatError(
+    "unsupported",
+    `later/ has schedules in an earlier format, and this Ollie migrates formats from ${FIRST_FORMAT} on; ` +
+      "list them with ollie later of the Ollie that has made them, then move later/ away, and publish them again",
+  );
 }
 
 /** Creates the file, and closes it before it has its name. Another thread may lock it from then on. */

@@ -4,7 +4,7 @@
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import type { LockTable } from "../../../platform/files/lock_holders.ts";
+import { describeLockHolders } from "../../../platform/files/lock_holders.ts";
 import { createSystemError, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { isLocked, retryWhileLocked } from "../../../platform/sqlite/sqlite.ts";
 
@@ -21,13 +21,12 @@ export function lockAgainstMoves(
   name: string,
   directory: string,
   databases: readonly string[],
-  locks: LockTable,
 ): Disposable {
   const file = Deno.openSync(directory);
   if (file.tryLockSync(true)) return toLock(file);
   file.close();
   const fallback = "a subscriber or another ollie move has it open; wait for its end";
-  throw createInUseError(name, locks.describeHolders([directory, ...databases]), fallback);
+  throw createInUseError(name, describeLockHolders([directory, ...databases]), fallback);
 }
 
 /**
@@ -64,7 +63,7 @@ export interface UsedFiles {
  *
  * @throws {BusError} If some remain. The message names them.
  */
-export async function awaitUnused({ name, paths, isUnused }: UsedFiles, locks: LockTable): Promise<void> {
+export async function awaitUnused({ name, paths, isUnused }: UsedFiles): Promise<void> {
   try {
     await retryWhileLocked(() => {
       if (!paths.every(isUnused)) throw createSystemError("Busy");
@@ -74,7 +73,7 @@ export async function awaitUnused({ name, paths, isUnused }: UsedFiles, locks: L
     const fallback = `another process has it open, or this user may not write it; find that with lsof ${
       paths.join(" ")
     }`;
-    throw createInUseError(name, locks.describeHolders(paths), fallback);
+    throw createInUseError(name, describeLockHolders(paths), fallback);
   }
 }
 

@@ -5,7 +5,7 @@
  */
 import { DatabaseConnection } from "../../../backends/sqlite/connection.ts";
 import { describeError } from "../../../backends/sqlite/files.ts";
-import { SCHEMA_VERSION } from "../../../backends/sqlite/schema.ts";
+import { FORMAT } from "../../../backends/store/format.ts";
 import { lstatIfExists } from "../../../platform/files/paths.ts";
 import { MAX_KEPT_WAL_BYTES } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
@@ -25,10 +25,7 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
     const lockError = writeError ??
       await connection.append(() => {}).then(() => undefined, (error: unknown) => error);
     return [
-      ok(
-        "database",
-        `it is sound, and has ${table.readTotals().events} events in a schema of version ${SCHEMA_VERSION}`,
-      ),
+      ok("database", `it is sound, and has ${table.readTotals().events} events in format ${FORMAT}`),
       lockError === undefined
         ? ok("publish", "you can publish")
         : toFinding(writeError ? note : problem, "publish", lockError),

@@ -1,5 +1,5 @@
 /**
- * The checks of `ollie doctor` for a directory. They change nothing but its index.
+ * The checks of `ollie doctor` for a directory. They repair nothing but its index.
  *
  * @module
  */
@@ -9,18 +9,22 @@ import { repairIndex } from "../../../backends/directory/index/repair.ts";
 import { checkSubdirectory, statEvent, type Subdirectory } from "../../../backends/directory/layout.ts";
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
 import { INCOMPLETE_EVENT_REMEDY, readSidecars } from "../../../backends/directory/sidecars.ts";
+import { SharedDatabase } from "../../../backends/directory/work/database.ts";
 import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends/store/event_name.ts";
+import { FORMAT, FormatError } from "../../../backends/store/format.ts";
 import { readFence } from "../../../backends/store/move/fence.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
+import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { isTrustedPath } from "../../../platform/files/trust.ts";
 import { GROUP_WRITE, OTHERS_WRITE, STICKY_BIT, TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
-import { errorReason } from "../../../platform/runtime/errors.ts";
+import { errorReason, isWriteRefused } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
+import { CorruptDatabaseError, isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
 import { ProgressBar } from "../../output/terminal.ts";
-import { type Finding, note, ok, problem } from "./finding.ts";
+import { errorToFinding, type Finding, note, ok, problem } from "./finding.ts";
 import type { Account, SystemFacts, Usage } from "./system_facts.ts";
 
 /** Parts of a bus where several users may write. */
@@ -73,6 +77,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     checkIdentity(path),
     checkSymlinkSafety(path),
     await checkIndex(path),
+    await checkWork(path, facts),
     await checkSize(path),
     await checkSidecars(path),
     await checkClock(path),
@@ -101,12 +106,14 @@ function hasRights(required: string, rights: string): boolean {
   return [...required].every((right) => rights.includes(right));
 }
 
-function checkPublishRights(path: string, { rights }: SystemFacts): Finding {
+function mayPublish(path: string, { rights }: SystemFacts): boolean {
   // A publisher creates a missing tmp/.
   const hasTmp = ignoreNotFound(() => Deno.lstatSync(`${path}/tmp`)) !== undefined;
-  if (hasRights("w", rights.events) && (hasTmp ? hasRights("wx", rights.tmp) : hasRights("w", rights["."]))) {
-    return ok("rights", "you may read and publish events");
-  }
+  return hasRights("w", rights.events) && (hasTmp ? hasRights("wx", rights.tmp) : hasRights("w", rights["."]));
+}
+
+function checkPublishRights(path: string, facts: SystemFacts): Finding {
+  if (mayPublish(path, facts)) return ok("rights", "you may read and publish events");
   return note(
     "rights",
     "you may read events, but not publish any",
@@ -177,6 +184,24 @@ async function checkIndex(path: string): Promise<Finding> {
       );
     case "unusable":
       return problem("index", result.reason, result.remedy);
+  }
+}
+
+/** Checks the database of the groups, keys and schedules. A hub needs it for each event of its own clients. */
+async function checkWork(path: string, facts: SystemFacts): Promise<Finding | undefined> {
+  await using shared = new SharedDatabase(new PinnedPath(path));
+  if (shared.isOnNetwork) return undefined;
+  try {
+    const database = await shared.open();
+    if (database === undefined) return undefined;
+    if (!database.sql.passesIntegrityCheck()) throw new CorruptDatabaseError("its integrity check fails");
+    await database.changeLedger(() => {}, false);
+    return ok("work", `its groups, keys and schedules are sound, in format ${FORMAT}`);
+  } catch (error) {
+    if (error instanceof FormatError || isCorrupt(error) || (mayPublish(path, facts) && !isWriteRefused(error))) {
+      return errorToFinding("work", shared.describeError(error), "check the files in work/");
+    }
+    return note("work", "you cannot use groups, keys and schedules", "to check them, run this as the owner of the bus");
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * `ollie doctor`: diagnoses the problems of a bus, without changing it.
+ * `ollie doctor`: diagnoses the problems of a bus.
  *
  * @module
  */
@@ -41,13 +41,15 @@ export const command: Command = {
   operands: [{ value: "BUS", optional: true }],
   description: `Check a bus, and print a line for each check: ok, note or problem. Notes and problems say what to do.
 The exit status is 1 if there is a problem. The only thing that it repairs is the index of a directory, which it
-updates, or rebuilds if it is damaged.
+updates, or rebuilds if it is damaged. Like other subcommands, it migrates a bus of an older format.
 
-For a directory, it checks file owners and modes, the risk of symbolic links from other users, clocks, files left by
-killed publishers, the number of events, the file system, free space, and the limit of watched directories. For a
-database, it checks each page, the lock and the write-ahead log. For a server, it checks whether the server answers. For
-a hub, it also checks your token, the clocks and the versions. For NATS and Redis, it checks the replicas, and the
-settings that decide whether an acknowledged event can be lost.`,
+For a directory, it checks file owners and modes, the risk of symbolic links from other users, the database of work
+groups, keys and schedules, clocks, files left by killed publishers, the number of events, the file system, free space,
+and the limit of watched directories.
+
+For a database, it checks each page, the lock and the write-ahead log. For a server, it checks whether the server
+answers. For a hub, it also checks your token, the clocks and the versions. For NATS and Redis, it checks the replicas,
+and the settings that decide whether an acknowledged event can be lost.`,
   options,
   examples: [
     ["ollie doctor /tmp/a", "check a directory"],

@@ -7,7 +7,6 @@ import { openDatabaseOrigin } from "../../../../../lib/backends/sqlite/move_orig
 import { SqliteBus } from "../../../../../lib/backends/sqlite/sqlite_bus.ts";
 import { moveBus, type MoveOptions } from "../../../../../lib/backends/store/move/move.ts";
 import type { RawBus, RawSubscribeOptions } from "../../../../../lib/core/bus/bus.ts";
-import { LockTable } from "../../../../../lib/platform/files/lock_holders.ts";
 import { Sqlite } from "../../../../../lib/platform/sqlite/sqlite.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 import { NatsServer } from "../nats_server.ts";
@@ -40,10 +39,9 @@ export class OldBus implements Disposable {
 
   /** Moves the bus, and returns the number of its events; `undefined` if it had moved before. */
   async moveTo(address: string, options: NatsOptions & Partial<MoveOptions> = {}): Promise<number | undefined> {
-    using locks = new LockTable();
     using origin = this.kind === "directory"
-      ? new DirectoryOrigin(this.path, locks)
-      : await openDatabaseOrigin(this.path, this.path, locks);
+      ? new DirectoryOrigin(this.path)
+      : await openDatabaseOrigin(this.path, this.path);
     await using target = await NatsTarget.open(address, options);
     this.losses = [];
     const onLoss = (loss: string) => this.losses.push(loss);

@@ -1,0 +1,195 @@
+/**
+ * The numbered formats of a database and of a directory's `work/`, and the migration from each to the next.
+ *
+ * A file has the number of its format in `user_version`, and again in the view `ollie_format`, since the `.dump` of
+ * sqlite3 keeps only that. CONTRIBUTING.md says how to add a step.
+ *
+ * @module
+ */
+import { sleep } from "../../platform/async/timers.ts";
+import type { ErrorCode } from "../../platform/errors/bus_error.ts";
+import { describeLockHolders } from "../../platform/files/lock_holders.ts";
+import type { Log } from "../../platform/runtime/callbacks.ts";
+import { system } from "../../platform/runtime/system.ts";
+import type { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
+import { isLocked, isReadOnly, type Sqlite } from "../../platform/sqlite/sqlite.ts";
+
+/** The statements that turn the previous format into another. They use no constant, which a later format may change. */
+interface Step {
+  readonly format: number;
+  /** For the tables of the jobs and the ledger, which both stores have. These run first. */
+  readonly shared?: string;
+  readonly database?: string;
+  readonly directory?: string;
+}
+
+/** The oldest format that can be migrated. */
+export const FIRST_FORMAT = 7;
+
+const STEPS: readonly Step[] = [
+  {
+    // Schedules are listed by author, and events that have moved from a directory keep their ids.
+    format: 8,
+    shared: "CREATE INDEX IF NOT EXISTS by_author ON schedules " +
+      `(iif(json_valid(metadata), json_extract(metadata, '$.headers."published-by"'), NULL)) ` +
+      `WHERE iif(json_valid(metadata), json_extract(metadata, '$.headers."published-by"'), NULL) NOT NULL`,
+    database: `DROP VIEW events; CREATE VIEW events AS SELECT seq, substr(key, instr(key, '/') + 1) AS id,
+    printf('%.4s-%.2s-%.2sT%.2s:%.2s:%.2s.%.9sZ', key, substr(key, 5), substr(key, 7), substr(key, 9), substr(key, 11),
+      substr(key, 13), substr(key, 15)) AS time,
+    replace(replace(name, '%2F', '/'), '%25', '%') AS topic, json_extract(metadata, '$.headers') AS headers,
+    CAST(payload AS TEXT) AS payload, payload AS payload_blob
+    FROM log JOIN topics ON topics.id = log.topic WHERE removed = 0 ORDER BY seq`,
+  },
+];
+
+/** The format that this version reads and writes. */
+export const FORMAT: number = STEPS[STEPS.length - 1].format;
+
+/** The view with the number of the format. It is a part of each store's schema. */
+export const FORMAT_VIEW = `CREATE VIEW ollie_format AS SELECT ${FORMAT} AS number`;
+
+/** The longest pauses between the attempts to migrate, in milliseconds. An older `ollie pub` ends within them. */
+const MIGRATION_BACKOFF_MS = [20, 40, 80, 160, 320, 500, 500, 500, 500, 500];
+
+/** The wording of the errors of each store. */
+const STORES = {
+  database: {
+    subject: "it",
+    olderRemedy: "copy its events into a new bus, from ollie events --json to ollie pub --json",
+  },
+  directory: {
+    subject: "work/",
+    olderRemedy: "move work/ away, and start each group with --new, so that no job runs again",
+  },
+} as const;
+
+type Store = keyof typeof STORES;
+
+/** The error for sound files in a format that this process cannot use. Its message has the reason and the remedy. */
+export class FormatError extends Error {
+  override name = "FormatError";
+  readonly code: ErrorCode;
+
+  constructor(code: ErrorCode, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+/** The error for a file in another format that cannot be changed, since other processes have it open. */
+export class FormatInUseError extends FormatError {
+  constructor(reason: string, path: string) {
+    const holders = describeLockHolders([path]);
+    const remedy = holders.length === 0
+      ? `stop that process, which root can find with lsof ${path}`
+      : ["stop these first:", ...holders].join("\n  ");
+    super("conflict", `${reason} while another version of Ollie, or another program, has it open; ${remedy}`);
+  }
+}
+
+/**
+ * Returns the format of a file that has tables.
+ *
+ * @throws {FormatError} If this version can neither use nor migrate it.
+ */
+export function readFormat(sql: Sqlite, store: Store): number {
+  const format = sql.readPragma("user_version") || inferFormat(sql.readSchema());
+  if (format < FIRST_FORMAT) throw createOlderFormatError(store, format > 0 ? `format ${format}` : "an earlier format");
+  if (format <= FORMAT) return format;
+  throw new FormatError(
+    "unsupported",
+    `${STORES[store].subject} has format ${format}, and this Ollie knows formats up to ${FORMAT}; ` +
+      "upgrade Ollie, or restore a backup from before the migration",
+  );
+}
+
+/** Finds the format of a dump, or of a `work/` from before there were numbers. Returns 0 for one before the first. */
+function inferFormat(schema: string): number {
+  // The view is not queried, since another user may have replaced it by one that never ends.
+  const [, number] = /CREATE VIEW ollie_format AS SELECT (\d+) /.exec(schema) ?? [];
+  if (number !== undefined) return Number(number);
+  return schema.includes("CREATE TABLE schedules ") ? FIRST_FORMAT : 0;
+}
+
+function createOlderFormatError(store: Store, found: string): FormatError {
+  const { subject, olderRemedy } = STORES[store];
+  return new FormatError(
+    "unsupported",
+    `${subject} has ${found}, and this Ollie migrates formats from ${FIRST_FORMAT} on; ` +
+      `finish its jobs and list its schedules with the Ollie that has made it, then ${olderRemedy}`,
+  );
+}
+
+/** Returns the error for a process that may not write a file which needs a migration. */
+export function createReadOnlyError(store: Store, path: string, format: number): FormatError {
+  return new FormatError(
+    "forbidden",
+    `${STORES[store].subject} has format ${format}, and this process may not write it to migrate it to format ` +
+      `${FORMAT}; let its owner, the user ${
+        system.lstatSync(path).uid
+      }, run ollie doctor on it, or use a writable copy`,
+  );
+}
+
+/** Options of {@linkcode migrate}. */
+export interface MigrateOptions {
+  readonly store: Store;
+  readonly path: string;
+  readonly log: Log;
+  /** Whether the file has the tables of {@linkcode FORMAT}. */
+  hasCurrentSchema(sql: Sqlite): boolean;
+  /** Called in the transaction, before its first step. */
+  onBegin?(): void;
+}
+
+/**
+ * Migrates a file in WAL mode to {@linkcode FORMAT}, if it is older, in one synced transaction. After an error, the
+ * file is unchanged.
+ *
+ * @param sql the only connection of this process that has read the file
+ * @throws {FormatError} If the file is in use or read-only, or has a format that cannot be migrated.
+ */
+export function migrate(sql: DurableSqlite, { store, path, log, hasCurrentSchema, onBegin }: MigrateOptions): void {
+  const format = readFormat(sql, store);
+  if (format === FORMAT) return;
+  // Each connection has a shared lock on the file, even while it is idle. So this one has kept other migrations out
+  // since it read the format, and gets the exclusive lock only if no process relies on the old one.
+  sql.exec("PRAGMA locking_mode = EXCLUSIVE");
+  try {
+    sql.commit(() => {
+      onBegin?.();
+      for (const step of STEPS.filter((step) => step.format > format)) {
+        sql.exec(`${step.shared ?? ""}; ${step[store] ?? ""}`);
+      }
+      sql.exec(`DROP VIEW IF EXISTS ollie_format; ${FORMAT_VIEW}; PRAGMA user_version = ${FORMAT}`);
+      if (!hasCurrentSchema(sql)) throw createOlderFormatError(store, `other tables than format ${format}`);
+    });
+  } catch (error) {
+    if (isReadOnly(error)) throw createReadOnlyError(store, path, format);
+    if (!isLocked(error)) throw error;
+    const reason = `${STORES[store].subject} has format ${format}, and cannot be migrated to format ${FORMAT}`;
+    throw new FormatInUseError(reason, path);
+  } finally {
+    // SQLite releases the lock with the next read.
+    sql.tryExec("PRAGMA locking_mode = NORMAL; PRAGMA schema_version");
+  }
+  log(`migrated ${path} from format ${format} to format ${FORMAT}`);
+}
+
+/**
+ * Opens a file again while other processes prevent its migration, for about two seconds. New processes that start
+ * together prevent each other's, so the pauses have jitter.
+ *
+ * @param open closes its connections if it fails
+ */
+export async function retryMigration<Result>(open: () => Result | Promise<Result>): Promise<Result> {
+  for (const maxPauseMs of MIGRATION_BACKOFF_MS) {
+    try {
+      return await open();
+    } catch (error) {
+      if (!(error instanceof FormatInUseError)) throw error;
+    }
+    await sleep(Math.random() * maxPauseMs);
+  }
+  return await open();
+}

@@ -1,0 +1,43 @@
+#!/bin/bash
+# Writes the sample of a format, NUMBER.tar.gz, beside this script: a directory and a database, each with a cursor, a
+# key, schedules, and a job in each state. The arguments are the command of Ollie, such as: deno run -A "$PWD/cli.ts"
+set -euo pipefail
+ollie=("$@")
+samples=$(realpath "$(dirname "$0")")
+cd "$(mktemp -d)"
+trap 'rm -r "$PWD"' EXIT
+
+# Runs a worker until it has the job that is to stay running, and kills it.
+work() {
+  mkfifo started
+  "${ollie[@]}" work -g send -e 'mail.*' --backoff 1h..1h --dead-on 3 "$1" -- sh -c '
+    case $(cat) in
+      done) echo sent ;;
+      dead) exit 3 ;;
+      retrying) exit 1 ;;
+      running) echo $$ >started; exec sleep 60 ;;
+    esac' &
+  read -r command <started
+  "${ollie[@]}" pub -d waiting "$1" mail.waiting
+  "${ollie[@]}" jobs cancel -g send "$1" "$("${ollie[@]}" pub -v -d cancelled "$1" mail.cancelled)"
+  kill -KILL $! "$command"
+  wait
+  rm started
+}
+
+for bus in dir:directory sqlite:database; do
+  "${ollie[@]}" pub -d red $bus color
+  "${ollie[@]}" work -g send -e 'mail.*' --drain $bus -- true
+  "${ollie[@]}" pub --ttl 1s -d expired $bus mail.expired
+  sleep 1
+  "${ollie[@]}" pub --key order-1 --header tenant=a -d done $bus mail.done
+  "${ollie[@]}" events --cursor "${bus#*:}.cursor" $bus
+  for state in dead retrying running; do "${ollie[@]}" pub -d $state $bus mail.$state; done
+  work $bus
+  "${ollie[@]}" pub --at 2200-01-01T00:00:00Z --key tea --header published-by=ann -d tea $bus reminder:ann
+  "${ollie[@]}" pub --cron '0 3 29 2 *' --tz UTC -d all $bus backup
+done
+
+# The reserves are random bytes, and cursors/ has the paths of this machine.
+format=$(sqlite3 -readonly database 'PRAGMA user_version')
+tar --owner=0 --group=0 --numeric-owner --exclude='reserve*' --exclude=cursors -czf "$samples/$format.tar.gz" ./*
