@@ -27,6 +27,10 @@ import { parseEpochMs } from "../../platform/time/clock.ts";
 import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
 import { MISSING_FEATURES } from "./missing_features.ts";
 
+/** The number of the layout of subjects, headers, consumers and side streams. */
+export const FORMAT = 2;
+/** The header with that number, which each message of Ollie has. */
+export const FORMAT_HEADER = "Ollie-Format";
 /** The header by which a stream recognizes a repeated event. */
 export const MESSAGE_ID_HEADER = "Nats-Msg-Id";
 /** The header with which the server stores a message only if the last one of its subject has the given sequence. */
@@ -47,6 +51,8 @@ export const TIME_HEADER = "Ollie-Time";
 const VIA_HEADER = "Ollie-Via";
 /** The names that are not those of an event's headers. */
 export const RESERVED_NAME_PATTERN = /^(nats|ollie)-/i;
+
+const HEADERS_START = `NATS/1.0\r\n${FORMAT_HEADER}: ${FORMAT}\r\n${MESSAGE_ID_HEADER}: `;
 
 const SLAB_BYTES = 8192;
 
@@ -83,7 +89,7 @@ export function encodeHeaders(
   { time, originalTime, via, headers }: MessageHeaders,
   reserved: readonly HeaderLine[] = [],
 ): Uint8Array {
-  let text = `NATS/1.0\r\n${MESSAGE_ID_HEADER}: ${messageId}\r\n`;
+  let text = `${HEADERS_START}${messageId}\r\n`;
   if (time !== undefined) {
     text += `${TIME_HEADER}: ${originalTime === undefined ? time : `${time} ${originalTime}`}\r\n`;
   }

@@ -367,7 +367,7 @@ export class NatsBus extends AbstractBus {
     return await this.#identity.value;
   }
 
-  /** Requests the state of the stream; without one, pings the server. */
+  /** Checks that the stream accepts events; without one, pings the server. */
   override async ping(): Promise<void> {
     const { connection, stream } = this.#session ?? await this.#connect();
     const errorPrefix = `cannot use ${this.#address.redacted}`;
@@ -375,8 +375,9 @@ export class NatsBus extends AbstractBus {
       throw new BusError("unavailable", `${errorPrefix}: the connection is lost; check the servers of NATS`);
     }
     try {
-      await (stream === undefined ? awaitResponse(connection.nats.flush()) : stream.probeState());
+      await (stream === undefined ? awaitResponse(connection.nats.flush()) : stream.checkWritable());
     } catch (error) {
+      if (error instanceof BusError) throw error;
       throw new BusError(classifyNatsError(error), `${errorPrefix}: ${describeNatsError(error)}`, { cause: error });
     }
   }

@@ -42,6 +42,7 @@ import {
 import { errors, type Msg, type StoredMsg } from "./library.ts";
 import { ClaimedBusError } from "./move/mark.ts";
 import type { ServerConnection } from "./server_connection.ts";
+import { StreamFormatError } from "./stream/format.ts";
 import type { Stream } from "./stream/stream.ts";
 import { createRandomName } from "./subject.ts";
 
@@ -392,7 +393,7 @@ export class NatsPublisher {
         this.#lastAcknowledged = undefined;
       }
     } catch (error) {
-      if (error instanceof ClaimedBusError) this.#rejectAll(error);
+      if (error instanceof ClaimedBusError || error instanceof StreamFormatError) this.#rejectAll(error);
       return;
     }
     if (!this.#isPaused) return;

@@ -9,6 +9,7 @@ import { NO_RESPONSE_REMEDY } from "../../platform/network/response_timeout.ts";
 import { errorMessage, errorReason, formatCauseChain, formatMissingPermission } from "../../platform/runtime/errors.ts";
 import type { RedisAddress } from "./address.ts";
 import { ErrorReply } from "./library.ts";
+import { createFormatError, FORMAT_REPLY } from "./stream/format.ts";
 
 type SocketFailure = "closed" | "timeout";
 
@@ -64,6 +65,8 @@ export function classifyError(error: unknown, address: RedisAddress): BusError |
     // A server repeats the arguments of a command that it does not know: a script, a payload or a password.
     error.message = error.message.replace(/, with args beginning with.*/s, "");
     if (TRANSIENT_REPLY.test(error.message)) return new RedisConnectionError(error.message);
+    const [, format] = FORMAT_REPLY.exec(error.message) ?? [];
+    if (format !== undefined) return createFormatError(address, format);
     return new BusError(
       classifyReply(error.message),
       `${address.redacted} ${describeErrorReply(error.message, address)}`,

@@ -24,10 +24,10 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { findAddressTemplate, parseRedisAddress, type RedisAddress } from "./address.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
 import { ChannelReader } from "./channels/reader.ts";
-import { FORBIDDEN_REPLY, isErrorReply } from "./errors.ts";
 import type { RedisOptions } from "./options.ts";
 import { RedisServer } from "./redis_server.ts";
 import { replyToText } from "./reply.ts";
+import { checkFormat, checkWritable, sendIfPermitted } from "./stream/checks.ts";
 import { BEFORE_FIRST, checkEventId } from "./stream/id.ts";
 import { StreamKeys } from "./stream/keys.ts";
 import { followStream, RedisLog } from "./stream/log.ts";
@@ -215,15 +215,11 @@ export class RedisBus extends AbstractBus {
     });
   }
 
-  /** Checks that the server accepts writes, on the connection that publishes. It stores nothing. */
+  /** Checks what a publish needs, on the connection that publishes. It stores nothing. */
   override async ping(): Promise<void> {
     await this.#connect();
-    // A server that refuses writes still answers PING. Unlike SET, DEL passes if only the memory is full.
-    const probe = this.#stream === undefined ? ["PING"] : ["DEL", this.#stream.keys.probe];
-    await this.#server.request((connection) => connection.send(probe)).catch((error) => {
-      // A login may lack the right, as one that only subscribes does. The server has answered all the same.
-      if (!isErrorReply(error, FORBIDDEN_REPLY)) throw error;
-    });
+    if (this.#stream === undefined) await sendIfPermitted(this.#server, ["PING"]);
+    else await checkWritable(this.#server, this.#stream.keys);
   }
 
   /** Ends all subscriptions. Published events are still sent, unless the server stalls. */
@@ -267,10 +263,15 @@ export class RedisBus extends AbstractBus {
     if (this.#isClosed) {
       return Promise.reject(new BusError("closed", `the bus at ${this.#address.redacted} was closed`));
     }
-    return this.#connected ??= this.#server.connect().catch((error) => {
+    return this.#connected ??= this.#open().catch((error) => {
       // The next call tries again.
       this.#connected = undefined;
       throw error;
     });
+  }
+
+  async #open(): Promise<void> {
+    await this.#server.connect();
+    if (this.#stream !== undefined) await checkFormat(this.#server, this.#stream.keys);
   }
 }

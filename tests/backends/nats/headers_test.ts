@@ -23,17 +23,17 @@ function read(members: Readonly<Record<string, string>>): Partial<ReceivedHeader
 }
 
 Deno.test("encoded headers hold the message id, and the buses if there are any", () => {
-  assert.equal(text(encodeHeaders("a-1", {})), "NATS/1.0\r\nNats-Msg-Id: a-1\r\n\r\n");
+  assert.equal(text(encodeHeaders("a-1", {})), "NATS/1.0\r\nOllie-Format: 2\r\nNats-Msg-Id: a-1\r\n\r\n");
   assert.equal(
     text(encodeHeaders("a-1", { via: ["b", "c"] })),
-    "NATS/1.0\r\nNats-Msg-Id: a-1\r\nOllie-Via: b c\r\n\r\n",
+    "NATS/1.0\r\nOllie-Format: 2\r\nNats-Msg-Id: a-1\r\nOllie-Via: b c\r\n\r\n",
   );
 });
 
 Deno.test("encoded headers keep their bytes when others are encoded", () => {
   const all = Array.from({ length: 1000 }, (_, i) => encodeHeaders(`a-${i}`, {}));
-  all.forEach((bytes, i) => assert.equal(text(bytes), `NATS/1.0\r\nNats-Msg-Id: a-${i}\r\n\r\n`));
-  assert.equal(encodeHeaders("a".repeat(20_000), {}).length, 20_027);
+  all.forEach((bytes, i) => assert.equal(text(bytes), `NATS/1.0\r\nOllie-Format: 2\r\nNats-Msg-Id: a-${i}\r\n\r\n`));
+  assert.equal(encodeHeaders("a".repeat(20_000), {}).length, 20_044);
 });
 
 Deno.test("headers for the client encode to the same bytes", () => {
@@ -55,7 +55,7 @@ Deno.test("the time of a copy and that of its original are read if both are time
   const originalTime = "2020-01-01T00:00:00.000000000Z";
   assert.equal(
     text(encodeHeaders("a", { time: TIME, originalTime })),
-    `NATS/1.0\r\nNats-Msg-Id: a\r\nOllie-Time: ${TIME} ${originalTime}\r\n\r\n`,
+    `NATS/1.0\r\nOllie-Format: 2\r\nNats-Msg-Id: a\r\nOllie-Time: ${TIME} ${originalTime}\r\n\r\n`,
   );
   assert.deepEqual(read({ "Ollie-Time": `${TIME} ${originalTime}` }), { time: TIME, originalTime });
   assert.deepEqual(read({ "Ollie-Time": TIME }), { time: TIME });

@@ -16,7 +16,7 @@ import { MISSING_FEATURES } from "../missing_features.ts";
 import { formatCount, type MessageLimits } from "./limits.ts";
 
 /** Upper bound of the headers that Ollie adds to a moved event or to its retained copy, in bytes. */
-const OWN_HEADER_BYTES = 160;
+const OWN_HEADER_BYTES = 180;
 
 /** An event as the stream takes it. */
 export type MovedEvent = Pick<EventParts, "time" | "topic" | "payload" | "headers" | "via">;

@@ -45,6 +45,7 @@ import {
 import { CHEAP } from "../repeat_request.ts";
 import type { ServerConnection } from "../server_connection.ts";
 import { coversSubject, filtersToSubjects, mergeSubjects, subjectToTopic } from "../subject.ts";
+import { FORMAT_DESCRIPTION, FormatChecker, StreamFormatError } from "./format.ts";
 import { parsePurges, type Purges } from "./purges.ts";
 
 /** The name of a stream, and whether to create it. */
@@ -127,6 +128,7 @@ export class Stream {
   /** JetStream's management requests. */
   readonly manager: JetStreamManager;
   readonly #options: StreamOptions;
+  readonly #formatChecker: FormatChecker;
   #id = "";
   #duplicateWindowMs = 0;
   #publishPolicy: PublishPolicy = { isAtomic: false, maxMessageBytes: Infinity, refusesWhenFull: false };
@@ -148,12 +150,13 @@ export class Stream {
     this.name = options.name;
     this.#options = options;
     this.prefix = prefix;
+    this.#formatChecker = new FormatChecker(connection.address);
   }
 
   /**
    * Finds the stream, or creates one that stores all events in files, without limits.
    *
-   * @throws {BusError} If the stream is missing, or does not store the subjects of this bus.
+   * @throws {BusError} If the stream is missing, has another format, or does not store the subjects of this bus.
    */
   static async open(connection: ServerConnection, prefix: string, options: StreamOptions): Promise<Stream> {
     const { name, replicas } = options;
@@ -163,14 +166,7 @@ export class Stream {
       const stream = new Stream(connection, manager, options, prefix);
       const info = await stream.#findOrCreate();
       stream.#applyInfo(info);
-      const subjects = info.config.subjects ?? [];
-      if (!subjects.some((subject) => coversSubject(subject, `${prefix}.>`))) {
-        const stored = subjects.join(" and ") || "no subjects";
-        throw new BusError(
-          "conflict",
-          `cannot use ${description}: it stores ${stored}, not ${prefix}.>; name another one`,
-        );
-      }
+      stream.#checkSubjects(info.config);
       if (replicas !== undefined && info.config.num_replicas < replicas) {
         throw new BusError(
           "conflict",
@@ -229,11 +225,12 @@ export class Stream {
    * Checks that no move has claimed the bus. If the server does not answer, the caller's own request deals with that.
    *
    * @throws {ClaimedBusError} If a move has claimed it.
+   * @throws {StreamFormatError} If the answer shows another format.
    */
   async checkUnclaimed(): Promise<void> {
     if (!this.mayBeClaimed || !this.connection.isConnected) return;
     const check = this.probeState().catch((error) => {
-      if (error instanceof ClaimedBusError) throw error;
+      if (error instanceof ClaimedBusError || error instanceof StreamFormatError) throw error;
     });
     await waitAtMost(UNMARKED_LEASE_MS, check);
   }
@@ -271,6 +268,30 @@ export class Stream {
    */
   async probeState(): Promise<StreamState> {
     return this.#applyInfo(await this.#requestInfo());
+  }
+
+  /**
+   * Checks that the stream accepts the events of this bus, without waiting for an election. A full stream passes.
+   *
+   * @throws {Error} If it does not, the request fails, or the stream has no leader.
+   */
+  async checkWritable(): Promise<void> {
+    const info = await this.#requestInfo();
+    this.#applyInfo(info);
+    this.#checkSubjects(info.config);
+    if (info.config.sealed) throw this.#createUnfitError("it is sealed");
+  }
+
+  #checkSubjects({ subjects = [] }: StreamConfig): void {
+    if (subjects.some((subject) => coversSubject(subject, `${this.prefix}.>`))) return;
+    throw this.#createUnfitError(`it stores ${subjects.join(" and ") || "no subjects"}, not ${this.prefix}.>`);
+  }
+
+  #createUnfitError(reason: string): BusError {
+    return new BusError(
+      "conflict",
+      `cannot use the stream ${JSON.stringify(this.name)} at ${this.connection.address}: ${reason}; name another one`,
+    );
   }
 
   /** Returns the leader's description of the stream. */
@@ -319,8 +340,9 @@ export class Stream {
       .finally(() => this.#leaderSearch = undefined);
   }
 
-  async #requestInfo(): Promise<StreamInfo> {
-    const info = await requestStreamInfo(this.connection.nats, this.name);
+  async #requestInfo(nats = this.connection.nats): Promise<StreamInfo> {
+    const info = await requestStreamInfo(nats, this.name);
+    await this.#formatChecker.check(nats, info);
     this.#term = formatTerm(info);
     return info;
   }
@@ -457,8 +479,7 @@ export class Stream {
 
   async #findOrCreate(): Promise<StreamInfo> {
     const { create, replicas, timeoutMs } = this.#options;
-    const requestInfo = () =>
-      this.connection.requestJetStream((nats) => requestStreamInfo(nats, this.name), { timeoutMs });
+    const requestInfo = () => this.connection.requestJetStream((nats) => this.#requestInfo(nats), { timeoutMs });
     try {
       return await requestInfo();
     } catch (error) {
@@ -470,8 +491,8 @@ export class Stream {
       const isStandalone = error instanceof JetStreamApiError && error.code === NOT_CLUSTERED;
       if (isStandalone && replicas === undefined) return await this.#create(1);
       // Another process may have created the stream at the same moment.
-      return await requestInfo().catch(() => {
-        throw error;
+      return await requestInfo().catch((infoError) => {
+        throw infoError instanceof StreamFormatError ? infoError : error;
       });
     }
   }
@@ -481,6 +502,7 @@ export class Stream {
       const { streams } = await jetstreamManager(nats, { checkAPI: false });
       return await streams.add({
         name: this.name,
+        description: FORMAT_DESCRIPTION,
         subjects: [`${this.prefix}.>`],
         storage: StorageType.File,
         retention: RetentionPolicy.Limits,

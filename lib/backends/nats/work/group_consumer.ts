@@ -17,6 +17,7 @@ import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError 
 import { CHEAP } from "../repeat_request.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { listConsumerNames } from "../stream/consumers.ts";
+import { FORMAT_DESCRIPTION } from "../stream/format.ts";
 import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } from "../stream/stream.ts";
 import type { JobRecords } from "./job_records.ts";
 
@@ -43,7 +44,7 @@ const RETRY_DELAY_MS = 250;
 const DISCONNECTED_MESSAGE = "the connection has ended";
 
 /** Describes the consumer to the user of other tools, and holds the filters: subjects cannot express all of them. */
-const DESCRIPTION_PATTERN = /^Ollie's work group on (\S+) for (\[.*\])$/;
+const DESCRIPTION_PATTERN = /^Ollie's work group .*?on (\S+) for (\[.*\])$/;
 
 /** The member of a consumer's metadata with the number of the stream's last event when the filters were changed. */
 const FILTERS_CHANGED_AT = "ollie-filters-changed-at";
@@ -379,7 +380,7 @@ export function findBacklogStart({ delivered, num_pending, config }: ConsumerInf
 function toFilterConfig(stream: Stream, filters: readonly string[]) {
   const subjects = stream.toFilterSubjects(filters);
   return {
-    description: `Ollie's work group on ${stream.prefix} for ${JSON.stringify(filters)}`,
+    description: `Ollie's work group (${FORMAT_DESCRIPTION}) on ${stream.prefix} for ${JSON.stringify(filters)}`,
     filter_subject: subjects.length > 1 ? undefined : subjects[0],
     filter_subjects: subjects.length > 1 ? subjects : undefined,
   };

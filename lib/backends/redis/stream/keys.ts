@@ -14,6 +14,8 @@ export class StreamKeys {
   readonly retained: string;
   /** Prefix of the hashes with the receipts of idempotency keys and producers. */
   readonly deduplicationPrefix: string;
+  /** The number of the format. */
+  readonly format: string;
   /** The identity of the bus. */
   readonly identity: string;
   /** A key that never exists, for checking that the server accepts writes. */
@@ -23,6 +25,7 @@ export class StreamKeys {
     this.stream = stream;
     this.latest = `{${stream}}:latest`;
     this.retained = `{${stream}}:retained`;
+    this.format = `{${stream}}:format`;
     this.identity = `{${stream}}:identity`;
     this.probe = `{${stream}}:probe`;
     this.deduplicationPrefix = `{${stream}}:name:`;

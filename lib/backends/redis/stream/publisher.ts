@@ -16,6 +16,7 @@ import type { Argument, RedisServer } from "../redis_server.ts";
 import { replyToText } from "../reply.ts";
 import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";
 import { encodeOptionalFields } from "./entry.ts";
+import { buildFormatGuard, FORMAT } from "./format.ts";
 import { BEFORE_FIRST, idToTime, isAfterId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 import { PRODUCER_WINDOW_SECONDS, RECEIPT_FUNCTIONS } from "./receipts.ts";
@@ -45,14 +46,14 @@ const DUPLICATE_MARK = "=";
 const CHANNEL_DENIED_MARK = "!";
 
 /**
- * The script that publishes a batch. Keys: the stream, the publisher's last batch, the last event of each topic, and
- * the retained events. In the third key, the field without a name counts the events.
+ * The script that publishes a batch. Keys: the stream, the publisher's last batch, the last event of each topic, the
+ * retained events, and the format. In the third key, the field without a name counts the events.
  *
  * Arguments: number of the batch, prefix of the hashes of receipts, 1 if events go to channels, too. Then
  * for each event: topic, payload, the name of its key and its window in seconds, the name of its producer's slot and
  * its sequence, number of further arguments for `XADD`, these arguments, and the channel and its message.
  */
-const PUBLISH_SCRIPT = `${RETAIN_FUNCTION}${RECEIPT_FUNCTIONS}
+const PUBLISH_SCRIPT = `${buildFormatGuard("KEYS[5]", "KEYS[3]")}${RETAIN_FUNCTION}${RECEIPT_FUNCTIONS}
 if not redis.acl_check_cmd('EXPIRE', KEYS[2], '1') then redis.call('EXPIRE', KEYS[2], 1) end
 local last = redis.call('GET', KEYS[2])
 if last then
@@ -87,6 +88,7 @@ while at <= #ARGV do
   ids[#ids + 1] = id
   at = after + 2 * ARGV[3]
 end
+if not format then redis.call('SET', KEYS[5], '${FORMAT}') end
 for topic, id in pairs(latest) do redis.call('HSET', KEYS[3], topic, id) end
 if added > 0 then redis.call('HINCRBY', KEYS[3], '', added) end
 ids = table.concat(ids, ' ')
@@ -241,9 +243,9 @@ export class RedisPublisher {
 
   /** Sends a batch, and retries while the server is unreachable. Returns the ids of its events. */
   async #send(batch: readonly UnsentEvent[]): Promise<string[]> {
-    const { stream, latest, deduplicationPrefix, retained } = this.#keys;
+    const { stream, latest, deduplicationPrefix, retained, format } = this.#keys;
     const { channels, retention } = this.#options;
-    const command: Argument[] = ["EVAL", PUBLISH_SCRIPT, 4, stream, this.#batchKey, latest, retained];
+    const command: Argument[] = ["EVAL", PUBLISH_SCRIPT, 5, stream, this.#batchKey, latest, retained, format];
     command.push(++this.#batchCount, deduplicationPrefix, channels ? 1 : 0);
     for (const { command: event } of batch) for (const argument of event) command.push(argument);
     // The last event was published last, so it may wait longest.

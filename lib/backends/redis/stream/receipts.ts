@@ -28,7 +28,8 @@ const PAUSE_SECONDS = 10;
  * - `findRetry(slot, sequence)` returns the result of a producer's event, and `saveSlot` records it. A slot holds the
  *   sequence and the result of the last event that used it. So a producer has at most a window of them in each set.
  *
- * Earlier versions stored each receipt as a string under its whole name. Those count until they expire.
+ * Format 1 stored each receipt as a string under its whole name. Those count until they expire, so an operator can
+ * declare such a stream to have format 2.
  */
 export const RECEIPT_FUNCTIONS = `
 local now = tonumber(redis.call('TIME')[1])

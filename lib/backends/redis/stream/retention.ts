@@ -14,6 +14,7 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { listRules } from "../../store/retention/rules.ts";
 import type { RedisConnection, RedisServer } from "../redis_server.ts";
+import { buildFormatGuard } from "./format.ts";
 import type { StreamKeys } from "./keys.ts";
 
 /** Number of published events, and time in milliseconds, after which old events are removed, whichever comes first. */
@@ -21,12 +22,12 @@ const TRIM_INTERVAL_EVENTS = 100;
 const TRIM_INTERVAL_MS = 1000;
 
 /**
- * The script that removes old events. Keys: the stream, and the last event of each topic. Arguments: the number of
- * events to keep, or else their age in milliseconds.
+ * The script that removes old events. Keys: the stream, the last event of each topic, and the format. Arguments: the
+ * number of events to keep, or else their age in milliseconds.
  *
  * Each run samples a few topics, and removes those without events from the hash.
  */
-const TRIM_SCRIPT = `
+const TRIM_SCRIPT = `${buildFormatGuard("KEYS[3]", "KEYS[2]")}
 local last
 if ARGV[1] ~= '' then
   if redis.call('XLEN', KEYS[1]) <= tonumber(ARGV[1]) then return 0 end
@@ -92,10 +93,10 @@ export class Retention {
     if (this.#publishedSinceTrim < TRIM_INTERVAL_EVENTS && Date.now() - this.#trimmedAt < TRIM_INTERVAL_MS) return;
     this.#publishedSinceTrim = 0;
     this.#trimmedAt = Date.now();
-    const { stream, latest } = this.#keys;
+    const { stream, latest, format } = this.#keys;
     // The next removal retries.
     for (const limit of this.#limits) {
-      connection.send(["EVAL", TRIM_SCRIPT, 2, stream, latest, ...limit]).catch(() => {});
+      connection.send(["EVAL", TRIM_SCRIPT, 3, stream, latest, format, ...limit]).catch(() => {});
     }
   }
 }

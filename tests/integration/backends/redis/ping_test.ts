@@ -22,3 +22,14 @@ Deno.test("ping fails while Redis refuses writes", async () => {
     checkOutage("CONFIG SET min-replicas-to-write 1", "CONFIG SET min-replicas-to-write 0", /NOREPLICAS/),
   ]);
 });
+
+Deno.test("ping names a key of the bus that has another type", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url());
+  await bus.publish("a", "1");
+  for (const key of ["ollie", "{ollie}:latest", "{ollie}:retained"]) {
+    await server.run("SET", key, "text");
+    await assert.rejects(bus.ping(), new RegExp(`the key "${key}"`));
+    await server.run("DEL", key);
+  }
+});
