@@ -17,7 +17,7 @@ import { filterCovers } from "../core/filter/filter.ts";
 import { BusError, classifyHttpStatus } from "../platform/errors/bus_error.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
 import { formatJsonEnvelope } from "../protocols/hub/envelope.ts";
-import { CLOSE_UNAUTHORIZED } from "../protocols/hub/subprotocols.ts";
+import { CLOSE_UNAUTHORIZED } from "../protocols/hub/close_codes.ts";
 import type { PageEvent } from "./events/ring.ts";
 import { type ReadStored, readStored } from "./events/stored.ts";
 

@@ -152,7 +152,7 @@ interface Registration {
  * await using bus = await openBus("mem:");
  * const hub = new Hub(bus);
  * const server = Deno.serve({ port: 0, onListen() {} }, (request) => {
- *   const { socket, response } = Deno.upgradeWebSocket(request, { protocol: "ollie.batch.v1" });
+ *   const { socket, response } = Deno.upgradeWebSocket(request, { protocol: "ollie.v1" });
  *   socket.onopen = () => hub.addConnection(socket);
  *   return response;
  * });

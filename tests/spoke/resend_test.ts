@@ -99,7 +99,7 @@ Deno.test("a Spoke sends no event 1024 beyond the oldest unanswered one", async 
   await using spoke = new Spoke(hub.url);
   const published = Array.from({ length: 1025 }, (_, n) => spoke.publish("n", n));
   const peer = await hub.next();
-  const acknowledge = ({ ref }: Asked) => peer.send({ type: "__published", payload: { ref, at: "1", time: "" } });
+  const acknowledge = ({ ref }: Asked) => peer.send({ type: "__published", payload: { receipts: [[ref, "1", ""]] } });
   const first = await peer.next();
   for (let n = 1; n < 1024; n++) await peer.publish();
   await published[1023];

@@ -124,7 +124,7 @@ Deno.test("dispatchEvent publishes the detail as JSON and dispatches nothing loc
     assert.equal(spoke.dispatchEvent(new CustomEvent("message.sent:c", { detail })), true);
     const { type, id, payload, ref } = await peer.next();
     assert.deepEqual({ type, id, payload }, { type: "message.sent", id: "c", payload: detail ?? null });
-    peer.send({ type: "__published", payload: { ref, at: "1", time: getTime(1) } });
+    peer.send({ type: "__published", payload: { receipts: [[ref, "1", getTime(1)]] } });
   }
   spoke.dispatchEvent(new Event("plain"));
   assert.equal(await peer.publish(), null);

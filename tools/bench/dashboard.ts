@@ -5,6 +5,7 @@
  * other programs use the processor. So an empty page receives the same events in turn with the dashboard.
  */
 import type { Browser, Page } from "playwright-core";
+import { OFFER } from "../../lib/protocols/hub/agreement.ts";
 import { connected, startBrowser } from "../../tests/integration/browser/browser.ts";
 import { CLI, DENO_RUN, formatThousands, median, type Row } from "./measure.ts";
 import { Server } from "./server.ts";
@@ -54,7 +55,7 @@ interface FrameStats {
 /** Runs the benchmark. */
 export async function benchDashboard(): Promise<Row[]> {
   await using stack = new AsyncDisposableStack();
-  const measureEmpty = await openPage(stack, "healthz", (page) => page.evaluate(discardEvents));
+  const measureEmpty = await openPage(stack, "healthz", (page) => page.evaluate(discardEvents, OFFER));
   const measureDashboard = await openPage(stack, "", connected);
   const empty: FrameStats[] = [];
   const busy: FrameStats[] = [];
@@ -111,9 +112,12 @@ async function openPage(
 }
 
 /** Receives all events, and does nothing with them. */
-function discardEvents(): void {
-  const socket = new WebSocket(`ws://${location.host}/`, "ollie.batch.v1");
-  socket.onopen = () => socket.send(JSON.stringify({ type: "__subscribe", payload: { topic: ">" } }));
+function discardEvents(offer: string): void {
+  const socket = new WebSocket(`ws://${location.host}/`);
+  socket.onopen = () => {
+    socket.send(offer);
+    socket.send(JSON.stringify({ type: "__subscribe", payload: { topic: ">" } }));
+  };
 }
 
 /** Changes something in every frame for some seconds. Otherwise, a browser draws none. */

@@ -4,7 +4,7 @@
  */
 import { connectAsync } from "mqtt";
 import { TOKEN_PROTOCOL_PREFIX } from "../../lib/protocols/credentials.ts";
-import { PLAIN_PROTOCOL } from "../../lib/protocols/hub/subprotocols.ts";
+import { HUB_SUBPROTOCOL } from "../../lib/protocols/hub/agreement.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { freePort } from "../../tests/support/ports.ts";
@@ -103,15 +103,17 @@ export async function measureRate(
 export async function connectWebSocket({ port, token }: Omit<Hub, "mqttPort">): Promise<Client> {
   const socket = new WebSocket(
     `ws://127.0.0.1:${port}/`,
-    token === undefined ? [] : [PLAIN_PROTOCOL, TOKEN_PROTOCOL_PREFIX + token],
+    token === undefined ? [] : [HUB_SUBPROTOCOL, TOKEN_PROTOCOL_PREFIX + token],
   );
   await new Promise((resolve, reject) => Object.assign(socket, { onopen: resolve, onerror: reject }));
   const pendingAcks = new Map<number, () => void>();
   socket.onmessage = ({ data }) => {
     const { type, payload } = JSON.parse(data);
     if (type !== "__published") throw new Error(`cannot publish: the hub sent ${data}`);
-    pendingAcks.get(payload.ref)?.();
-    pendingAcks.delete(payload.ref);
+    for (const [ref] of payload.receipts) {
+      pendingAcks.get(ref)?.();
+      pendingAcks.delete(ref);
+    }
   };
   let ref = 0;
   return {

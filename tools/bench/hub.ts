@@ -2,6 +2,7 @@
  * The hub: its throughput to many WebSockets, compared with Bun's `publish` and with nats-server, and the costs of
  * connections and topics.
  */
+import { OFFER } from "../../lib/protocols/hub/agreement.ts";
 import { openRawBus } from "../../lib/backends/open_raw.ts";
 import type { HubTransport } from "../../lib/servers/hub/mod.ts";
 import { formatThousands, measureMs, type Row, runInterleaved } from "./measure.ts";
@@ -60,7 +61,7 @@ async function compareWithPeers(scratch: string): Promise<Row[]> {
   const [ws, denoBatches, deno, bunRate, natsRate] = await runInterleaved(
     ROUNDS,
     rate(onWs, HUB_LOAD),
-    rate(onDeno, { ...HUB_LOAD, protocol: "ollie.batch.v1" }),
+    rate(onDeno, { ...HUB_LOAD, offer: OFFER, greetings: 1 }),
     rate(onDeno, { ...HUB_LOAD, messages: 200 }),
     rate(bun, BUN_LOAD),
     rate(nats, NATS_LOAD),

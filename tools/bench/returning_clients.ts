@@ -8,7 +8,7 @@
  */
 import { Buffer } from "node:buffer";
 import { computeBackoffMs, sleep } from "../../lib/platform/async/timers.ts";
-import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../lib/protocols/hub/subprotocols.ts";
+import { HUB_SUBPROTOCOL, OFFER } from "../../lib/protocols/hub/agreement.ts";
 import { measureMs } from "./measure.ts";
 
 /** Maximum number of clients that connect for the first time at once. */
@@ -23,7 +23,7 @@ const markerTopic = Deno.args.at(2);
 const HANDSHAKE = Buffer.from(
   `GET / HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n` +
     "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n" +
-    `Sec-WebSocket-Protocol: ${PLAIN_PROTOCOL}, ${BATCH_PROTOCOL}\r\n\r\n`,
+    `Sec-WebSocket-Protocol: ${HUB_SUBPROTOCOL}\r\n\r\n`,
 );
 
 /** The members of an envelope that a client reads. */
@@ -114,7 +114,7 @@ class Client {
     await socket.handshake();
     const send = (envelope: object) => socket.send(OPCODE.text, Buffer.from(JSON.stringify(envelope)));
     const start = this.#position === undefined ? { replay: 0 } : { after: this.#position };
-    await send({ type: "__accept", id: "", payload: { fragments: true, receipts: true } });
+    await socket.send(OPCODE.text, Buffer.from(OFFER));
     await send({ type: "__subscribe", id: "", payload: { topic: this.#filters, ...start }, ref: 1 });
     for (;;) {
       for (const line of (await socket.readText()).split("\n")) this.#handle(JSON.parse(line));
@@ -123,6 +123,7 @@ class Client {
 
   #handle(envelope: Envelope): void {
     const { type, payload, position } = envelope;
+    if (type === "__agreed") return;
     this.#failures = 0;
     this.#position = position ?? payload?.position ?? this.#position;
     if (type === "__subscribed") (this.#subscriptions++ === 0 ? this.subscribed : this.#resubscribed).resolve();

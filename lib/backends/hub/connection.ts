@@ -5,13 +5,8 @@
  * The connection matches the answers to the requests. Events, subscriptions, presence and jobs all use its one
  * `request`.
  *
- * A connection opens once it is clear which protocol the server speaks:
- *
- * | the server | is |
- * | --- | --- |
- * | has selected `ollie.batch.v1`, or has answered over a port | a hub |
- * | answers the offer that the client sends to any other | a hub |
- * | does not answer it in time | a server without extensions, until it answers |
+ * A connection opens when the server agrees on a version, or announces in the handshake that it will. A server that
+ * does neither in time counts as one without extensions, until it agrees.
  *
  * @module
  */
@@ -20,10 +15,15 @@ import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { toRecord } from "../../protocols/hub/envelope.ts";
-import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../protocols/hub/basic.ts";
-import { MessageAssembler, MessageBatch, splitMessage } from "../../protocols/hub/framing.ts";
-import { type ClientMessageType, type ClientPayload, formatClientMessage } from "../../protocols/hub/message.ts";
-import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
+import { evaluateAnswer, HUB_SUBPROTOCOL, OFFER, VERSION_MISMATCH } from "../../protocols/hub/agreement.ts";
+import { CLOSE_VERSION_MISMATCH } from "../../protocols/hub/close_codes.ts";
+import { BATCH_SEPARATOR, MessageAssembler, MessageBatch, splitMessage } from "../../protocols/hub/framing.ts";
+import {
+  type ClientMessageType,
+  type ClientPayload,
+  formatClientMessage,
+  type Receipt,
+} from "../../protocols/hub/message.ts";
 import type { CloseInfo } from "./connect_error.ts";
 import { denoNetwork } from "./deno_network.ts";
 import { type Incoming, parseIncoming } from "./incoming.ts";
@@ -53,8 +53,10 @@ export interface ConnectionHandlers {
   onClose(closeInfo: CloseInfo): void;
 }
 
-/** A message about a request, or the end of its connection. */
-export type Reply = Incoming | { readonly type: "disconnect" };
+/** A message about a request, the receipt of its event, or the end of its connection. */
+export type Reply = Incoming | { readonly type: "receipt"; readonly receipt: Receipt } | {
+  readonly type: "disconnect";
+};
 
 /** Maximum time from a probe until any frame arrives, in addition to the handshake's time, in milliseconds. */
 const PROBE_TIMEOUT_MS = 1500;
@@ -90,6 +92,7 @@ export class ClientConnection {
   /** Limits the wait for the handshake, then for the agreement, then for any frame. */
   #timer: Timer | undefined;
   #pollTimer: Timer | undefined;
+  #awaitsAgreement = false;
   #usesBatches = false;
   #lastRef = 0;
   #lastSentAt = 0;
@@ -259,12 +262,14 @@ export class ClientConnection {
     this.#end(reason, details);
   }
 
-  /** Offers the extensions, unless the subprotocol or the kind of socket implies them. */
+  /** Sends the offer. A port has done so, and opens only with an agreement. */
   #negotiate(socket: ClientSocket): void {
     if (this.#state === "closed") return;
     this.#fallbackConnect = undefined;
-    if (socket instanceof PortSocket || socket.protocol === BATCH_PROTOCOL) return this.#enableExtensions();
-    socket.send(EXTENSIONS_OFFER);
+    if (socket instanceof PortSocket) return this.#enableExtensions();
+    this.#awaitsAgreement = true;
+    socket.send(OFFER);
+    if (socket.protocol === HUB_SUBPROTOCOL) return this.#enableExtensions();
     if (this.#requiresExtensions) return;
     realTime.clearTimeout(this.#timer);
     const halfMs = (this.#timeouts.negotiateMs + realTime.now() - this.#startedAt) / 2;
@@ -292,7 +297,6 @@ export class ClientConnection {
     this.#lastReceivedAt = realTime.now();
     this.#handshakeMs = this.#lastReceivedAt - this.#startedAt;
     this.#scheduleHeartbeat(this.#timeouts.idleMs);
-    if (!(this.#socket instanceof PortSocket)) this.send("__accept", { fragments: true, receipts: true });
     this.#handlers.onOpen();
   }
 
@@ -300,8 +304,8 @@ export class ClientConnection {
 
   #receive(data: unknown): void {
     if (this.#state === "closed") return;
-    if (data === EXTENSIONS_AGREEMENT) return this.#enableExtensions();
     if (typeof data !== "string") return this.#end("it sent a frame that is not text, so it is not a hub");
+    if (this.#awaitsAgreement) this.#readAgreement(data);
     if (this.lacksExtensions) return this.#dispatch(parseBasicEvent(data));
     this.#lastReceivedAt = realTime.now();
     this.#unansweredPings = 0;
@@ -310,9 +314,17 @@ export class ClientConnection {
     const text = this.#assembler.isFragment(data) ? this.#assembler.add(data, data.length)?.text : data;
     // A line may have closed the connection. After a reconnect, the hub sends the remaining lines again.
     for (let start = 0, end = 0; text !== undefined && end >= 0 && !this.#isClosed; start = end + 1) {
-      end = text.indexOf("\n", start);
+      end = text.indexOf(BATCH_SEPARATOR, start);
       this.#dispatch(parseIncoming(text.slice(start, end < 0 ? undefined : end)));
     }
+  }
+
+  #readAgreement(frame: string): void {
+    const outcome = evaluateAnswer(frame);
+    if (outcome === undefined) return;
+    this.#awaitsAgreement = false;
+    if (outcome === "agreed") this.#enableExtensions();
+    else this.#end(VERSION_MISMATCH, { code: CLOSE_VERSION_MISMATCH });
   }
 
   #dispatch(message: Incoming | undefined): void {
@@ -322,12 +334,15 @@ export class ClientConnection {
       // Reconnecting would not help: the server may send the same again.
       return this.#handlers.onMessage({ type: "__error", payload: { code: "unreadable", reason }, text: "" });
     }
-    if (message.type === "unknown") return;
+    if (message.type === "unknown" || message.type === "__agreed") return;
+    // A hub answers the offer before any request. Only its heartbeat, or an event on a used socket, can come earlier.
+    if (this.#awaitsAgreement && this.#state === "extended" && message.type !== "__pong" && message.type !== "event") {
+      return this.#end(VERSION_MISMATCH, { code: CLOSE_VERSION_MISMATCH });
+    }
     this.hasAnswered ||= message.type !== "__error";
-    if (message.type === "__published_batch") {
-      for (const [ref, at, time, duplicate] of message.payload.receipts) {
-        const payload = { ref, at, time, duplicate };
-        this.#replyHandlers.get(ref)?.({ type: "__published", payload, text: message.text });
+    if (message.type === "__published") {
+      for (const receipt of message.payload.receipts) {
+        this.#replyHandlers.get(receipt[0])?.({ type: "receipt", receipt });
       }
       return;
     }

@@ -73,7 +73,7 @@ const clock = createIncreasingClock(systemClock);
  * await using memory = new MemoryBus();
  * const hub = new Hub(memory);
  * const server = Deno.serve({ port: 0, onListen() {} }, (request) => {
- *   const { socket, response } = Deno.upgradeWebSocket(request, { protocol: "ollie.batch.v1" });
+ *   const { socket, response } = Deno.upgradeWebSocket(request, { protocol: "ollie.v1" });
  *   socket.onopen = () => hub.addConnection(socket);
  *   return response;
  * });

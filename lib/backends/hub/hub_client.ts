@@ -19,7 +19,12 @@ import { BusError, classifyHttpStatus } from "../../platform/errors/bus_error.ts
 import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
 import { ANSWERS, type ClientPayload, formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
-import { CLOSE_MESSAGE_TOO_BIG, CLOSE_OTHER_NAME, CLOSE_UNAUTHORIZED } from "../../protocols/hub/subprotocols.ts";
+import {
+  CLOSE_MESSAGE_TOO_BIG,
+  CLOSE_OTHER_NAME,
+  CLOSE_UNAUTHORIZED,
+  CLOSE_VERSION_MISMATCH,
+} from "../../protocols/hub/close_codes.ts";
 import type { CloseInfo } from "./connect_error.ts";
 import { ClientConnection, type ConnectionTimeouts, type Reply } from "./connection.ts";
 import { type Incoming, toBusError } from "./incoming.ts";
@@ -341,7 +346,7 @@ export class HubClient {
   /** Whether a further attempt is impossible, or the hub would refuse it, too. */
   #isPermanent({ status, code }: CloseInfo): boolean {
     const { canReconnect, tokens } = this.transport;
-    if (!canReconnect || status === 403) return true;
+    if (!canReconnect || status === 403 || code === CLOSE_VERSION_MISMATCH) return true;
     return tokens === undefined ? status === 401 || code === CLOSE_UNAUTHORIZED : code === CLOSE_OTHER_NAME;
   }
 
@@ -354,6 +359,7 @@ export class HubClient {
     if (code === CLOSE_OTHER_NAME) {
       return new BusError("forbidden", `cannot renew the token for ${name}: ${reason}; create a client for each login`);
     }
+    if (code === CLOSE_VERSION_MISMATCH) return new BusError("unsupported", `cannot connect to ${name}: ${reason}`);
     if (opened && !canReconnect) {
       return new BusError("unavailable", `cannot use ${name} any more: ${reason}; open another connection`);
     }

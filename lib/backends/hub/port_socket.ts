@@ -1,7 +1,7 @@
 /**
  * A port or a worker as the socket of a client. The other end is a hub, or a peer: another client.
  *
- * The client sends its offer of the extensions until the other end answers, since a worker drops the messages that come
+ * The client sends its offer of a version until the other end answers, since a worker drops the messages that come
  * before it listens. A client that receives an offer has found a peer.
  *
  * Peers need no hub. Each sends all its events, and the other one acknowledges and filters them. The socket answers
@@ -14,7 +14,14 @@ import { REPLY_PREFIX } from "../../core/event/topic.ts";
 import { closePort, listenToPort, type Port } from "../../platform/network/port.ts";
 import { formatEpochMs, realTime, type Timer } from "../../platform/time/clock.ts";
 import { type Envelope, isControl } from "../../protocols/hub/envelope.ts";
-import { EXTENSIONS_OFFER } from "../../protocols/hub/basic.ts";
+import {
+  evaluateAnswer,
+  evaluateOffer,
+  OFFER,
+  PEER_AGREEMENT,
+  VERSION_MISMATCH,
+} from "../../protocols/hub/agreement.ts";
+import { CLOSE_VERSION_MISMATCH } from "../../protocols/hub/close_codes.ts";
 import { formatHubMessage, isClientMessageType, readMembers } from "../../protocols/hub/message.ts";
 import { parseIncoming } from "./incoming.ts";
 
@@ -42,8 +49,8 @@ export class PortSocket {
   constructor(port: Port) {
     this.#port = port;
     this.#stopListening = listenToPort(port, (data) => this.#receive(data), (reason) => this.#end({ reason }));
-    this.#offerTimer = realTime.setInterval(() => port.postMessage(EXTENSIONS_OFFER), OFFER_INTERVAL_MS);
-    port.postMessage(EXTENSIONS_OFFER);
+    this.#offerTimer = realTime.setInterval(() => port.postMessage(OFFER), OFFER_INTERVAL_MS);
+    port.postMessage(OFFER);
   }
 
   addEventListener(type: EventType, listener: (event: object) => void): void {
@@ -68,19 +75,21 @@ export class PortSocket {
 
   #receive(data: unknown): void {
     if (typeof data !== "string") return;
-    if (data === EXTENSIONS_OFFER) {
-      this.#port.postMessage(formatHubMessage("__peer", null));
-      return this.#open(true);
-    }
+    const offerOutcome = evaluateOffer(data);
+    if (offerOutcome === "agreed") this.#port.postMessage(PEER_AGREEMENT);
+    const outcome = offerOutcome ?? (this.readyState === CONNECTING ? evaluateAnswer(data) : undefined);
     const message = parseIncoming(data);
-    if (message?.type === "__agreed" || message?.type === "__peer") return this.#open(message.type === "__peer");
+    if (outcome === "agreed") return this.#open(message?.type !== "__agreed");
+    if (outcome === "mismatch" || (message?.type === "__closed" && message.payload.code === CLOSE_VERSION_MISMATCH)) {
+      return this.#end({ code: CLOSE_VERSION_MISMATCH, reason: VERSION_MISMATCH });
+    }
     if (message === undefined || this.readyState !== OPEN) return;
     if (message.type === "__closed") return this.#end(message.payload);
     if (message.type !== "event" || !this.#hasPeer) return this.#deliver(data);
     const { ref, at, time } = message.envelope;
     // The program's own JSON may have a `type`, too.
     if (ref === undefined || at === undefined || time === undefined) return;
-    this.#port.postMessage(formatHubMessage("__published", { ref, at, time }));
+    this.#port.postMessage(formatHubMessage("__published", { receipts: [[ref, at, time]] }));
     this.#deliver(JSON.stringify({ ...message.envelope, ref: undefined }));
   }
 

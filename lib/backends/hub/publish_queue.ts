@@ -232,9 +232,9 @@ export class PublishQueue {
   }
 
   #handleReply(event: PendingEvent, reply: Reply): void {
-    if (reply.type === "__published") {
+    if (reply.type === "receipt") {
       this.#remove(event);
-      const { at: id, time, duplicate } = reply.payload;
+      const [, id, time, duplicate] = reply.receipt;
       event.result.resolve(duplicate ? { id, time, duplicate } : { id, time });
     } else if (reply.type === "__error") {
       const error = toBusError(this.#hubName, reply.payload);

@@ -6,8 +6,7 @@
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Port } from "../../platform/network/port.ts";
-import { TOKEN_PROTOCOL_PREFIX } from "../../protocols/credentials.ts";
-import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
+import { listSubprotocols } from "../../protocols/hub/agreement.ts";
 import { type HubAddress, parseHubAddress } from "./address.ts";
 import { explainConnectFailure, explainRequestFailure, fetchAccessStatus } from "./connect_error.ts";
 import { denoNetwork } from "./deno_network.ts";
@@ -118,14 +117,11 @@ export function createUrlTransport(address: HubAddress): Transport {
   }
   const open = (url: string, protocols: string[]) =>
     denoNetwork?.openWebSocket(url, protocols, address.ca) ?? new WebSocket(url, protocols);
-  // Some servers select the first subprotocol without knowing it. Only a hub selects the second.
-  const protocols = [PLAIN_PROTOCOL, BATCH_PROTOCOL];
-  const listTokenProtocols = () => address.token === undefined ? [] : [`${TOKEN_PROTOCOL_PREFIX}${address.token}`];
   return {
     name: url,
     proxy: denoNetwork?.proxyName(url),
     canReconnect: true,
-    connect: () => open(url + query, [...protocols, ...listTokenProtocols()]),
+    connect: () => open(url + query, listSubprotocols(address.token)),
     // Without its token, the client might be let in as an anonymous one.
     connectWithoutSubprotocol: token === undefined ? () => open(url + query, []) : undefined,
     explain: (reason, status) => explainConnectFailure(address, reason, status),

@@ -12,7 +12,7 @@ import { NodeStream } from "../../platform/network/node_stream.ts";
 import { awaitResponse, readResponseBody } from "../../platform/network/response_timeout.ts";
 import { loadWsPackage } from "../../platform/network/ws.ts";
 import { onExit } from "../../platform/runtime/system.ts";
-import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
+import { HUB_SUBPROTOCOL } from "../../protocols/hub/agreement.ts";
 import { explainUpgradeStatus } from "../hub/connect_error.ts";
 import type { HubResponse } from "../hub/http_request.ts";
 import type { ClientSocket, Transport } from "../hub/transport.ts";
@@ -82,7 +82,7 @@ export function irohTransport(address: string): Transport {
 async function openWebSocket(address: IrohAddress): Promise<ClientSocket> {
   const ws = await loadWsPackage();
   const closed = new AbortController();
-  const socket = new ws.WebSocket("ws://localhost/", BATCH_PROTOCOL, createRequestOptions(address, closed.signal));
+  const socket = new ws.WebSocket("ws://localhost/", HUB_SUBPROTOCOL, createRequestOptions(address, closed.signal));
   return socket.on("close", () => closed.abort());
 }
 

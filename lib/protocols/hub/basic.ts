@@ -10,19 +10,6 @@ import { type RawEvent, readPayload } from "../../core/event/event.ts";
 import { toSingleLineJson } from "../../core/event/json.ts";
 import { sanitizeTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { formatJsonEnvelope } from "./envelope.ts";
-import { formatClientMessage, formatHubMessage } from "./message.ts";
-
-/**
- * The frame by which a client asks for the extensions, if the handshake has not settled that. To a server without
- * extensions it is a subscription to a topic without events.
- */
-export const EXTENSIONS_OFFER: string = formatClientMessage("__subscribe", { topic: "__ollie:v1" });
-
-/**
- * A hub's answer to {@linkcode EXTENSIONS_OFFER}. A server without extensions cannot forward it: the client has not
- * subscribed to it.
- */
-export const EXTENSIONS_AGREEMENT: string = formatHubMessage("__agreed", null);
 
 /**
  * Returns the `type:id` by which a server without extensions knows a topic.

@@ -4,12 +4,10 @@
  * @module
  */
 
-// A batch has several messages of a client, which saves both sides a system call for each. A record separator precedes
-// each message, as in RFC 7464. Unlike a newline, it cannot occur in JSON, so a hub recognizes a batch on any connection.
+/** Separates the messages of a batch, in both directions. A batch saves both sides a system call for each message. */
+export const BATCH_SEPARATOR = "\n";
 
-const RECORD_SEPARATOR = "\x1e";
-
-/** Maximum messages and characters of a batch. A hub handles it in one step, of about a millisecond. */
+/** Maximum messages and characters of a client's batch. A hub handles it in one step, of about a millisecond. */
 const MAX_BATCH_MESSAGES = 64;
 const MAX_BATCH_LENGTH = 32 * 1024;
 
@@ -19,19 +17,19 @@ export class MessageBatch {
   size = 0;
   #text = "";
 
-  /** Whether a further message and the separators keep the batch within the limits. */
+  /** Whether a further message and its separator keep the batch within the limits. */
   hasRoomFor(message: string): boolean {
-    return this.size < MAX_BATCH_MESSAGES && this.#text.length + message.length + 2 <= MAX_BATCH_LENGTH;
+    return this.size < MAX_BATCH_MESSAGES && this.#text.length + message.length + 1 <= MAX_BATCH_LENGTH;
   }
 
   /** Adds a message. The first may have any length. */
   add(message: string): void {
-    this.#text = this.size++ === 0 ? message : this.#text + RECORD_SEPARATOR + message;
+    this.#text = this.size++ === 0 ? message : this.#text + BATCH_SEPARATOR + message;
   }
 
-  /** Empties the batch, and returns its frame. A single message is sent as it is. */
+  /** Empties the batch, and returns its frame. */
   take(): string {
-    const frame = this.size > 1 ? RECORD_SEPARATOR + this.#text : this.#text;
+    const frame = this.#text;
     this.size = 0;
     this.#text = "";
     return frame;
@@ -40,14 +38,14 @@ export class MessageBatch {
 
 /** Returns the messages of a frame; `undefined` unless it is a batch within the limits. */
 export function splitBatch(frame: string): string[] | undefined {
-  if (frame[0] !== RECORD_SEPARATOR || frame.length > MAX_BATCH_LENGTH) return undefined;
-  const messages = frame.slice(1).split(RECORD_SEPARATOR, MAX_BATCH_MESSAGES + 1);
+  if (frame.length > MAX_BATCH_LENGTH || !frame.includes(BATCH_SEPARATOR)) return undefined;
+  const messages = frame.split(BATCH_SEPARATOR, MAX_BATCH_MESSAGES + 1);
   return messages.length > MAX_BATCH_MESSAGES ? undefined : messages;
 }
 
 /** Returns the reason to refuse a message that is meant as a batch; `undefined` for any other. */
 export function describeInvalidBatch(message: string): string | undefined {
-  if (message[0] !== RECORD_SEPARATOR) return undefined;
+  if (!message.includes(BATCH_SEPARATOR)) return undefined;
   return `a batch is a text frame of ${MAX_BATCH_MESSAGES} messages and ${MAX_BATCH_LENGTH} characters at most; split it`;
 }
 

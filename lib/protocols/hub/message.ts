@@ -19,7 +19,6 @@ const JOB_ACTION = { job: "text", jobs: "number?" } as const;
 /** The messages of a client, with the kind of each member of their payloads. A `?` marks an optional member. */
 const CLIENT_MESSAGES = {
   // The connection. The payload of a `__ping` is any value.
-  __accept: { fragments: "boolean?", receipts: "boolean?" },
   __authenticate: { token: "text", name: "text?" },
   __identify: {},
   __inbox: {},
@@ -60,7 +59,7 @@ const CLIENT_MESSAGES = {
 /** The messages of a hub, in the form of {@linkcode CLIENT_MESSAGES}. */
 const HUB_MESSAGES = {
   // The connection.
-  __agreed: {},
+  __agreed: { version: "number" },
   __authenticated: { ref: "any", name: "text?", expires_in_ms: "number?" },
   __identity: { ref: "any", identity: "identity", capabilities: "texts?" },
   __inbox: { ref: "any", prefix: "text" },
@@ -68,12 +67,11 @@ const HUB_MESSAGES = {
   __error: { ref: "any?", code: "code?", reason: "text", topic: "any?", topics: "texts?", refused: "boolean?" },
 
   // Ports, which have no close frame. A client answers the offer of another client with `__peer`.
-  __peer: {},
+  __peer: { version: "number" },
   __closed: { code: "number", reason: "text" },
 
   // Events.
-  __published: { ref: "any", at: "text", time: "text", duplicate: "boolean?" },
-  __published_batch: { receipts: "receipts" },
+  __published: { receipts: "receipts" },
 
   // Subscriptions.
   __position: { ref: "any", position: "text?", end: "text?" },
@@ -123,7 +121,7 @@ export const ANSWERS = {
   __log: "__answered",
 } as const;
 
-/** The members of a `__published`, as a list. */
+/** The acknowledgement of one event. A list is cheaper to format and to parse than an object. */
 export type Receipt = readonly [ref: unknown, at: string, time: string, duplicate?: true];
 
 /** The values of each kind of member. */

@@ -35,7 +35,6 @@ import { createDropLog } from "../../platform/network/drop_log.ts";
 import { guardCallbacks, runGuarded } from "../../platform/runtime/callbacks.ts";
 import { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
 import { checkOptions } from "../../platform/runtime/options.ts";
-import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { Access } from "../auth/access.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
 import { Visitor } from "../auth/visitor.ts";
@@ -178,7 +177,6 @@ export class Hub {
     checkOptions("add a connection", options, CONNECTION_RULES);
     this.removeConnection(socket);
     const { access, address, link, renewToken } = options;
-    const protocol = options.protocol ?? ("protocol" in socket ? socket.protocol : undefined);
     const adapter = new SocketAdapter(socket);
     const session = new ClientSession(this.#context, {
       id: ++this.#lastId,
@@ -186,8 +184,7 @@ export class Hub {
       adapter,
       visitor: new Visitor({ bus: this.#context.bus, limiter: this.#limiter, access, link }),
       address,
-      batches: protocol === BATCH_PROTOCOL ? this.#batchCache : undefined,
-      hasSubprotocol: protocol === BATCH_PROTOCOL || protocol === PLAIN_PROTOCOL,
+      batches: this.#batchCache,
       onClose: () => this.#removeSession(session),
     });
     const started = this.#isReady ? undefined : this.#started;

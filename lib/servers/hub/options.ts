@@ -191,12 +191,6 @@ export interface AddConnectionOptions {
    * @default `access.mayLink`; true without `access`
    */
   readonly link?: boolean;
-  /**
-   * The subprotocol that the server has selected. With `ollie.batch.v1`, a frame holds several envelopes.
-   *
-   * @default the `protocol` of the socket
-   */
-  readonly protocol?: string;
 }
 
 /** A misspelt `access` would let the client do everything. */
@@ -205,7 +199,6 @@ export const CONNECTION_RULES: OptionRules<AddConnectionOptions> = {
   renewToken: FUNCTION,
   address: TEXT,
   link: BOOLEAN,
-  protocol: TEXT,
 };
 
 /** Limits of each connection of a hub, in the units of {@linkcode HubOptions}. */

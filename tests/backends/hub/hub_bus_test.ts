@@ -172,7 +172,7 @@ Deno.test("a HubBus sends and receives payloads to the byte", async () => {
   for (const [i] of payloads.entries()) {
     const { ref, ...frame } = await peer.next();
     peer.raw(JSON.stringify({ ...frame, at: `${i}`, time: getTime(i) }));
-    peer.send({ type: "__published", payload: { ref, at: `${i}`, time: getTime(i) } });
+    peer.send({ type: "__published", payload: { receipts: [[ref, `${i}`, getTime(i)]] } });
   }
   await Promise.all(published);
   const events = await take(subscription, payloads.length);

@@ -14,9 +14,9 @@ function envelope(payload: unknown): string {
 Deno.test("a client offers the batch protocol in second place, and its token", async () => {
   await using hub = new ScriptedHub();
   await using _plain = new Recorder(hub.url);
-  assert.deepEqual((await hub.next()).protocols, ["ollie.v1", "ollie.batch.v1"]);
+  assert.deepEqual((await hub.next()).protocols, ["basic", "ollie.v1"]);
   await using _token = new Recorder(hub.url.replace("//", "//:s3cr.et~@"));
-  assert.deepEqual((await hub.next()).protocols, ["ollie.v1", "ollie.batch.v1", "ollie.token.s3cr.et~"]);
+  assert.deepEqual((await hub.next()).protocols, ["basic", "ollie.v1", "ollie.token.s3cr.et~"]);
 });
 
 Deno.test("parseHubAddress rejects an invalid address with a reason that hides the token", () => {
@@ -264,11 +264,11 @@ Deno.test("a client sends events in order and resolves each when the hub acknowl
   const [zero, one, two, three] = frames.map(({ ref }) => ref);
   published[1].catch(() => {});
   peer.send(
-    { type: "__published", payload: { ref: two, at: "20", time: getTime(2) } },
+    { type: "__published", payload: { receipts: [[two, "20", getTime(2)]] } },
     { type: "__error", payload: { ref: one, reason: "the disk is full", topic: "n" } },
-    { type: "__published", payload: { ref: 99, at: "99" } },
-    { type: "__published", payload: { ref: zero, at: "0", time: getTime(0) } },
-    { type: "__published", payload: { ref: three, at: "30", time: getTime(3) } },
+    { type: "__published", payload: { receipts: [[99, "99", getTime(9)]] } },
+    { type: "__published", payload: { receipts: [[zero, "0", getTime(0)]] } },
+    { type: "__published", payload: { receipts: [[three, "30", getTime(3)]] } },
   );
   assert.deepEqual(await early, { id: "0", time: getTime(0) });
   await assert.rejects(published[0], /^BusError: ws:.*: the disk is full$/);
@@ -349,10 +349,10 @@ Deno.test("the publish queue and the bytes in flight are bounded", async () => {
   await within(recorder.waitUntilSubscribed(), "the filter in force");
   // By now, any further event would have arrived.
   assert.equal(peer.waiting, 0);
-  peer.send({ type: "__published", payload: { ref: frames[0].ref, at: "1", time: getTime(0) } });
+  peer.send({ type: "__published", payload: { receipts: [[frames[0].ref, "1", getTime(0)]] } });
   frames.push(await peer.next());
   for (const { ref } of frames.slice(1)) {
-    peer.send({ type: "__published", payload: { ref, at: "1", time: getTime(0) } });
+    peer.send({ type: "__published", payload: { receipts: [[ref, "1", getTime(0)]] } });
   }
   for (let i = frames.length; i < 199; i++) await peer.publish();
   await Promise.all([...published, small]);

@@ -1,10 +1,11 @@
 /** A Spoke over channels that the program has opened. */
 import assert from "node:assert/strict";
-import { BATCH_PROTOCOL } from "../../../lib/protocols/hub/subprotocols.ts";
+import { HUB_SUBPROTOCOL } from "../../../lib/protocols/hub/agreement.ts";
 import { Hub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke, type SpokeTransport } from "../../../lib/spoke/mod.ts";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
 import { BusError } from "../../../mod.ts";
+import { checkBasicProtocol } from "../../servers/hub/basic_client.ts";
 import { ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { until, within } from "../../support/deadline.ts";
 
@@ -33,7 +34,7 @@ Deno.test("a Spoke uses a MessagePort, or an object with one, such as a SharedWo
   await hub.close();
 });
 
-Deno.test("a Spoke uses a Worker with a hub, and does not terminate it", async () => {
+Deno.test("a Spoke uses a Worker with a hub, and does not terminate it", async (t) => {
   const urls = ["../../../lib/servers/hub/mod.ts", "../../../mod.ts"].map((path) =>
     JSON.stringify(import.meta.resolve(path))
   );
@@ -45,6 +46,7 @@ Deno.test("a Spoke uses a Worker with a hub, and does not terminate it", async (
   const worker = new Worker(`data:text/javascript,${encodeURIComponent(program)}`, { type: "module" });
   // On a busy machine, it takes longer to load the modules than a client waits for an answer.
   await within(new Promise((resolve) => worker.addEventListener("message", resolve, { once: true })), "the worker");
+  await t.step("a basic client uses it first", () => checkBasicProtocol(worker, (text) => worker.postMessage(text)));
   assert.equal(await echo(worker), "red");
   assert.equal(await echo(worker), "red");
   worker.terminate();
@@ -52,7 +54,7 @@ Deno.test("a Spoke uses a Worker with a hub, and does not terminate it", async (
 
 Deno.test("a Spoke with an open WebSocket is closed when the socket closes", async () => {
   await using hub = new ScriptedHub();
-  const socket = new WebSocket(hub.url, BATCH_PROTOCOL);
+  const socket = new WebSocket(hub.url, HUB_SUBPROTOCOL);
   const peer = await hub.next();
   await using spoke = new Spoke(socket);
   spoke.addEventListener("n", () => {});

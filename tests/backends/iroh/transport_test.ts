@@ -4,6 +4,7 @@ import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { irohTransport, serveIroh } from "../../../lib/servers/iroh/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { MemoryBus, openRawBus } from "../../../lib/backends/mod.ts";
+import { checkBasicProtocol } from "../../servers/hub/basic_client.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -32,4 +33,15 @@ Deno.test("a Spoke over Iroh reports that the hub has closed its connection", as
   await iroh.close();
   assert.match(await within(disconnected, "__disconnected"), /the connection ended/);
   await spoke.close();
+});
+
+Deno.test("a hub serves a basic client over Iroh", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0 });
+  await using iroh = await serveIroh(hub, { hostname: "127.0.0.1" });
+  const socket = await irohTransport(iroh.address).connect();
+  await within(new Promise((resolve) => socket.addEventListener("open", resolve)), "the handshake");
+  await checkBasicProtocol(socket, (text) => socket.send(text));
+  socket.close();
+  await within(new Promise((resolve) => socket.addEventListener("close", resolve)), "the end of the connection");
 });

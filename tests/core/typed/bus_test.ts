@@ -72,7 +72,7 @@ Deno.test("a client sends a delay and not a time, since its clock may be wrong",
   const sent = Promise.withResolvers<{ due: string }>();
   await using bus = await openBus("mem:");
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
-  const socket = new WebSocket(hub.url, ["ollie.batch.v1"]);
+  const socket = new WebSocket(hub.url, ["ollie.v1"]);
   const send = socket.send.bind(socket);
   socket.send = (text) => {
     if (String(text).includes('"due"')) sent.resolve(JSON.parse(String(text)));

@@ -68,7 +68,7 @@ Deno.test("the chat of the guide works in a browser", async (t) => {
   await t.step("a client can neither write to a foreign room nor forge an author", async () => {
     const eve = await join(readToken("eve"), "garden");
     const answers = await eve.evaluate(([url, token]) => {
-      const socket = new WebSocket(url, ["ollie.batch.v1", `ollie.token.${token}`]);
+      const socket = new WebSocket(url, ["ollie.v1", `ollie.token.${token}`]);
       const forged = { type: "chat", payload: "I am Ann", headers: { "published-by": "ann" } };
       socket.onopen = () => ["kitchen", "garden"].forEach((id) => socket.send(JSON.stringify({ ...forged, id })));
       return new Promise<string>((resolve) => socket.onmessage = ({ data }) => resolve(data));

@@ -1,7 +1,7 @@
 /** The state of a `Spoke` in a browser. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
-import { BATCH_PROTOCOL } from "../../../lib/protocols/hub/subprotocols.ts";
+import { HUB_SUBPROTOCOL } from "../../../lib/protocols/hub/agreement.ts";
 import { Hub } from "../../../lib/servers/hub/mod.ts";
 import { bundle } from "../../../tools/release/browser_bundle.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -17,7 +17,7 @@ Deno.test("the page in docs/reference/spoke.md shows the last event of each topi
   const script = await bundle("lib/spoke/mod.ts");
   await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
     if (request.headers.has("upgrade")) {
-      const { socket, response } = Deno.upgradeWebSocket(request, { protocol: BATCH_PROTOCOL });
+      const { socket, response } = Deno.upgradeWebSocket(request, { protocol: HUB_SUBPROTOCOL });
       socket.onopen = () => hub.addConnection(socket);
       return response;
     }

@@ -9,11 +9,11 @@ import {
 
 Deno.test("a misspelled message or member does not compile", () => {
   // @ts-expect-error -- the type is misspelled
-  formatHubMessage("__publishd", { ref: 1, at: "", time: "" });
+  formatHubMessage("__publishd", { receipts: [] });
   // @ts-expect-error -- a member is misspelled
-  formatHubMessage("__published", { reff: 1, at: "", time: "" });
+  formatHubMessage("__published", { receits: [] });
   // @ts-expect-error -- only a hub sends it
-  formatClientMessage("__published", { ref: 1, at: "", time: "" });
+  formatClientMessage("__published", { receipts: [] });
   // @ts-expect-error -- a limit is a number
   formatClientMessage("__history", { topic: "n", limit: "1" });
   // @ts-expect-error -- the hub reads a misspelled member

@@ -48,7 +48,7 @@ Deno.test("the hub accepts a token as Bearer and as a subprotocol, and answers a
     const [headers, protocols, picked] of [
       [bearer("all-1"), [], undefined],
       [{}, ["ollie.v1", "ollie.token.all-1"], "ollie.v1"],
-      [{}, ["ollie.token.all-1", "ollie.batch.v1"], "ollie.batch.v1"],
+      [{}, ["ollie.token.all-1", "ollie.v1"], "ollie.v1"],
       [{}, ["ollie.token.all-1"], "ollie.token.all-1"],
     ] as const
   ) {
@@ -98,7 +98,7 @@ Deno.test("the hub refuses requests that a token does not allow, and accepts the
     const post = (topic: string) => ask(`${hub.url}/pub/${topic}`, { method: "POST", headers: bearer(token) });
     for (const type of pub) {
       await peer.say({ type, payload: 1, ref: type });
-      assert.deepEqual((await peer.hear()).payload.ref, type, `${token} ${type}`);
+      assert.deepEqual((await peer.hear()).payload.receipts?.[0][0], type, `${token} ${type}`);
       assert.equal((await post(type))[0], 201);
     }
     for (const type of noPub) {

@@ -47,7 +47,7 @@ export class BareServer implements AsyncDisposable {
   #receive(socket: WebSocket, frame: string): void {
     const envelope = JSON.parse(frame);
     const { type, id, payload } = envelope;
-    if (payload?.topic !== "__ollie:v1") this.received.push(envelope);
+    if (payload?.topic !== "__ollie:1") this.received.push(envelope);
     if (type === "__subscribe") this.#topics.get(socket)?.add(payload.topic);
     else if (type === "__unsubscribe") this.#topics.get(socket)?.delete(payload.topic);
     else this.forward(`${type}:${id}`, frame);

@@ -1,12 +1,15 @@
 /** A hub and clients that know only the basic protocol, with the ids of their applications. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { DirectoryBus, HubBus, MemoryBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { Access, Hub, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { IDS } from "./application_ids.ts";
-import { type Handshake, RawWebSocket } from "./raw_websocket.ts";
+import { checkBasicProtocol } from "./basic_client.ts";
+import { memoryHub } from "./held_socket.ts";
+import { RawWebSocket } from "./raw_websocket.ts";
 
 const subscribe = (topic: string) => ({ type: "__subscribe", id: "", payload: { topic } });
 const unsubscribe = (topic: string) => ({ type: "__unsubscribe", id: "", payload: { topic } });
@@ -18,8 +21,7 @@ async function serve(bus: RawBus = new MemoryBus()) {
   const stack = new AsyncDisposableStack();
   stack.use(bus);
   const hub = stack.adopt(await serveHub(bus, { port: 0 }), (hub) => hub.close());
-  const connect = async (handshake?: Handshake) =>
-    stack.use(await RawWebSocket.connect(Number(new URL(hub.url).port), handshake));
+  const connect = async () => stack.use(await RawWebSocket.connect(Number(new URL(hub.url).port)));
   return { bus, url: hub.url.replace("http", "ws"), connect, [Symbol.asyncDispose]: () => stack.disposeAsync() };
 }
 
@@ -46,14 +48,14 @@ Deno.test("an id arrives unchanged and matches only itself", async () => {
 Deno.test("a string with a wildcard is a filter in any form but the basic one", async () => {
   await using hub = await serve();
   for (
-    const [request, protocols] of [
-      [{ type: "__subscribe", payload: { topic: "user:*" } }, []],
-      [{ type: "__subscribe", id: "", payload: { topic: ["user:*"] } }, []],
-      [subscribe("user:*"), ["ollie.v1"]],
-      [subscribe("user:*"), ["ollie.batch.v1"]],
+    const [request, agrees] of [
+      [{ type: "__subscribe", payload: { topic: "user:*" } }, false],
+      [{ type: "__subscribe", id: "", payload: { topic: ["user:*"] } }, false],
+      [subscribe("user:*"), true],
     ] as const
   ) {
-    const client = await hub.connect({ protocols });
+    const client = await hub.connect();
+    if (agrees) await client.agree();
     await client.say(request, event("user", "a.b"));
     assert.deepEqual(await client.hear(), event("user", "a.b"));
   }
@@ -111,4 +113,17 @@ Deno.test("only the client whose name is its id receives a direct event", async 
     assert.equal(heard.filter(({ type }) => type === "__error").length, IDS.length - 1);
   }
   await hub.close();
+});
+
+Deno.test("a hub serves a basic client whose socket a host has added", async () => {
+  await using scene = await memoryHub();
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
+    const { socket, response } = Deno.upgradeWebSocket(request);
+    socket.onopen = () => scene.hub.addConnection(socket);
+    return response;
+  });
+  const socket = new WebSocket(`ws://127.0.0.1:${server.addr.port}/`);
+  await once(socket, "open");
+  await checkBasicProtocol(socket, (text) => socket.send(text)).finally(() => socket.close());
+  await once(socket, "close");
 });

@@ -1,21 +1,18 @@
 /** A hub in memory, and a socket whose frames the test holds. */
+import { MessageAssembler } from "../../../lib/protocols/hub/framing.ts";
+import { OFFER } from "../../../lib/protocols/hub/agreement.ts";
 import { Hub } from "../../../lib/servers/hub/hub.ts";
 import type { HubOptions } from "../../../lib/servers/hub/options.ts";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
+import { until } from "../../support/deadline.ts";
 import type { Heard } from "./raw_websocket.ts";
 
 /** A socket that holds its frames, and reports them as buffered, until the test lets it send. */
 export class HeldSocket extends EventTarget {
   readonly readyState = 1;
-  readonly protocol: string;
   readonly handed: string[] = [];
   ended: [code?: number, reason?: string] | undefined;
   #sent = 0;
-
-  constructor(protocol = "") {
-    super();
-    this.protocol = protocol;
-  }
 
   get bufferedAmount(): number {
     return this.handed.slice(this.#sent).reduce((sum, text) => sum + text.length, 0);
@@ -39,13 +36,27 @@ export class HeldSocket extends EventTarget {
     this.dispatchEvent(new MessageEvent("message", { data: JSON.stringify(envelope) }));
   }
 
+  /** Agrees on version 1, and drops the hub's answer. */
+  async agree(): Promise<void> {
+    this.say(JSON.parse(OFFER));
+    await until("the agreement", () => this.handed.pop() !== undefined);
+  }
+
   subscribe(topic: string): void {
     this.say({ type: "__subscribe", payload: { topic } });
   }
 
+  /** The frames that the socket has received, with their fragments joined. */
+  get messages(): string[] {
+    const assembler = new MessageAssembler(Infinity);
+    return this.handed.flatMap((text) =>
+      assembler.isFragment(text) ? assembler.add(text, text.length)?.text ?? [] : text
+    );
+  }
+
   /** The envelopes that the socket has received. */
   get envelopes(): Heard[] {
-    return this.handed.flatMap((text) => text.split("\n")).map((line) => JSON.parse(line));
+    return this.messages.flatMap((text) => text.split("\n")).map((line) => JSON.parse(line));
   }
 }
 

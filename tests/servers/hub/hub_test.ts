@@ -47,9 +47,10 @@ Deno.test("the hub calls back when a client connects, subscribes, disconnects or
     onBackpressure: ({ id }, queuedBytes) => told.push(["backpressure", id, queuedBytes > 0 && queuedBytes <= 10_000]),
   });
   const { hub } = scene;
-  const [slow, quick] = [new HeldSocket(), new HeldSocket("ollie.batch.v1")];
+  const [slow, quick] = [new HeldSocket(), new HeldSocket()];
   hub.addConnection(slow);
   hub.addConnection(quick);
+  await quick.agree();
   for (const socket of [slow, quick]) socket.subscribe("n");
   let published = 0;
   while (slow.ended === undefined) {
@@ -119,11 +120,12 @@ Deno.test("a server whose log and onRefused throw still refuses the request, and
 });
 
 Deno.test("a socket holds at most 64 KiB or one frame, and sends every event in the end", async () => {
-  for (const protocol of ["", "ollie.batch.v1"]) {
+  for (const agrees of [false, true]) {
     await using scene = await memoryHub();
     const { hub } = scene;
-    const socket = new HeldSocket(protocol);
+    const socket = new HeldSocket();
     hub.addConnection(socket);
+    if (agrees) await socket.agree();
     socket.subscribe("n");
     const sizes = Array.from({ length: 300 }, (_, i) => i % 50 === 49 ? 100_000 : i * 10);
     const publishing = (async () => {
@@ -142,17 +144,18 @@ Deno.test("a socket holds at most 64 KiB or one frame, and sends every event in 
 });
 
 Deno.test("the hub joins the waiting envelopes in one frame only for a client that speaks its protocol", async () => {
-  for (const [protocol, linesPerFrame] of [["ollie.batch.v1", [1, 3]], ["", [1, 1, 1, 1]]] as const) {
+  for (const [agrees, linesPerFrame] of [[true, [1, 3]], [false, [1, 1, 1, 1]]] as const) {
     await using scene = await memoryHub();
-    const socket = new HeldSocket(protocol);
+    const socket = new HeldSocket();
     scene.hub.addConnection(socket);
+    if (agrees) await socket.agree();
     socket.subscribe("n");
     // The first event fills the socket, so the others wait.
     for (const payload of ["x".repeat(100_000), "1", "2", "3"]) await scene.bus.publish("n", payload);
     await until("the queued events", () => scene.hub.stats.delivered === 4);
     socket.drain();
     await until("the events", () => socket.envelopes.length === 4);
-    assert.deepEqual(socket.handed.map((frame) => frame.split("\n").length), linesPerFrame);
+    assert.deepEqual(socket.messages.map((frame) => frame.split("\n").length), linesPerFrame);
   }
 });
 

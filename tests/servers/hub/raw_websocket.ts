@@ -4,6 +4,9 @@
  *
  * @see https://www.rfc-editor.org/rfc/rfc6455
  */
+import assert from "node:assert/strict";
+import { MessageAssembler } from "../../../lib/protocols/hub/framing.ts";
+import { AGREEMENT, OFFER } from "../../../lib/protocols/hub/agreement.ts";
 import { concatBytes } from "../../../lib/platform/encoding/bytes.ts";
 import { within } from "../../support/deadline.ts";
 import { BytesReader, writeAll } from "./bytes_reader.ts";
@@ -145,6 +148,22 @@ export class RawWebSocket implements Disposable {
     } catch (error) {
       connection.close();
       throw error;
+    }
+  }
+
+  /** Agrees on version 1, so that both sides may send batches and fragments. */
+  async agree(): Promise<void> {
+    await this.send({ opcode: OPCODE.text, payload: OFFER });
+    assert.equal(await this.text(), AGREEMENT);
+  }
+
+  /** Returns the envelopes of the next batch, which may come in fragments. */
+  async hearBatch(): Promise<Heard[]> {
+    const assembler = new MessageAssembler(Infinity);
+    for (;;) {
+      const frame = await this.text();
+      const text = assembler.isFragment(frame) ? assembler.add(frame, frame.length)?.text : frame;
+      if (text !== undefined) return text.split("\n").map((line) => JSON.parse(line));
     }
   }
 

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { Queue } from "../../../lib/platform/async/queue.ts";
 import { splitBatch } from "../../../lib/protocols/hub/framing.ts";
 import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
-import { BATCH_PROTOCOL } from "../../../lib/protocols/hub/subprotocols.ts";
+import { AGREEMENT, HUB_SUBPROTOCOL, OFFER } from "../../../lib/protocols/hub/agreement.ts";
 import { within } from "../../support/deadline.ts";
 
 /** A message from a client. */
@@ -49,8 +49,14 @@ export class ScriptedHub implements AsyncDisposable {
   /** The path and headers of each request, including upgrades. */
   readonly requests: Request[] = [];
 
-  /** @param options its port, and a response with which it refuses connections */
-  constructor(options: { readonly port?: number; readonly refuse?: (request: Request) => Response | undefined } = {}) {
+  /** @param options its port, its answer to an offer (`null` for none), and a response with which it refuses connections */
+  constructor(
+    options: {
+      readonly port?: number;
+      readonly answer?: string | null;
+      readonly refuse?: (request: Request) => Response | undefined;
+    } = {},
+  ) {
     this.#server = Deno.serve(
       { hostname: "127.0.0.1", port: options.port ?? 0, onListen() {} },
       (request) => {
@@ -59,12 +65,15 @@ export class ScriptedHub implements AsyncDisposable {
         if (refusal !== undefined) return refusal;
         const protocols = request.headers.get("sec-websocket-protocol")?.split(/, */) ?? [];
         const { socket, response } = Deno.upgradeWebSocket(request, {
-          protocol: protocols.find((name) => name === BATCH_PROTOCOL),
+          protocol: protocols.find((name) => name === HUB_SUBPROTOCOL),
         });
         const peer = new Peer(socket, protocols);
         this.#all.add(peer);
         peer.closed.then(() => this.#all.delete(peer));
-        socket.addEventListener("open", () => this.#peers.push(peer));
+        socket.addEventListener("open", () => {
+          if (options.answer !== null) peer.raw(options.answer ?? AGREEMENT);
+          this.#peers.push(peer);
+        });
         return response;
       },
     );
@@ -114,9 +123,10 @@ export class Peer {
     this.#socket = socket;
     this.protocols = protocols;
     socket.addEventListener("message", ({ data }) => {
+      if (data === OFFER) return;
       const messages = (splitBatch(data) ?? [data]).map((text) => JSON.parse(text));
       this.largestBatch = Math.max(this.largestBatch, messages.length);
-      for (const asked of messages) if (asked.type !== "__accept") this.#asked.push(asked);
+      for (const asked of messages) this.#asked.push(asked);
     });
     this.closed = new Promise((resolve) => socket.addEventListener("close", resolve));
   }
@@ -164,7 +174,7 @@ export class Peer {
   async publish(at = "1"): Promise<unknown> {
     const { type, ref, payload } = await this.next();
     assert(!type.startsWith("__"), `${type} is no event`);
-    this.send({ type: "__published", payload: { ref, at, time: getTime(0) } });
+    this.send({ type: "__published", payload: { receipts: [[ref, at, getTime(0)]] } });
     return payload;
   }
 

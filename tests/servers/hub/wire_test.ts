@@ -307,12 +307,13 @@ Deno.test("the hub selects a subprotocol from a list in any notation", async () 
   await using hub = await LocalHub.start();
   for (
     const [offered, picked] of [
-      ["ollie.batch.v1,ollie.v1", "ollie.batch.v1"],
-      ["ollie.v1 ,  ollie.batch.v1", "ollie.batch.v1"],
+      ["ollie.v2,ollie.v1", "ollie.v1"],
+      ["basic ,  ollie.v1", "ollie.v1"],
       ["ollie.v1,graphql-ws", "ollie.v1"],
       ["ollie.token.x,graphql-ws,ollie.v1", "ollie.v1"],
       ["graphql-ws,mqtt", "graphql-ws"],
-      ["ollie.batch.v2", "ollie.batch.v2"],
+      ["ollie.v2,basic", "basic"],
+      ["ollie.v2", undefined],
     ] as const
   ) {
     using peer = await RawWebSocket.connect(hub.port, { headers: { "Sec-WebSocket-Protocol": offered } });

@@ -12,6 +12,7 @@ import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { QUOTE, stringifyJson } from "../../../platform/encoding/json.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { appendMembers, EXPIRY_NOTICE, formatEnvelope, formatJsonEnvelope } from "../../../protocols/hub/envelope.ts";
+import { BATCH_SEPARATOR } from "../../../protocols/hub/framing.ts";
 
 /** Milliseconds by which the remaining time in a frame may be too long. Until then, the clients share one text. */
 const REMAINING_TIME_TOLERANCE_MS = 10;
@@ -192,7 +193,7 @@ export class BatchCache {
     if (cached.length !== frames.length || cached.some((frame, index) => frame !== frames[index])) {
       this.#frames = frames;
       this.#joined = {
-        text: frames.map(({ text }) => text).join("\n"),
+        text: frames.map(({ text }) => text).join(BATCH_SEPARATOR),
         bytes: frames.reduce((sum, { bytes }) => sum + bytes + 1, -1),
       };
     }

@@ -19,8 +19,6 @@ export interface SendQueueOptions {
   readonly writeBudget: WriteBudget;
   /** The frames that are queued for all slow clients. */
   readonly backlogBudget: BacklogBudget;
-  /** Joins frames, for a client that accepts batches. */
-  readonly batches?: BatchCache;
   /**
    * Called for a sample of the events, when the queue passes them to the socket. Receives the time when the oldest
    * was published.
@@ -45,7 +43,7 @@ export class SendQueue implements BudgetedQueue {
   readonly #socket: SocketAdapter;
   readonly #writeBudget: WriteBudget;
   readonly #backlogBudget: BacklogBudget;
-  readonly #batchCache: BatchCache | undefined;
+  #batchCache: BatchCache | undefined;
   #frames: readonly Frame[] = NO_FRAMES;
   /** Whether no other queue shares the list. */
   #ownsList = false;
@@ -60,11 +58,10 @@ export class SendQueue implements BudgetedQueue {
   #totalWrittenBytes = 0;
   #capacityWaiter: PromiseWithResolvers<void> | undefined;
 
-  constructor(socket: SocketAdapter, { writeBudget, backlogBudget, batches, onSent, onStall }: SendQueueOptions) {
+  constructor(socket: SocketAdapter, { writeBudget, backlogBudget, onSent, onStall }: SendQueueOptions) {
     this.#socket = socket;
     this.#writeBudget = writeBudget;
     this.#backlogBudget = backlogBudget;
-    this.#batchCache = batches;
     this.onSent = onSent;
     this.onStall = onStall;
   }
@@ -99,6 +96,11 @@ export class SendQueue implements BudgetedQueue {
   /** Bytes that the socket has sent, as far as it reports them. */
   get sentBytes(): number {
     return this.#totalWrittenBytes - this.#socketBufferedBytes;
+  }
+
+  /** From now on, joins the frames that wait together. */
+  useBatches(cache: BatchCache): void {
+    this.#batchCache = cache;
   }
 
   /** Adds a frame. */

@@ -18,13 +18,8 @@ import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
 import { pickOptions } from "../../../platform/runtime/options.ts";
 import { formatEpochMs, realTime } from "../../../platform/time/clock.ts";
-import {
-  createLoginResponse,
-  readHeaderToken,
-  readSubprotocols,
-  TOKEN_PROTOCOL_PREFIX,
-} from "../../../protocols/credentials.ts";
-import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../../protocols/hub/subprotocols.ts";
+import { createLoginResponse, readHeaderToken, readSubprotocols } from "../../../protocols/credentials.ts";
+import { selectSubprotocol } from "../../../protocols/hub/agreement.ts";
 import type { TokenVerifier } from "../../auth/access.ts";
 import { Authenticator } from "../../auth/authenticator.ts";
 import { ClientLimiter } from "../../auth/limiter.ts";
@@ -355,13 +350,11 @@ export class HubServer {
     const visitor = await this.#authenticator.authenticate(request);
     visitor.checkConnections();
     this.#checkConnectionLimit();
-    const offered = readSubprotocols(request);
-    const protocol = [BATCH_PROTOCOL, PLAIN_PROTOCOL].find((name) => offered.includes(name)) ??
-      offered.find((name) => !name.startsWith(TOKEN_PROTOCOL_PREFIX)) ?? offered[0];
+    const protocol = selectSubprotocol(readSubprotocols(request));
     // A client without a token may act as a link, unless the hub lets in anonymous clients from other machines.
     const { access } = visitor;
     const link = access === undefined ? !this.#options.anonymous : undefined;
-    const options = { access, address: this.#getClientAddress(context), link, protocol };
+    const options = { access, address: this.#getClientAddress(context), link };
     return context.env.upgrade(protocol, (socket) => {
       this.#trackSocket(socket, visitor);
       const open = () => this.#addConnection(socket, visitor, options);

@@ -9,7 +9,7 @@ import type { Log } from "../../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import { readMembers } from "../../../protocols/hub/message.ts";
-import { CLOSE_OTHER_NAME } from "../../../protocols/hub/subprotocols.ts";
+import { CLOSE_OTHER_NAME } from "../../../protocols/hub/close_codes.ts";
 import type { Access } from "../../auth/access.ts";
 import type { AddConnectionOptions } from "../options.ts";
 import type { ClientSession } from "./session.ts";

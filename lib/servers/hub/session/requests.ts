@@ -26,18 +26,17 @@ import {
   isControl,
   parseEnvelope,
 } from "../../../protocols/hub/envelope.ts";
-import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../../protocols/hub/basic.ts";
+import { evaluateOffer, VERSION_MISMATCH } from "../../../protocols/hub/agreement.ts";
 import { describeInvalidBatch, MessageAssembler, splitBatch } from "../../../protocols/hub/framing.ts";
 import { isClientMessageType, listClientMessageTypes, readMembers } from "../../../protocols/hub/message.ts";
 import { parsePresenceTopic } from "../../../protocols/hub/presence.ts";
-import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";
+import { CLOSE_UNAUTHORIZED, CLOSE_VERSION_MISMATCH } from "../../../protocols/hub/close_codes.ts";
 import { hasBasicForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
 import { type Access, formatClientName } from "../../auth/access.ts";
 import { type ConnectionStatus, truncateFilterList } from "../../shared/connection_status.ts";
 import { FILTER_QUOTA_REASON, type FilterOwner } from "../../shared/filter_quota.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
-import { createFrame } from "../delivery/frames.ts";
 import type { AddConnectionOptions } from "../options.ts";
 import { SessionHistory } from "./history.ts";
 import { SessionJobs } from "./jobs.ts";
@@ -240,7 +239,8 @@ export class ClientRequests implements FilterOwner {
   }
 
   #receiveFrame(data: unknown, bytes: number): void {
-    if (typeof data !== "string") return this.#receiveMessage(data, bytes);
+    // Without an agreement, a frame is one message, whose JSON may have several lines.
+    if (typeof data !== "string" || !this.session.hasAgreed) return this.#receiveMessage(data, bytes);
     if (this.#assembler.isFragment(data)) return this.#receiveFragment(data, bytes);
     const messages = splitBatch(data);
     if (messages === undefined) return this.#receiveMessage(data, bytes);
@@ -266,7 +266,9 @@ export class ClientRequests implements FilterOwner {
       this.session.closeSocket(1001, "the hub is ending");
     }
     // The client waits only briefly for this answer, so it must not wait for the bus.
-    if (data === EXTENSIONS_OFFER) return this.session.sendFrame(createFrame(EXTENSIONS_AGREEMENT));
+    const outcome = evaluateOffer(data);
+    if (outcome === "agreed") return this.session.agree();
+    if (outcome === "mismatch") return this.session.close(CLOSE_VERSION_MISMATCH, VERSION_MISMATCH);
     if (this.#processing !== undefined || (bytes > LARGE_MESSAGE_BYTES && isTurnOver())) {
       this.#enqueue(data, bytes);
       this.#processing ??= this.#processQueue();
@@ -315,7 +317,7 @@ export class ClientRequests implements FilterOwner {
         throw new EnvelopeError(`this message is too large: ${maxMessageBytes} bytes are allowed`, { code: "refused" });
       }
       const text = decodeClientMessage(data);
-      const batchError = describeInvalidBatch(text);
+      const batchError = this.session.hasAgreed ? describeInvalidBatch(text) : undefined;
       if (batchError !== undefined) throw new EnvelopeError(batchError);
       envelope = parseEnvelope(text);
       if (isControl(envelope)) return this.session.isOpen ? this.#handleControl(envelope) : undefined;
@@ -381,8 +383,6 @@ export class ClientRequests implements FilterOwner {
           return;
         case "__inbox":
           return this.session.sendControl(type, { ref, prefix: this.session.visitor.inbox });
-        case "__accept":
-          return this.session.accept(readMembers<typeof type>(payload));
         default:
           return this.#jobs.handleAction(type, payload, ref);
       }
@@ -392,7 +392,7 @@ export class ClientRequests implements FilterOwner {
   }
 
   #isBasic(request: Envelope): boolean {
-    return !this.session.hasSubprotocol && hasBasicForm(request);
+    return !this.session.hasAgreed && hasBasicForm(request);
   }
 
   *#subscribe(payload: unknown, ref: unknown, isBasic: boolean): SlicedTask {

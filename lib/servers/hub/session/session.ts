@@ -12,6 +12,7 @@ import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import type { ErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
+import { AGREEMENT } from "../../../protocols/hub/agreement.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import {
   formatHubMessage,
@@ -50,10 +51,8 @@ export interface ClientSessionOptions {
   readonly visitor: Visitor;
   /** The IP address of the client, if it is known. */
   readonly address: string | undefined;
-  /** Joins frames, for a client that accepts batches. */
-  readonly batches: BatchCache | undefined;
-  /** Whether the handshake has selected one of Ollie's subprotocols. */
-  readonly hasSubprotocol: boolean;
+  /** Joins frames, once the client has agreed on a version. */
+  readonly batches: BatchCache;
   /** Called when the session has closed. */
   readonly onClose: () => void;
 }
@@ -90,21 +89,20 @@ export class ClientSession implements HubConnection {
   sentEvents: SentEvents | undefined;
   /** The metadata that the client receives with each event. */
   metadataLevel: MetadataLevel = "none";
-  /** Whether the handshake has selected one of Ollie's subprotocols. */
-  readonly hasSubprotocol: boolean;
+  /** Whether the client and the hub have agreed on a version of the protocol. */
+  hasAgreed = false;
+  readonly #batches: BatchCache;
   readonly #context: HubContext;
   readonly #adapter: SocketAdapter;
   readonly #queue: SendQueue;
   readonly #onClose: () => void;
   #isOpen = true;
-  /** Whether the client accepts one answer for several events. */
-  #joinsReceipts = false;
   /** Whether the client has closed the session, and not the hub. */
   isClosedByClient = false;
 
   constructor(context: HubContext, options: ClientSessionOptions) {
-    const { id, socket, adapter, visitor, address, batches, hasSubprotocol, onClose } = options;
-    this.hasSubprotocol = hasSubprotocol;
+    const { id, socket, adapter, visitor, address, batches, onClose } = options;
+    this.#batches = batches;
     this.id = id;
     this.socket = socket;
     this.visitor = visitor;
@@ -115,7 +113,6 @@ export class ClientSession implements HubConnection {
     this.#queue = new SendQueue(adapter, {
       writeBudget: context.writeBudget,
       backlogBudget: context.backlogBudget,
-      batches,
       onSent: (time) => context.deliveryLatency.record(time, this.since),
       onStall: (reason) => this.#closeSlowConsumer(reason),
     });
@@ -303,10 +300,15 @@ export class ClientSession implements HubConnection {
     this.#adapter.close(code, reason);
   }
 
-  /** Uses the forms of messages that the client has accepted, from now on. */
-  accept({ fragments, receipts }: { readonly fragments?: unknown; readonly receipts?: unknown }): void {
-    this.#adapter.usesFragments ||= fragments === true;
-    this.#joinsReceipts ||= receipts === true;
+  /** Answers the client's offer, and uses the frames of that version from now on. */
+  agree(): void {
+    this.hasAgreed = true;
+    // A port has neither a slow link nor a system call for each message.
+    if (!("postMessage" in this.socket)) {
+      this.#adapter.usesFragments = true;
+      this.#queue.useBatches(this.#batches);
+    }
+    this.sendFrame(createFrame(AGREEMENT));
   }
 
   // Control messages.
@@ -324,8 +326,7 @@ export class ClientSession implements HubConnection {
 
   /** Acknowledges published events. */
   sendReceipts(receipts: readonly Receipt[]): void {
-    if (this.#joinsReceipts && receipts.length > 1) return this.sendControl("__published_batch", { receipts });
-    for (const [ref, at, time, duplicate] of receipts) this.sendControl("__published", { ref, at, time, duplicate });
+    if (receipts.length > 0) this.sendControl("__published", { receipts });
   }
 
   /** Sends the queued answers ahead of the deliveries of their events, unless those may share this client's write. */

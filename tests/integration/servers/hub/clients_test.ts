@@ -3,6 +3,7 @@
  * Node behind `ws`, and in Bun.
  */
 import assert from "node:assert/strict";
+import { AGREEMENT, OFFER } from "../../../../lib/protocols/hub/agreement.ts";
 import { DirectoryBus, HubBus } from "../../../../lib/backends/mod.ts";
 import { BareServer } from "../../../servers/hub/bare_server.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
@@ -71,12 +72,14 @@ for (const [name, runtime, program] of CLIENTS) {
     await using hub = await HubProcess.start(directory.path);
     const url = `ws://127.0.0.1:${hub.port}/`;
     await using plain = start(runtime, program, url, "color");
-    await using batch = start(runtime, program, url, "color", "ollie.v1", "ollie.batch.v1");
+    await using batch = start(runtime, program, url, "color", "basic", "ollie.v1");
     await using leaving = start(runtime, program, url, "color");
     assert.match(await plain.stderr.next() ?? "", /^protocol ?$/);
-    assert.equal(await batch.stderr.next(), "protocol ollie.batch.v1");
+    assert.equal(await batch.stderr.next(), "protocol ollie.v1");
     const pong = '{"type":"__pong","id":"","payload":null}';
     for (const client of [plain, batch, leaving]) assert.equal(await client.stdout.next(), pong);
+    await batch.write(`${OFFER}\n`);
+    assert.equal(await batch.stdout.next(), AGREEMENT);
 
     await plain.write('{"type":"color","payload":"é \u{1f534}\\n"}\n{"type":"number","payload":1}\n');
     const event = '{"type":"color","id":"","payload":"é \u{1f534}\\n"}';
@@ -145,10 +148,10 @@ for (
     const port = Number(lines.find((line) => /^\d+$/.test(line ?? "")));
     assert(lines.includes('{"type":"port","id":"","payload":"é"}'), lines.join(" | "));
     using plain = await RawWebSocket.connect(port);
-    using batch = await RawWebSocket.connect(port, { protocols: ["ollie.batch.v1"] });
+    using batch = await RawWebSocket.connect(port);
+    await batch.agree();
     using sleeper = await RawWebSocket.connect(port);
     for (const peer of [plain, batch, sleeper]) await peer.subscribe("n", ">");
-    assert.equal(batch.protocol, "ollie.batch.v1");
 
     // As text frames and as binary ones.
     await plain.send({ opcode: 1, payload: '{"type":"n","payload":"é"}' }, {

@@ -68,8 +68,8 @@ Deno.test("a publisher that sends a ref gets the event's id, or the error", asyn
     const written = typeof ref === "bigint" ? String(ref) : JSON.stringify(ref);
     await peer.send({ opcode: 1, payload: `{"type":"color","payload":"red","ref":${written}}` });
     const text = await peer.text();
-    const { type, payload: { at, time } } = JSON.parse(text);
-    assert(text.includes(`"ref":${written}`), text);
+    const { type, payload: { receipts: [[, at, time]] } } = JSON.parse(text);
+    assert(text.includes(`"receipts":[[${written},`), text);
     assert.deepEqual([type, Deno.readTextFileSync(`${directory.path}/events/${at}`)], ["__published", "red"]);
     assert.match(at, /_color$/);
     assert.match(time, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z$/);

@@ -8,12 +8,13 @@ import { secondsLater } from "../../mqtt/packet_client.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
 function createQueue(socket: ManualSocket, batches?: BatchCache, unread = new BacklogBudget(0)): SendQueue {
-  return new SendQueue(socket.adapter, {
+  const queue = new SendQueue(socket.adapter, {
     writeBudget: new WriteBudget(),
     backlogBudget: unread,
-    batches,
     onStall: assert.fail,
   });
+  if (batches !== undefined) queue.useBatches(batches);
+  return queue;
 }
 
 Deno.test("a socket holds at most 64 KiB unsent", () => {

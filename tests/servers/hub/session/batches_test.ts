@@ -1,31 +1,39 @@
 /** Frames in which a client sends several messages. */
 import assert from "node:assert/strict";
+import { OFFER } from "../../../../lib/protocols/hub/agreement.ts";
 import { Access, ClientLimiter, Hub, type HubConnection } from "../../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { type BatchEvent, MemoryBus } from "../../../../lib/backends/mod.ts";
+import { until } from "../../../support/deadline.ts";
 import { take } from "../../../support/reading.ts";
 import { LocalHub } from "../local_hub.ts";
-import { ManualSocket } from "../manual_socket.ts";
+import { HeldSocket } from "../held_socket.ts";
 import { OPCODE, RawWebSocket, type SentFrame } from "../raw_websocket.ts";
 import { ScriptedHub } from "../scripted_hub.ts";
 
 function createBatch(...messages: readonly unknown[]): SentFrame {
   return {
     opcode: OPCODE.text,
-    payload: messages.map((message) => `\x1e${JSON.stringify(message, null, 1)}`).join(""),
+    payload: messages.map((message) => JSON.stringify(message)).join("\n"),
   };
 }
 
 Deno.test("a hub checks each message of a batch by itself", async () => {
   await using hub = await LocalHub.start("mem:", { maxMessageBytes: 200 });
   using client = await RawWebSocket.connect(hub.port);
+  await client.agree();
   const events = ["x".repeat(100), "é".repeat(100), undefined, "é"].map((payload, ref) => ({
     type: "n",
     payload,
     ref,
   }));
   await client.send(createBatch(...events));
-  const answers = (await client.take(4)).map(({ type, payload }) => `${payload.ref} ${payload.code ?? type}`);
+  const answers: string[] = [];
+  while (answers.length < 4) {
+    for (const { type, payload } of await client.hearBatch()) {
+      for (const [ref] of payload.receipts ?? [[payload.ref]]) answers.push(`${ref} ${payload.code ?? type}`);
+    }
+  }
   assert.deepEqual(answers.sort(), ["0 __published", "1 refused", "2 invalid", "3 __published"]);
 });
 
@@ -45,16 +53,17 @@ Deno.test("a hub publishes a frame as one batch with one answer, as far as the c
   // The burst is two and a half events, so the fourth one must wait.
   const hub = new Hub(bus, { limiter: new ClientLimiter({ events: 0.5 }) });
   await hub.ready;
-  const socket = new ManualSocket();
+  const socket = new HeldSocket();
   hub.addConnection(socket, { access: new Access({ name: "ann", publish: ["n"] }) });
   const headers = { "published-by": "bob" };
   const messages = ["n", "n", "secret", "n", "n"].map((type, ref) => ({ type, payload: ref, headers, ref }));
-  hub.receive(socket, createBatch({ type: "__accept", payload: { receipts: true } }, ...messages).payload);
-  await socket.handed(2);
+  hub.receive(socket, OFFER);
+  hub.receive(socket, createBatch(...messages).payload);
+  await until("the answers", () => socket.envelopes.length === 3);
   const published = await take(events, 3);
   assert.deepEqual(bus.sizes, [3]);
   assert.deepEqual(published.map(({ headers }) => headers), Array(3).fill({ "published-by": "ann" }));
-  const [refusal, answer] = socket.frames.map((frame) => JSON.parse(frame).payload);
+  const [, refusal, answer] = socket.envelopes.map(({ payload }) => payload);
   assert.deepEqual([refusal.ref, refusal.code], [2, "forbidden"]);
   assert.deepEqual(answer.receipts, published.map((event) => [Number(event.text()), event.id, event.time]));
   await hub.close();
@@ -63,9 +72,10 @@ Deno.test("a hub publishes a frame as one batch with one answer, as far as the c
 Deno.test("a hub refuses a batch that has too many messages or characters", async () => {
   await using hub = await LocalHub.start();
   using client = await RawWebSocket.connect(hub.port);
+  await client.agree();
   for (const [count, payload] of [[65, ""], [2, "x".repeat(16_384)]] as const) {
     await client.send(createBatch(...Array(count).fill({ type: "n", payload })));
-    const answers = await client.settled();
+    const answers = [...await client.hearBatch(), ...await client.settled()];
     assert.deepEqual(answers.map(({ payload }) => payload.code), ["invalid"]);
     assert.match(answers[0].payload.reason, /64 messages and 32768 characters/);
   }
@@ -81,6 +91,7 @@ Deno.test("a hub drops the rest of a batch once it has closed the connection", a
   const reasons: string[] = [];
   const client = { send() {}, close: (_code: number, reason: string) => reasons.push(reason) };
   hub.addConnection(client);
+  hub.receive(client, OFFER);
   await using events = bus.subscribe("n");
   const messages = [{ type: "__subscribe", payload: { topic: "forbidden" } }, { type: "n", payload: "dropped" }];
   hub.receive(client, createBatch(...messages).payload);
@@ -97,7 +108,7 @@ Deno.test("a burst of short and long events arrives in order", async () => {
   const events = spoke.subscribe("n");
   await events.ready;
   const lengths = [...Array(200).keys(), 100_000, ...Array.from({ length: 150 }, (_, i) => [1, 32_450 + i]).flat()];
-  const payloads = lengths.map((length) => "\x1e\n".padEnd(length, "x"));
+  const payloads = lengths.map((length) => "\n".padEnd(length, "x"));
   await Promise.all(payloads.map((payload) => spoke.publish("n", payload)));
   for (const payload of payloads) assert.equal((await events.next()).value?.detail, payload);
 });

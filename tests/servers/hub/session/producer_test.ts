@@ -26,7 +26,7 @@ for (const bus of ["a database", "another hub"]) {
       for (const producer of [FIRST, { ...FIRST, sequence: 1023 }, { ...FIRST, id: "alice p" }]) {
         const answer = await publish(hub, { producer }, token);
         assert.deepEqual(await publish(hub, { producer }, token), answer);
-        ids.add(answer.at ?? assert.fail(answer.reason));
+        ids.add(answer.receipts?.[0][1] ?? assert.fail(answer.reason));
       }
     }
     assert.equal(ids.size, 9);
@@ -47,7 +47,12 @@ Deno.test("a hub recognizes the retries of a whole window when the oldest event 
   });
   const publishLast = async (count: number) => {
     await client.say(...events.slice(-count));
-    return (await client.take(count)).map(({ payload }) => payload.at ?? assert.fail(payload.reason)).sort();
+    const ids: string[] = [];
+    while (ids.length < count) {
+      const { payload } = await client.hear();
+      for (const [, id] of payload.receipts ?? assert.fail(payload.reason)) ids.push(id);
+    }
+    return ids.sort();
   };
   const ids = await publishLast(1200);
   assert.deepEqual(await publishLast(1024), ids.slice(-1024));
@@ -86,8 +91,11 @@ Deno.test("a hub takes a retry within a day, and reports an unknown outcome for 
 Deno.test("a hub schedules a delayed event once when its producer sends it again", async () => {
   using directory = temporaryDirectory();
   await using hub = await LocalHub.start(directory.path);
-  const { at } = await publish(hub, { producer: FIRST, due: "1h" });
-  assert.equal((await publish(hub, { producer: FIRST, due: "1h" })).at, at ?? assert.fail("no id"));
+  const { receipts } = await publish(hub, { producer: FIRST, due: "1h" });
+  assert.equal(
+    (await publish(hub, { producer: FIRST, due: "1h" })).receipts[0][1],
+    receipts[0][1] ?? assert.fail("no id"),
+  );
 });
 
 Deno.test("a hub ignores a member producer that a basic client has for its own use", async () => {

@@ -13,7 +13,8 @@ for (const [signal, status] of [["SIGTERM", 0], ["SIGINT", "SIGINT"]] as const) 
     using directory = temporaryDirectory();
     await using hub = await HubProcess.start(directory.path);
     using peer = await RawWebSocket.connect(hub.port);
-    using other = await RawWebSocket.connect(hub.port, { protocols: ["ollie.batch.v1"] });
+    using other = await RawWebSocket.connect(hub.port);
+    await other.agree();
     await peer.subscribe("color");
     await using stream = await EventStream.open(`${hub.url}/sub/color`);
     using half = await Deno.connect({ hostname: "127.0.0.1", port: hub.port });

@@ -17,7 +17,7 @@ async function startHub(store: "mem:" | "sqlite:", options: ServeHubOptions = {}
   const sockets: WebSocket[] = [];
   let lostText: string | undefined;
   const connect = () => {
-    const socket = new WebSocket(url, ["ollie.batch.v1", ...options.tokens ? ["ollie.token.secret"] : []]);
+    const socket = new WebSocket(url, ["ollie.v1", ...options.tokens ? ["ollie.token.secret"] : []]);
     socket.addEventListener("message", (event) => {
       if (lostText === undefined || !event.data.includes(lostText)) return;
       lostText = undefined;

@@ -1,6 +1,7 @@
 /** A name with a restricted token has limits on each interface, and other users do not notice them. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
+import { OFFER } from "../../../../lib/protocols/hub/agreement.ts";
 import { HubBus, openRawBus } from "../../../../lib/backends/mod.ts";
 import { ClientLimiter, type ClientLimiterOptions, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { serveMqtt } from "../../../../lib/servers/mqtt/mod.ts";
@@ -303,11 +304,12 @@ Deno.test("a waiting event keeps neither its batch nor the objects of its ref in
     await hub.ready;
     const socket = { send() {}, close() {}, bufferedAmount: 0, readyState: 1 };
     hub.addConnection(socket, { access: new Access({ name: "eve", publish: [">"] }) });
+    hub.receive(socket, '${OFFER}');
     const event = '{"type":"chat","payload":1.00000000000000000000,"ref":${JSON.stringify(Array(330).fill({}))}}';
     const before = await heldBytes();
     for (let index = 0; index < 1000; index++) {
-      const padding = JSON.stringify({ type: "__accept", payload: "x".repeat(30_000) + index });
-      hub.receive(socket, ["", event, padding].join("\\x1e"));
+      const padding = JSON.stringify({ type: "__exit", payload: { topic: "room", text: "x".repeat(30_000) + index } });
+      hub.receive(socket, [event, padding].join("\\n"));
     }
     console.log(Math.round((await heldBytes() - before) / 1000));
     Deno.exit();`);

@@ -68,7 +68,8 @@ Deno.test("a client that connects at any moment of a burst receives all of it, o
     // A new client connects after each 100 events of the first one.
     if (seen % 100 !== 1 || peers.length === connecting) continue;
     const at = peers.length;
-    const peer = await RawWebSocket.connect(hub.port, at % 3 === 0 ? { protocols: ["ollie.batch.v1"] } : {});
+    const peer = await RawWebSocket.connect(hub.port);
+    if (at % 3 === 0) await peer.agree();
     peers.push(peer);
     // Some filters overlap, and one client has many filters.
     const topic = [">", ["n", "*"], ["a", "n"], "n"][at % 4];

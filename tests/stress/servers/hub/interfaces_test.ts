@@ -86,7 +86,7 @@ class Faces implements AsyncDisposable {
     const text = typeof members === "string" ? members : JSON.stringify(members).slice(1, -1);
     await this.#publisher.send({ opcode: 1, payload: `{"type":"p",${text},"ref":${ref}}` });
     const { type, payload } = await this.#publisher.hear();
-    assert.deepEqual([type, payload.ref], ["__published", ref]);
+    assert.deepEqual([type, payload.receipts?.[0][0]], ["__published", ref]);
   }
 
   /** Returns the next payload of each interface by name. */

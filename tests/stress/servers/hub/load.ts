@@ -18,8 +18,8 @@ export interface Load {
   readonly events: number;
   /** Events a second. By default, as fast as the clients read. */
   readonly eventsPerSecond?: number;
-  /** Subprotocols of the clients that read. */
-  readonly protocols?: readonly string[];
+  /** Whether the clients that read take batches. */
+  readonly usesBatches?: boolean;
   /** Arguments of the hub. */
   readonly args: readonly string[];
   /** Receives progress messages. */
@@ -93,7 +93,8 @@ export async function underLoad(load: Load): Promise<LoadResult> {
   const publisher = await RawWebSocket.connect(hub.port);
   try {
     for (let i = 0; i < clients; i++) {
-      const reader = await RawWebSocket.connect(hub.port, { protocols: load.protocols });
+      const reader = await RawWebSocket.connect(hub.port);
+      if (load.usesBatches) await reader.agree();
       await reader.subscribe("n");
       readers.push(new Reader(reader));
       const sleeper = await RawWebSocket.connect(hub.port);
@@ -174,7 +175,7 @@ if (import.meta.main) {
     eventBytes: Number(eventBytes),
     events: 20 * eventsPerSecond,
     eventsPerSecond,
-    protocols: args.includes("batch") ? ["ollie.batch.v1"] : [],
+    usesBatches: args.includes("batch"),
     args: args.filter((arg) => arg !== "batch"),
     log: console.log,
   });

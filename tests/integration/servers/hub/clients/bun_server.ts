@@ -11,14 +11,12 @@ const server = Bun.serve({
   hostname: "127.0.0.1",
   port: 0,
   fetch(request, server) {
-    const batch = (request.headers.get("sec-websocket-protocol") ?? "").includes("ollie.batch.v1");
-    const headers = batch ? { "sec-websocket-protocol": "ollie.batch.v1" } : {};
-    if (!server.upgrade(request, { data: { batch }, headers })) {
+    if (!server.upgrade(request)) {
       return new Response("a WebSocket, please", { status: 426 });
     }
   },
   websocket: {
-    open: (socket) => hub.addConnection(socket, { protocol: socket.data.batch ? "ollie.batch.v1" : undefined }),
+    open: (socket) => hub.addConnection(socket),
     message: (socket, data) => hub.receive(socket, data),
     close: (socket) => hub.removeConnection(socket),
   },

@@ -11,7 +11,6 @@ async function main() {
   const server = new WebSocketServer({
     host: "127.0.0.1",
     port: 0,
-    handleProtocols: (offered) => offered.has("ollie.batch.v1") ? "ollie.batch.v1" : false,
   });
   server.on("connection", (socket) => hub.addConnection(socket));
   server.on("listening", () => console.log(server.address().port));

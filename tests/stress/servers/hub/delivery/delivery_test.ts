@@ -23,12 +23,13 @@ Deno.test("a client that accepts batches receives the same events as one that do
   using directory = temporaryDirectory();
   await using hub = await LocalHub.start(directory.path);
   using plain = await RawWebSocket.connect(hub.port, { protocols: ["ollie.v1"] });
-  using batch = await RawWebSocket.connect(hub.port, { protocols: ["ollie.v1", "ollie.batch.v1"] });
+  using batch = await RawWebSocket.connect(hub.port, { protocols: ["basic", "ollie.v1"] });
+  await batch.agree();
   using foreign = await RawWebSocket.connect(hub.port, { protocols: ["graphql-ws", "mqtt"] });
   using none = await RawWebSocket.connect(hub.port);
   assert.deepEqual(
     [plain, batch, foreign, none].map(({ protocol }) => protocol),
-    ["ollie.v1", "ollie.batch.v1", "graphql-ws", undefined],
+    ["ollie.v1", "ollie.v1", "graphql-ws", undefined],
   );
   const subscribe = { type: "__subscribe", payload: { topic: "n", replay: 0 } };
   await plain.say(subscribe);
@@ -62,11 +63,9 @@ Deno.test("a client that accepts batches receives the same events as one that do
   const withoutPosition = (line: string) => line.replace(/,"position":".*/, "");
   assert.deepEqual(past.slice(1, payloads.length + 1).map(withoutPosition), single.map(withoutPosition));
   assert(frames < payloads.length / 10, `${frames} frames`);
-  // The hub itself accepts one envelope in a frame.
-  await batch.send({ opcode: 1, payload: '{"type":"n","payload":1}\n{"type":"n","payload":2}' });
-  let last: Heard = {};
-  while (last.type !== "__error") last = JSON.parse((await batch.text()).split("\n").at(-1) ?? "");
-  assert.match(last.payload.reason, /^this is not JSON/);
+  // Without an agreement, the hub accepts one envelope in a frame.
+  await plain.send({ opcode: 1, payload: '{"type":"n","payload":1}\n{"type":"n","payload":2}' });
+  assert.match((await plain.hear()).payload.reason, /^this is not JSON/);
 });
 
 Deno.test("a client that reads receives all stored events, however large they are", async () => {
@@ -76,12 +75,13 @@ Deno.test("a client that reads receives all stored events, however large they ar
   for (let i = 0; i < 200; i++) sizes.push(i % 20 === 19 ? 1_040_000 : 5000);
   for (const [i, size] of sizes.entries()) await bus.publish(`n.${i}`, "x".repeat(size));
   await using hub = await LocalHub.start(directory.path);
-  for (const protocols of [[], ["ollie.batch.v1"]]) {
-    using peer = await RawWebSocket.connect(hub.port, { protocols });
+  for (const agrees of [false, true]) {
+    using peer = await RawWebSocket.connect(hub.port);
+    if (agrees) await peer.agree();
     await peer.say({ type: "__subscribe", payload: { topic: ">", replay: "all" } });
     const heard: Heard[] = [];
     while (!heard.some(({ type }) => type === "__subscribed")) {
-      heard.push(...(await peer.text()).split("\n").map((line) => JSON.parse(line)));
+      heard.push(...await peer.hearBatch());
     }
     assert.deepEqual(
       heard.slice(1, heard.findIndex(({ type }) => type === "__subscribed")).map((

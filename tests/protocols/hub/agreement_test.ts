@@ -1,0 +1,63 @@
+/** Ends of a connection that speak different versions of the protocol. */
+import assert from "node:assert/strict";
+import { Spoke } from "../../../lib/spoke/mod.ts";
+import { LocalHub } from "../../servers/hub/local_hub.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { ScriptedHub } from "../../servers/hub/scripted_hub.ts";
+import { within } from "../../support/deadline.ts";
+
+const format = (type: string, payload: unknown) => JSON.stringify({ type, id: "", payload });
+
+async function assertMismatch(spoke: Spoke): Promise<void> {
+  const published = within(spoke.publish("n", 1), "the refusal");
+  await assert.rejects(published, /cannot connect to .*: only one end speaks version 1 of the protocol; use the same/);
+  await assert.rejects(spoke.ready, { code: "unsupported" });
+}
+
+Deno.test("a hub closes the connection when it speaks no version up to the offered one", async () => {
+  await using hub = await LocalHub.start();
+  for (const version of ["0", "v1"]) {
+    using client = await RawWebSocket.connect(hub.port);
+    await client.say({ type: "__subscribe", id: "", payload: { topic: `__ollie:${version}` } });
+    assert.equal((await within(client.ending(), "the close frame"))?.code, 4426);
+  }
+});
+
+Deno.test("a client ends when a hub answers with another version, or without an agreement", async () => {
+  for (const answer of [format("__agreed", { version: 2 }), format("__error", { reason: "unknown" })]) {
+    await using hub = new ScriptedHub({ answer });
+    await using spoke = new Spoke(hub.url);
+    await assertMismatch(spoke);
+  }
+});
+
+Deno.test("a client ends when the other end of its port speaks another version", async () => {
+  const messages = [
+    format("__agreed", { version: 2 }),
+    format("__peer", { version: 2 }),
+    format("__subscribe", { topic: "__ollie:0" }),
+    format("__closed", { code: 4426, reason: "" }),
+  ];
+  for (const message of messages) {
+    const { port1, port2 } = new MessageChannel();
+    await using spoke = new Spoke(port1);
+    port2.postMessage(message);
+    await assertMismatch(spoke);
+    port2.close();
+  }
+});
+
+Deno.test("a client does not wait for an agreement that the handshake has announced", async () => {
+  await using hub = new ScriptedHub({ answer: null });
+  await using spoke = new Spoke(hub.url);
+  const published = spoke.publish("n", 1);
+  const peer = await hub.next();
+  const { ref } = await peer.expect("n");
+  // A hub sends heartbeats while it does not read from a throttled client.
+  peer.send({ type: "__pong" });
+  peer.send({ type: "__pong" }, { type: "__agreed", payload: { version: 1 } }, {
+    type: "__published",
+    payload: { receipts: [[ref, "7", ""]] },
+  });
+  assert.equal((await published).id, "7");
+});
