@@ -51,15 +51,17 @@ export const FORMAT_VIEW = `CREATE VIEW ollie_format AS SELECT ${FORMAT} AS numb
 /** The longest pauses between the attempts to migrate, in milliseconds. An older `ollie pub` ends within them. */
 const MIGRATION_BACKOFF_MS = [20, 40, 80, 160, 320, 500, 500, 500, 500, 500];
 
+const DRAIN_REMEDY = "finish its jobs and list its schedules with the Ollie that has made it";
+
 /** The wording of the errors of each store. */
 const STORES = {
   database: {
     subject: "it",
-    olderRemedy: "copy its events into a new bus, from ollie events --json to ollie pub --json",
+    olderRemedy: `${DRAIN_REMEDY}, then copy its events into a new bus, from ollie events --json to ollie pub --json`,
   },
   directory: {
     subject: "work/",
-    olderRemedy: "move work/ away, and start each group with --new, so that no job runs again",
+    olderRemedy: `${DRAIN_REMEDY}, then move work/ away, and start each group with --new, so that no job runs again`,
   },
 } as const;
 
@@ -94,12 +96,13 @@ export class FormatInUseError extends FormatError {
  */
 export function readFormat(sql: Sqlite, store: Store): number {
   const format = sql.readPragma("user_version") || inferFormat(sql.readSchema());
-  if (format < FIRST_FORMAT) throw createOlderFormatError(store, format > 0 ? `format ${format}` : "an earlier format");
-  if (format <= FORMAT) return format;
+  const { subject, olderRemedy } = STORES[store];
+  if (format > FORMAT) throw createNewerFormatError(subject, format, "restore a backup from before the migration");
+  if (format >= FIRST_FORMAT) return format;
+  const found = format > 0 ? `format ${format}` : "an earlier format";
   throw new FormatError(
     "unsupported",
-    `${STORES[store].subject} has format ${format}, and this Ollie knows formats up to ${FORMAT}; ` +
-      "upgrade Ollie, or restore a backup from before the migration",
+    `${subject} has ${found}, and this Ollie migrates formats from ${FIRST_FORMAT} on; ${olderRemedy}`,
   );
 }
 
@@ -111,12 +114,11 @@ function inferFormat(schema: string): number {
   return schema.includes("CREATE TABLE schedules ") ? FIRST_FORMAT : 0;
 }
 
-function createOlderFormatError(store: Store, found: string): FormatError {
-  const { subject, olderRemedy } = STORES[store];
+/** Returns the error for a file of a later version. `otherRemedy` is the way to keep using this one. */
+export function createNewerFormatError(subject: string, format: number, otherRemedy: string): FormatError {
   return new FormatError(
     "unsupported",
-    `${subject} has ${found}, and this Ollie migrates formats from ${FIRST_FORMAT} on; ` +
-      `finish its jobs and list its schedules with the Ollie that has made it, then ${olderRemedy}`,
+    `${subject} has format ${format}, and this Ollie knows formats up to ${FORMAT}; upgrade Ollie, or ${otherRemedy}`,
   );
 }
 
@@ -152,6 +154,7 @@ export interface MigrateOptions {
 export function migrate(sql: DurableSqlite, { store, path, log, hasCurrentSchema, onBegin }: MigrateOptions): void {
   const format = readFormat(sql, store);
   if (format === FORMAT) return;
+  const { subject, olderRemedy } = STORES[store];
   // Each connection has a shared lock on the file, even while it is idle. So this one has kept other migrations out
   // since it read the format, and gets the exclusive lock only if no process relies on the old one.
   sql.exec("PRAGMA locking_mode = EXCLUSIVE");
@@ -162,13 +165,14 @@ export function migrate(sql: DurableSqlite, { store, path, log, hasCurrentSchema
         sql.exec(`${step.shared ?? ""}; ${step[store] ?? ""}`);
       }
       sql.exec(`DROP VIEW IF EXISTS ollie_format; ${FORMAT_VIEW}; PRAGMA user_version = ${FORMAT}`);
-      if (!hasCurrentSchema(sql)) throw createOlderFormatError(store, `other tables than format ${format}`);
+      if (hasCurrentSchema(sql)) return;
+      const remedy = `if another program has changed them, undo that; otherwise ${olderRemedy}`;
+      throw new FormatError("unsupported", `${subject} has other tables than format ${format}; ${remedy}`);
     });
   } catch (error) {
     if (isReadOnly(error)) throw createReadOnlyError(store, path, format);
     if (!isLocked(error)) throw error;
-    const reason = `${STORES[store].subject} has format ${format}, and cannot be migrated to format ${FORMAT}`;
-    throw new FormatInUseError(reason, path);
+    throw new FormatInUseError(`${subject} has format ${format}, and cannot be migrated to format ${FORMAT}`, path);
   } finally {
     // SQLite releases the lock with the next read.
     sql.tryExec("PRAGMA locking_mode = NORMAL; PRAGMA schema_version");

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { SharedDatabase } from "../../backends/directory/work/database.ts";
 import { openRawBus } from "../../backends/open_raw.ts";
 import { findBackend } from "../../backends/registry.ts";
 import { FormatError } from "../../backends/store/format.ts";
@@ -61,6 +60,7 @@ async function prepareBus(address: string, log: Log): Promise<string> {
 
 /** Migrates `work/` in this thread, since the worker could not name a process that prevents that. */
 async function migrateDirectory(path: string, log: Log): Promise<void> {
+  const { SharedDatabase } = await import("../../backends/directory/work/database.ts");
   await using database = new SharedDatabase(new PinnedPath(path), { log });
   try {
     await database.open();

@@ -5,7 +5,7 @@
  * @module
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
-import { type Libc, O_CLOEXEC, openLibc, toCString } from "../runtime/libc.ts";
+import { O_CLOEXEC, toCString, tryOpenLibc } from "../runtime/libc.ts";
 import { isDeno, loadNodeFs, system } from "../runtime/system.ts";
 
 /** A line of `/proc/locks`, with the process and the inode. */
@@ -16,12 +16,20 @@ const RUNTIME_PATTERN = /^\S*deno run (?:-\S+ )*(?:\S+\.json )?\S*cli\.[jt]s\b/;
 
 const MAX_COMMAND_LENGTH = 200;
 
+const SYMBOLS = {
+  open: { parameters: ["buffer", "i32"], result: "i32" },
+  read: { parameters: ["i32", "buffer", "usize"], result: "isize" },
+  close: { parameters: ["i32"], result: "i32" },
+} as const;
+
+type Libc = Deno.DynamicLibrary<typeof SYMBOLS>;
+
 /** The C library, if the process keeps it. Deno itself reads `/proc` only with all permissions. */
-let retainedLibc: ReturnType<typeof openLibc>;
+let retainedLibc: Libc | undefined;
 
 /** Lets {@linkcode describeLockHolders} work after this thread has dropped the permission to load a library. */
 export function retainLockAccess(): void {
-  retainedLibc ??= openLibc();
+  if (system.build.os === "linux") retainedLibc ??= tryOpenLibc(SYMBOLS);
 }
 
 /**
@@ -30,6 +38,7 @@ export function retainLockAccess(): void {
  * @returns texts such as `process 4711 (ollie hub /tmp/a)`; none without Linux, or if the system hides them
  */
 export function describeLockHolders(paths: readonly string[]): string[] {
+  if (system.build.os !== "linux") return [];
   // The device is left out, since an overlay and Btrfs report another one here than to `stat`.
   const inodes = paths.map((path) => `${tryOrUndefined(() => system.lstatSync(path).ino)}`);
   const locks = [...readProcFile("/proc/locks").matchAll(LOCK_PATTERN)];
@@ -44,14 +53,14 @@ export function describeLockHolders(paths: readonly string[]): string[] {
 /** Returns the text of a file; an empty one if it cannot be read. */
 function readProcFile(path: string): string {
   if (!isDeno) return tryOrUndefined(() => loadNodeFs().readFileSync(path, "utf8")) ?? "";
-  const library = retainedLibc ?? openLibc();
+  const library = retainedLibc ?? tryOpenLibc(SYMBOLS);
   if (library === undefined) return "";
-  const text = readWithLibc(library.symbols, path);
+  const text = readWithLibc(library, path);
   if (library !== retainedLibc) library.close();
   return text;
 }
 
-function readWithLibc(libc: Libc, path: string): string {
+function readWithLibc({ symbols: libc }: Libc, path: string): string {
   const descriptor = libc.open(toCString(path), O_CLOEXEC);
   if (descriptor < 0) return "";
   const [buffer, decoder] = [new Uint8Array(4096), new TextDecoder()];

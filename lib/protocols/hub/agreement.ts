@@ -59,10 +59,12 @@ export function evaluateAnswer(frame: string): "agreed" | "mismatch" | undefined
  */
 export const HUB_SUBPROTOCOL = "ollie.v1";
 
+/** A name without a meaning. It comes first, since servers such as npm `ws` select that one without knowing it. */
+const PLACEHOLDER_SUBPROTOCOL = "basic";
+
 /** Lists the subprotocols of a client's handshake. */
 export function listSubprotocols(token: string | undefined): string[] {
-  // Some servers, such as npm `ws`, select the first name without knowing it. So that name means nothing.
-  return ["basic", HUB_SUBPROTOCOL, ...token === undefined ? [] : [TOKEN_PROTOCOL_PREFIX + token]];
+  return [PLACEHOLDER_SUBPROTOCOL, HUB_SUBPROTOCOL, ...token === undefined ? [] : [TOKEN_PROTOCOL_PREFIX + token]];
 }
 
 /** Selects a subprotocol, since a browser fails a handshake without one. It never announces an unknown version. */

@@ -25,7 +25,7 @@ import {
   Sqlite,
 } from "../../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import { FORMAT, FormatError, FormatInUseError, retryMigration } from "../../store/format.ts";
+import { createNewerFormatError, FORMAT, FormatInUseError, retryMigration } from "../../store/format.ts";
 import {
   checkConnection,
   checkDatabaseFiles,
@@ -80,13 +80,13 @@ export class IndexDatabase extends Sqlite {
   }
 
   /**
-   * Opens the database in a directory. Replaces one that is missing or damaged, has an older format, or belongs to
+   * Opens the database in a directory. Replaces one that is missing or damaged, has older tables, or belongs to
    * another directory.
    *
    * @param directory an existing directory that is not a symbolic link
    * @param schema the statements that create the tables
    * @throws {UntrustedFileError} If one of the files is not a plain one.
-   * @throws {FormatError} If it has a newer format, or an older one and is in use.
+   * @throws {FormatError} If it has newer tables, or older ones and is in use.
    */
   static async open(directory: string, name: string, schema: readonly string[]): Promise<IndexDatabase> {
     const path = resolveDatabasePath(directory, name);
@@ -130,11 +130,7 @@ export class IndexDatabase extends Sqlite {
     }
     database.close();
     if (format <= FORMAT) return format < FORMAT ? "older" : "unusable";
-    throw new FormatError(
-      "unsupported",
-      `its index has format ${format}, and this Ollie knows formats up to ${FORMAT}; ` +
-        `upgrade Ollie, or stop the programs of the newer one and remove ${directory}`,
-    );
+    throw createNewerFormatError("its index", format, `stop the programs of the newer one and remove ${directory}`);
   }
 
   #configure(): void {
@@ -255,7 +251,7 @@ async function createDatabase(directory: string, path: string, schema: readonly 
   reserveDiskSpace(directory);
 }
 
-/** Removes an index of an older format, unless it is in use. Its subscribers would receive all events again. */
+/** Removes an older index, unless it is in use. Otherwise its subscribers would receive all events again. */
 function removeOlderIndex(path: string): void {
   const isRemoved = runIfUnused(path, () => {
     Deno.removeSync(path);

@@ -251,8 +251,8 @@ async function openTarget({ address, backendFlags, values, readsLines, getTiming
     await confineIfExposed(listWrittenFiles(address, { creates: true }));
     // A plain event is only a file. Keys, schedules and the lines of --json need more code.
     const isPlain = values.key === undefined && getTiming === undefined && !values.json;
-    const needsLedger = (values.key ?? values.in ?? values.at ?? values.cron) !== undefined;
-    if (needsLedger) await (await loadSqliteImporter()).importSqlite();
+    const mayNeedLedger = values.json || (values.key ?? values.in ?? values.at ?? values.cron) !== undefined;
+    if (mayNeedLedger) await (await loadSqliteImporter()).importSqlite();
     const FilePublisher = isPlain ? DirectoryPublisher : (await loadCompletePublisher()).CompletePublisher;
     return { publisher: new FilePublisher(path, { sync }), permissions: ["read", "write"] };
   }
