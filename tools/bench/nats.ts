@@ -2,8 +2,9 @@
  * NATS as a backend. Compares a bus with the client library alone, which sends and receives the same messages, and a
  * hub on NATS with the same hub on `mem:`. Also measures a link from a directory to a stream.
  */
-import { connect, headers, type NatsConnection } from "@nats-io/transport-node";
+import { connect, headers, type MsgHdrs, type NatsConnection } from "@nats-io/transport-node";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
+import { FORMAT, FORMAT_HEADER } from "../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
 import { RawWebSocket } from "../../tests/servers/hub/raw_websocket.ts";
 import { Running } from "../../tests/support/ollie.ts";
@@ -118,7 +119,7 @@ async function compareClients(address: string): Promise<Row[]> {
         (async () => {
           for (let sent = 0; sent < EVENTS;) {
             for (const until = sent + BATCH_SIZE; sent < until; sent++) {
-              const messageHeaders = headers();
+              const messageHeaders = createHeaders();
               messageHeaders.set("Nats-Msg-Id", nextMessageId());
               sender.publish("live.color.red", PAYLOAD, { headers: messageHeaders });
             }
@@ -157,11 +158,21 @@ async function compareClients(address: string): Promise<Row[]> {
   return rows;
 }
 
+/** Returns headers with the format. Without it, a bus would take a message with a dated id for one of format 1. */
+function createHeaders(): MsgHdrs {
+  const created = headers();
+  created.set(FORMAT_HEADER, `${FORMAT}`);
+  return created;
+}
+
 async function publishByLibrary(connection: NatsConnection, nextMessageId: () => string): Promise<void> {
   const stream = jetstream(connection);
   for (let sent = 0; sent < EVENTS; sent += BATCH_SIZE) {
     await Promise.all(
-      Array.from({ length: BATCH_SIZE }, () => stream.publish("kept.color.red", PAYLOAD, { msgID: nextMessageId() })),
+      Array.from(
+        { length: BATCH_SIZE },
+        () => stream.publish("kept.color.red", PAYLOAD, { msgID: nextMessageId(), headers: createHeaders() }),
+      ),
     );
   }
 }

@@ -262,7 +262,7 @@ export class ClientConnection {
     this.#end(reason, details);
   }
 
-  /** Sends the offer. A port has done so, and opens only with an agreement. */
+  /** Sends the offer. A `PortSocket` sends its own, and opens only once the other end has agreed. */
   #negotiate(socket: ClientSocket): void {
     if (this.#state === "closed") return;
     this.#fallbackConnect = undefined;

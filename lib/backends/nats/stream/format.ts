@@ -26,7 +26,7 @@ export class StreamFormatError extends BusError {
   constructor(address: string, name: string, format: number) {
     const remedy = format > FORMAT
       ? "upgrade Ollie"
-      : 'finish its jobs with the older Ollie, and copy its events to a new stream (see "Format" in docs/reference/nats.md)';
+      : "finish its jobs with the older Ollie, then pipe its ollie events --json into ollie pub --json on a new stream";
     super(
       "unsupported",
       `cannot use the stream ${JSON.stringify(name)} at ${address}: ` +
@@ -74,14 +74,17 @@ async function findContentFormat(
   info: StreamInfo,
 ): Promise<number | undefined> {
   const { config: { name, sources }, state } = info;
+  const formats: number[] = [];
   for (const seq of state.messages === 0 ? [] : [state.first_seq, state.last_seq]) {
     const message = await streams.getMessage(name, { seq });
     const lines = message === null ? [] : parseStoredHeaders(message);
     const format = Number(findHeaderValue(lines, FORMAT_HEADER));
-    if (format > 0) return format;
+    if (format > 0) formats.push(format);
     // Other programs do not date their messages in this way.
-    if (readHeaders(lines).time !== undefined) return 1;
+    else if (readHeaders(lines).time !== undefined) formats.push(1);
   }
+  // One stray event of an older publisher must not lock all other programs out.
+  if (formats.length > 0) return formats.find((format) => format > FORMAT) ?? formats[0];
   // Groups and schedules can precede all events of Ollie.
   for await (const consumer of state.consumer_count === 0 ? [] : consumers.list(name)) {
     if (consumer.config.description?.startsWith("Ollie's work group ")) return parseDescription(consumer) ?? 1;

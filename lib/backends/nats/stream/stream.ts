@@ -279,17 +279,21 @@ export class Stream {
     const info = await this.#requestInfo();
     this.#applyInfo(info);
     this.#checkSubjects(info.config);
-    if (info.config.sealed) throw this.#createUnfitError("it is sealed");
+    // With the code `conflict`, no server would start, although the stream can be read.
+    if (info.config.sealed) throw this.#createUnfitError("failed", "it is sealed");
   }
 
   #checkSubjects({ subjects = [] }: StreamConfig): void {
     if (subjects.some((subject) => coversSubject(subject, `${this.prefix}.>`))) return;
-    throw this.#createUnfitError(`it stores ${subjects.join(" and ") || "no subjects"}, not ${this.prefix}.>`);
+    throw this.#createUnfitError(
+      "conflict",
+      `it stores ${subjects.join(" and ") || "no subjects"}, not ${this.prefix}.>`,
+    );
   }
 
-  #createUnfitError(reason: string): BusError {
+  #createUnfitError(code: BusError["code"], reason: string): BusError {
     return new BusError(
-      "conflict",
+      code,
       `cannot use the stream ${JSON.stringify(this.name)} at ${this.connection.address}: ${reason}; name another one`,
     );
   }

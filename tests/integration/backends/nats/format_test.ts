@@ -117,7 +117,7 @@ testOnNats("a NATS stream of format 2 has these subjects, headers and records", 
 const OTHER_STREAMS: readonly [sign: string, format: number, create: (server: NatsServer) => Promise<void>][] = [
   ["first event", 1, (server) => createStream(server, `Nats-Msg-Id: ${TIME}-x`, "Other: program")],
   ["last event", 1, (server) => createStream(server, "Other: program", `Ollie-Time: ${TIME}`)],
-  ["event", 3, (server) => createStream(server, "Ollie-Format: 3")],
+  ["event", 3, (server) => createStream(server, "Ollie-Format: 2", "Ollie-Format: 3")],
   [
     "description",
     3,
@@ -223,5 +223,5 @@ testOnNats("ping fails when the stream no longer accepts the events of the bus",
   await assert.rejects(bus.ping(), /it stores other\.>, not ollie\.>/);
   const sealed = { ...EVENTS, sealed: true };
   await server.administer(({ streams }) => streams.update("EVENTS", sealed));
-  await assert.rejects(bus.ping(), /it is sealed/);
+  await assert.rejects(bus.ping(), { code: "failed", message: /it is sealed/ });
 });
