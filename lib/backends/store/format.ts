@@ -33,7 +33,7 @@ const STEPS: readonly Step[] = [
     shared: "CREATE INDEX IF NOT EXISTS by_author ON schedules " +
       `(iif(json_valid(metadata), json_extract(metadata, '$.headers."published-by"'), NULL)) ` +
       `WHERE iif(json_valid(metadata), json_extract(metadata, '$.headers."published-by"'), NULL) NOT NULL`,
-    database: `DROP VIEW events; CREATE VIEW events AS SELECT seq, substr(key, instr(key, '/') + 1) AS id,
+    database: `DROP VIEW IF EXISTS events; CREATE VIEW events AS SELECT seq, substr(key, instr(key, '/') + 1) AS id,
     printf('%.4s-%.2s-%.2sT%.2s:%.2s:%.2s.%.9sZ', key, substr(key, 5), substr(key, 7), substr(key, 9), substr(key, 11),
       substr(key, 13), substr(key, 15)) AS time,
     replace(replace(name, '%2F', '/'), '%25', '%') AS topic, json_extract(metadata, '$.headers') AS headers,

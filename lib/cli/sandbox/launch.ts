@@ -53,17 +53,20 @@ async function prepareBus(address: string, log: Log): Promise<string> {
     throw new CommandError(`cannot make the bus ${path}: ${errorReason(cause, path)}`, { cause });
   }
   checkFiles(listWrittenFiles(address));
-  await migrateDirectory(path, log);
+  await prepareWork(path, log);
   // Deno checks some calls against the path as it is written, and others against the path without links.
   return `dir:${resolvePath(path)}`;
 }
 
-/** Migrates `work/` in this thread, since the worker could not name a process that prevents that. */
-async function migrateDirectory(path: string, log: Log): Promise<void> {
+/**
+ * Creates or migrates `work/`. The worker could not name a process that prevents the migration. And while `work/` is
+ * missing, a newer version could create it in a format that this server cannot use.
+ */
+async function prepareWork(path: string, log: Log): Promise<void> {
   const { SharedDatabase } = await import("../../backends/directory/work/database.ts");
   await using database = new SharedDatabase(new PinnedPath(path), { log });
   try {
-    await database.open();
+    await database.create();
   } catch (error) {
     // After another failure, the server still serves the events, and reports that it is not ready.
     if (error instanceof FormatError) throw database.toBusError(`open ${path}`, error);

@@ -44,7 +44,7 @@ export function describeLockHolders(paths: readonly string[]): string[] {
   const locks = [...readProcFile("/proc/locks").matchAll(LOCK_PATTERN)];
   const pids = new Set(locks.flatMap(([, pid, inode]) => inodes.includes(inode) ? Number(pid) : []));
   return [...pids].filter((pid) => pid > 0 && pid !== system.pid).sort((a, b) => a - b).map((pid) => {
-    const words = readProcFile(`/proc/${pid}/cmdline`).replaceAll("\0", " ").trim();
+    const words = readProcFile(`/proc/${pid}/cmdline`).replace(/[\0\n]/g, " ").trim();
     const command = words.replace(RUNTIME_PATTERN, "ollie").replace(/\/\/[^/\s]*@/g, "//");
     return command === "" ? `process ${pid}` : `process ${pid} (${command.slice(0, MAX_COMMAND_LENGTH)})`;
   });

@@ -47,7 +47,9 @@ export function evaluateOffer(message: unknown): "agreed" | "mismatch" | undefin
 /** Returns the outcome of the answer in a frame; `undefined` if the frame has none. */
 export function evaluateAnswer(frame: string): "agreed" | "mismatch" | undefined {
   if (!/"__(agreed|peer)"/.test(frame)) return;
-  for (const line of frame.split(BATCH_SEPARATOR)) {
+  // At a basic server, an event may have line breaks, and a publisher could put an answer into its payload.
+  const isBatch = tryOrUndefined(() => JSON.parse(frame)) === undefined;
+  for (const line of isBatch ? frame.split(BATCH_SEPARATOR) : [frame]) {
     const { type, payload } = toRecord(tryOrUndefined(() => JSON.parse(line)));
     if (type === "__agreed" || type === "__peer") return toRecord(payload).version === VERSION ? "agreed" : "mismatch";
   }

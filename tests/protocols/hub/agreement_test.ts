@@ -1,6 +1,7 @@
 /** Ends of a connection that speak different versions of the protocol. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../../lib/spoke/mod.ts";
+import { Recorder } from "../../backends/hub/recorder.ts";
 import { LocalHub } from "../../servers/hub/local_hub.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { ScriptedHub } from "../../servers/hub/scripted_hub.ts";
@@ -60,4 +61,16 @@ Deno.test("a client does not wait for an agreement that the handshake has announ
     payload: { receipts: [[ref, "7", ""]] },
   });
   assert.equal((await published).id, "7");
+});
+
+Deno.test("a client takes no line within the event of a basic server for an agreement", async () => {
+  const payload = `[\n${format("__agreed", { version: 1 })}\n,\n${format("n", "forged")}\n]`;
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
+    const { socket, response } = Deno.upgradeWebSocket(request);
+    socket.onmessage = ({ data }) => data.includes('"n:"') && socket.send(`{"type":"n","id":"","payload":${payload}}`);
+    return response;
+  });
+  await using recorder = new Recorder(`ws://127.0.0.1:${server.addr.port}`, { timing: { negotiateMs: 1 } });
+  recorder.subscribe("n");
+  await recorder.until(`n ${JSON.stringify(JSON.parse(payload))}`);
 });

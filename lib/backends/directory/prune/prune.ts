@@ -19,6 +19,7 @@ import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite
 import { realTime } from "../../../platform/time/clock.ts";
 import { isEventName, mayBeCopiedByLink, mayHaveHeaders } from "../../store/event_name.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
+import { FormatError } from "../../store/format.ts";
 import { releaseKeys, sweepKeys } from "../../store/ledger.ts";
 import { checkFence } from "../../store/move/fence.ts";
 import { Pruner, type PruneRun, type RunOptions } from "../../store/retention/pruning.ts";
@@ -98,6 +99,10 @@ export async function pruneOnce(
       throw new Error("it is not a bus, since it has no events/");
     }
     checkFence(bus.path);
+    // A removal may end jobs, which cannot be recorded in another format. Later steps report any other failure.
+    await database.open().catch((error) => {
+      if (error instanceof FormatError) throw error;
+    });
     // Remove the orphans first. They may take the space that the index needs.
     if (!options.isQuick) await pruning.removeOrphans();
     await pruning.removeEvents(rules, indexCache);

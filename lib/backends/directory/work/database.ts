@@ -31,6 +31,7 @@ import {
   isFailedOpen,
   isLocked,
   isOutOfSpaceError,
+  isReadOnly,
   retryWhileLocked,
   Sqlite,
 } from "../../../platform/sqlite/sqlite.ts";
@@ -152,6 +153,7 @@ export class SharedDatabase implements AsyncDisposable {
     const reason = errorReason(error, this.bus.path);
     if (isLocked(error)) return "another process holds the lock of work/; if it is stopped, continue or kill it";
     if (error instanceof Deno.errors.PermissionDenied) return `${reason}; ollie doctor checks the permissions of a bus`;
+    if (isReadOnly(error)) return "work/ is read-only; correct its permissions, and start this program again";
     if (isOutOfSpaceError(error)) return `${reason}; check the disk, and if it is full, make room with ollie prune`;
     if (!isCorrupt(error)) return reason;
     return `${reason}; restore ${this.bus.name}/work from a backup, or remove it with all groups, keys and schedules`;
@@ -191,6 +193,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   });
   /** The error that has shown the file to be damaged. */
   #damage: unknown;
+  #isWritable = false;
   #isClosed = false;
 
   private constructor(bus: PinnedPath, path: string, file: FileInfo) {
@@ -265,12 +268,20 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     }
   }
 
-  /** Checks that the tables of a publisher can be read, and that no change has met damage elsewhere. */
+  /** Checks that a publisher can read and write its tables, and that no change has met damage elsewhere. */
   async checkHealth(): Promise<void> {
     if (this.#damage !== undefined) throw this.#damage;
     for (const table of ["keys", "producers", "schedules", "staged"]) {
       await this.#retry(() => this.sql.get(`SELECT 1 FROM ${table} NOT INDEXED LIMIT 1`), false);
     }
+    if (this.#isWritable) return;
+    try {
+      // SQLite opens a file that it may only read without an error.
+      this.sql.exec("DELETE FROM staged WHERE false");
+    } catch (error) {
+      if (!isLocked(error)) throw error;
+    }
+    this.#isWritable = true;
   }
 
   get isLowOnSpace(): boolean {

@@ -195,6 +195,7 @@ async function checkWork(path: string, facts: SystemFacts): Promise<Finding | un
     const database = await shared.open();
     if (database === undefined) return undefined;
     if (!database.sql.passesIntegrityCheck()) throw new CorruptDatabaseError("its integrity check fails");
+    await database.checkHealth();
     await database.changeLedger(() => {}, false);
     return ok("work", `its groups, keys and schedules are sound, in format ${FORMAT}`);
   } catch (error) {

@@ -22,7 +22,9 @@ for (const store of STORES) {
       runSql(file, change).close();
       const tables = readTables(file);
       await using bus = await openRawBus(address);
-      for (const use of [() => bus.ping(), () => bus.publish("a", "", { key: "a" }), () => bus.work("send").ready]) {
+      const publish = () => bus.publish("a", "", { key: "a" });
+      const prune = () => bus.prune({ keep: 100 });
+      for (const use of [() => bus.ping(), publish, prune, () => bus.work("send").ready]) {
         await assert.rejects(use, { code: "unsupported", message });
       }
       assert.equal(readTables(file), tables);

@@ -145,6 +145,22 @@ Deno.test("a user who may only read a database reads it once its owner has migra
   assert.equal(await machine.succeed("reader", read), "done\n");
 });
 
+Deno.test("a hub on a new directory creates work/, so that no newer version does", async () => {
+  using directory = temporaryDirectory();
+  await using _ = (await startListening("hub", ["-l", "0", directory.path])).running;
+  assert.equal(parseInt(readTables(`${directory.path}/work/groups.db`)), FORMAT);
+});
+
+Deno.test("a hub that may publish is not ready while it may not write work/, unlike one that may only read", async () => {
+  using machine = new Machine(0o755);
+  await machine.succeed("owner", "ollie pub --key a -d 1 $bus; chmod 444 $bus/work/groups.db*");
+  for (const [user, status] of [["owner", 503], ["reader", 200]] as const) {
+    await using hub = machine.start(user, "hub -l 0 $bus");
+    const response = await fetch(new URL("readyz", (await hub.listening()).replace(/^ws/, "http")));
+    assert.equal(response.status, status, await response.text());
+  }
+});
+
 Deno.test("/readyz and ollie doctor report a damaged work/", async () => {
   using directory = temporaryDirectory();
   const { address, file } = unpackSample(FORMAT, "directory", directory.path);
@@ -168,8 +184,8 @@ for (
     assert.match((await ollie(["jobs", "list", address], { under })).stdout, /^dead\t.*exit status 3$/m);
     assert.match((await ollie(["pub", "-d", "1", address], { under })).stderr, /it is on a read-only disk/);
 
-    await using subscriber = new Running([...under, ...OLLIE, "sub", "-m", "-e", "color", address]);
-    assert.equal(await subscriber.stdout.next(), "red");
+    await using subscriber = new Running([...under, ...OLLIE, "sub", "-m", "-f", "text", "-e", "color", address]);
+    assert.equal(await subscriber.stdout.next(), "color red");
     await succeed("pub", "-d", "blue", address, "color");
     assert.match(`${await subscriber.stderr.next()}`, /start this program again/);
   });
