@@ -201,7 +201,7 @@ for (const leaves of [true, false]) {
     await hub.close();
     assert.equal(hub.stats.published, 3);
     assert.deepEqual(await storedTexts(bus), ["1", "2", "3"]);
-    const answered = socket.frames.map((frame) => JSON.parse(frame).payload.ref);
+    const answered = socket.frames.flatMap((frame) => JSON.parse(frame).payload.receipts).map(([ref]) => ref);
     assert.deepEqual(answered, leaves ? [] : [1, 2, 3]);
   });
 }
