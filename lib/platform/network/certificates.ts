@@ -33,7 +33,7 @@ const PEER_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: s
     "openssl req -addext subjectAltName=DNS:HOST",
   ],
   [
-    /(?:is only valid for|is not in the cert's (?:altnames|list):) (\S.*)|NotValidForName|ALTNAME_INVALID(?!.*not in the cert)/,
+    /(?:is only valid for|is not in the cert's (?:altnames|list):) (\S.*)|NotValidForName|ALTNAME_INVALID(?!.*cert's \w+: \S)/,
     "its certificate is for another host$1; use that name in the address, or give the server a certificate for " +
     "this one",
   ],
