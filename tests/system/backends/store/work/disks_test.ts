@@ -83,7 +83,7 @@ Deno.test("an operator can list the jobs on a read-only disk", async () => {
   assert(new Deno.Command("mount", { args: ["-o", "remount,ro", disk.path] }).outputSync().success);
   await using bus = new DirectoryBus(disk.path);
   assert.deepEqual((await bus.groups.jobs("g")).map(({ state, reason }) => [state, reason]), [["dead", "odd"]]);
-  await assert.rejects(bus.groups.retry("g"), /cannot use .*: attempt to write a readonly database/);
+  await assert.rejects(bus.groups.retry("g"), /cannot use .*: work\/ is read-only; correct its permissions/);
 });
 
 Deno.test("workers, operators and prune refuse the groups of a network file system", async () => {
