@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus } from "../../lib/backends/mod.ts";
 import { trustPath } from "../../mod.ts";
 import { CursorFile } from "../../lib/core/bus/position/cursor_file.ts";
+import { testInOwnProcess } from "../support/own_process.ts";
 import { awaitReady, storedTexts, takeJob, takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 /** The directories `old` and `new`, and a link `current` to the first. */
 function createReleases() {
   const directory = temporaryDirectory();
-  const cwd = Deno.cwd();
   const { path } = directory;
   for (const name of ["old", "new"]) Deno.mkdirSync(`${path}/${name}`);
   const link = (target: string) => {
@@ -17,21 +17,32 @@ function createReleases() {
     Deno.renameSync(`${path}/next`, `${path}/current`);
   };
   link("old");
-  return { path, link, [Symbol.dispose]: () => (Deno.chdir(cwd), directory[Symbol.dispose]()) };
+  return { path, link, [Symbol.dispose]: () => directory[Symbol.dispose]() };
 }
 
-/** Each change returns a path that leads to `old`, and a function after which it leads to `new`. */
-const CHANGES: Record<string, (releases: ReturnType<typeof createReleases>) => [string, () => void]> = {
-  "its link is changed": ({ path, link }) => [`${path}/current`, () => link("new")],
-  "the working directory is changed": ({ path }) => {
-    Deno.chdir(`${path}/old`);
-    return [".", () => Deno.chdir(`${path}/new`)];
+interface Change {
+  readonly test: (name: string, test: () => Promise<void>) => void;
+  /** Returns a path that leads to `old`, and a function after which it leads to `new`. */
+  readonly prepare: (releases: ReturnType<typeof createReleases>) => [string, () => void];
+}
+
+const CHANGES: Record<string, Change> = {
+  "its link is changed": {
+    test: Deno.test,
+    prepare: ({ path, link }) => [`${path}/current`, () => link("new")],
+  },
+  "the working directory is changed": {
+    test: (name, test) => testInOwnProcess(import.meta.url, name, test),
+    prepare: ({ path }) => {
+      Deno.chdir(`${path}/old`);
+      return [".", () => Deno.chdir(`${path}/new`)];
+    },
   },
 };
 
-for (const [change, prepare] of Object.entries(CHANGES)) {
+for (const [change, { test, prepare }] of Object.entries(CHANGES)) {
   for (const scheme of ["dir:", "sqlite:"]) {
-    Deno.test(`a bus at ${scheme} keeps its files when ${change}`, async () => {
+    test(`a bus at ${scheme} keeps its files when ${change}`, async () => {
       using releases = createReleases();
       await using old = await openRawBus(`${scheme}${releases.path}/old/bus`);
       await old.publish("n", "1");
@@ -47,7 +58,7 @@ for (const [change, prepare] of Object.entries(CHANGES)) {
     });
   }
 
-  Deno.test(`a cursor keeps its file when ${change}`, async () => {
+  test(`a cursor keeps its file when ${change}`, async () => {
     using releases = createReleases();
     const [parent, leadElsewhere] = prepare(releases);
     using cursor = await CursorFile.open(`${parent}/cursor`);
@@ -74,7 +85,7 @@ Deno.test("a subscriber that has waited for a link stays with the first bus behi
   assert.deepEqual(await takeTexts(events, 1), ["2"]);
 });
 
-Deno.test("an error names a bus by the path that the user has written", async () => {
+testInOwnProcess(import.meta.url, "an error names a bus by the path that the user has written", async () => {
   using releases = createReleases();
   Deno.chdir(releases.path);
   Deno.writeTextFileSync("old/events", "");

@@ -3,6 +3,7 @@ import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { trustPath, UnreadableEventError } from "../../../mod.ts";
 import { assumeConfinement } from "../../support/confinement.ts";
 import { within } from "../../support/deadline.ts";
+import { testInOwnProcess } from "../../support/own_process.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { listNames, make, nameAt, useCursor } from "./bus_files.ts";
@@ -266,22 +267,18 @@ Deno.test("only users who may write to a bus can open the files that processes l
   }
 });
 
-Deno.test("files in a directory of a group get the group's permissions with any umask", async () => {
+testInOwnProcess(import.meta.url, "files in a directory of a group get its permissions with any umask", async () => {
   using _confinement = assumeConfinement();
-  const umask = Deno.umask(0o077);
-  try {
-    for (const [mode, group] of [[0o2775, 0o070], [0o2750, 0o050], [0o775, 0], [0o2700, 0]]) {
-      using directory = temporaryDirectory();
-      const { path } = directory;
-      Deno.chmodSync(path, mode);
-      await using bus = new DirectoryBus(`${path}/a/b`);
-      await bus.publish("n", "x", { via: ["0".repeat(32)] });
-      for (const part of ["", "/b", "/b/events", "/b/tmp", "/b/via"]) {
-        assert.equal(readMode(`${path}/a${part}`) & 0o777, 0o700 | group, `${part} in ${mode.toString(8)}`);
-      }
+  Deno.umask(0o077);
+  for (const [mode, group] of [[0o2775, 0o070], [0o2750, 0o050], [0o775, 0], [0o2700, 0]]) {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    Deno.chmodSync(path, mode);
+    await using bus = new DirectoryBus(`${path}/a/b`);
+    await bus.publish("n", "x", { via: ["0".repeat(32)] });
+    for (const part of ["", "/b", "/b/events", "/b/tmp", "/b/via"]) {
+      assert.equal(readMode(`${path}/a${part}`) & 0o777, 0o700 | group, `${part} in ${mode.toString(8)}`);
     }
-  } finally {
-    Deno.umask(umask);
   }
 });
 
