@@ -115,6 +115,24 @@ Deno.test("a directory keeps each delayed event that it acknowledges after the l
   assert.deepEqual(new Set((await bus.later.list()).map(({ id }) => id)), new Set([first.id, second.id]));
 });
 
+for (const [state, damage] of [["empty", Deno.truncateSync], ["missing", Deno.removeSync]] as const) {
+  Deno.test(`a directory keeps the log of work/ while its database is ${state}, and reports that`, async () => {
+    using directory = temporaryDirectory();
+    const [path, due] = [`${directory.path}/work/groups.db`, "2999-01-01T00:00:00Z"];
+    await using bus = new DirectoryBus(directory.path);
+    const { id } = await bus.publish("a", "1", { due });
+    await bus.close();
+    const content = Deno.readFileSync(path);
+    damage(path);
+    const refusal = new RegExp(`work/groups.db is ${state}, but its log is left; restore .*work from a backup`);
+    await assert.rejects(bus.later.list(), refusal);
+    await assert.rejects(bus.publish("a", "2", { due }), refusal);
+    await assert.rejects(bus.ping(), refusal);
+    Deno.writeFileSync(path, content);
+    assert.deepEqual((await bus.later.list()).map(({ id }) => id), [id]);
+  });
+}
+
 test("a bus that closes leaves the lock of the program's own connection", async (bus, path) => {
   await bus.publish("a", "1");
   using _own = runSql(path, "SELECT * FROM events");

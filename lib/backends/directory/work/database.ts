@@ -130,6 +130,7 @@ export class SharedDatabase implements AsyncDisposable {
       if (this.current !== undefined) return this.current;
       this.#checkFence();
       checkScheduleFiles(this.bus.path);
+      checkOrphanedWal(this.bus.path);
       if (!create) Deno.lstatSync(`${this.bus.path}/work/${DATABASE_FILE}`);
       if (this.isOnNetwork) {
         throw Object.assign(new Error(describeNetworkFileSystem(this.bus.name)), { code: "unsupported" });
@@ -394,6 +395,16 @@ function checkScheduleFiles(busPath: string): void {
     `later/ has schedules in an earlier format, and this Ollie migrates formats from ${FIRST_FORMAT} on; ` +
       "list them with ollie later of the Ollie that has made them, then move later/ away, and publish them again",
   );
+}
+
+/** Refuses a WAL without its database, as an incomplete copy leaves it. SQLite would delete it, and begin anew. */
+function checkOrphanedWal(busPath: string): void {
+  const path = `${busPath}/work/${DATABASE_FILE}`;
+  // Check the WAL first, since another process may create both files meanwhile. The opening reports other errors.
+  if (!tryOrUndefined(() => lstatIfExists(`${path}-wal`))?.isFile) return;
+  const file = lstatIfExists(path);
+  if (file !== undefined && (file.size > 0 || !file.isFile)) return;
+  throw new CorruptDatabaseError(`work/${DATABASE_FILE} is ${file ? "empty" : "missing"}, but its log is left`);
 }
 
 /** Creates the file, and closes it before it has its name. Another thread may lock it from then on. */
