@@ -26,7 +26,7 @@ const EVENTS_VIEW = `CREATE VIEW events AS SELECT seq, substr(key, instr(key, '/
     printf('%.4s-%.2s-%.2sT%.2s:%.2s:%.2s.%.9sZ', key, substr(key, 5), substr(key, 7), substr(key, 9), substr(key, 11),
       substr(key, 13), substr(key, 15)) AS time,
     replace(replace(name, '%2F', '/'), '%25', '%') AS topic, json_extract(metadata, '$.headers') AS headers,
-    CAST(payload AS TEXT) AS payload, payload AS payload_blob
+    CAST(payload AS TEXT) AS payload, payload AS payload_blob, key AS sort_key
     FROM log JOIN topics ON topics.id = log.topic WHERE removed = 0 ORDER BY seq`;
 
 /** The tables. Times that are numbers are milliseconds since 1970. */

@@ -37,7 +37,7 @@ const STEPS: readonly Step[] = [
     printf('%.4s-%.2s-%.2sT%.2s:%.2s:%.2s.%.9sZ', key, substr(key, 5), substr(key, 7), substr(key, 9), substr(key, 11),
       substr(key, 13), substr(key, 15)) AS time,
     replace(replace(name, '%2F', '/'), '%25', '%') AS topic, json_extract(metadata, '$.headers') AS headers,
-    CAST(payload AS TEXT) AS payload, payload AS payload_blob
+    CAST(payload AS TEXT) AS payload, payload AS payload_blob, key AS sort_key
     FROM log JOIN topics ON topics.id = log.topic WHERE removed = 0 ORDER BY seq`,
   },
 ];

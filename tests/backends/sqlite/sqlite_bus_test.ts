@@ -232,3 +232,13 @@ test("after an event dated in the future, the queries of a commit do not grow wi
   await bus.publish("future", "", { time: "2999-01-01T00:00:00Z" });
   assert.equal(await countQueries(), await countQueries());
 });
+
+test("the view finds an event and a period by an index", async (bus, path) => {
+  const { id } = await bus.publish("a", "1");
+  using sql = runSql(path, "");
+  for (const condition of [`= '${id}'`, "BETWEEN '2020' AND '2999'"]) {
+    const query = `SELECT id FROM events WHERE sort_key ${condition} GROUP BY topic`;
+    assert.equal(sql.prepare(query).get()?.id, id);
+    assert.doesNotMatch(JSON.stringify(sql.prepare(`EXPLAIN QUERY PLAN ${query}`).all()), /SCAN log/);
+  }
+});
