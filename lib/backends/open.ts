@@ -43,7 +43,10 @@ export interface BusOptions {
   readonly sync?: boolean;
   /** Token for a hub at `ws://` or `wss://`, if the address has none. With a function, the bus renews it. */
   readonly token?: string | TokenProvider;
-  /** Additional certificates to trust, in PEM format: the server's own, or its issuer's. Only Deno has this option. */
+  /**
+   * Additional certificates to trust, in PEM format: the server's own, or its issuer's. For a hub, only Deno has this
+   * option.
+   */
   readonly ca?: string;
   /**
    * Maximum bytes of the events that a server has yet to acknowledge. If the bus stores no events, it also limits those

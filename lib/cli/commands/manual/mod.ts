@@ -185,7 +185,8 @@ const EXIT_STATUS: Choices = {
   "2": "a mistake in the command line, which is explained on standard error",
   "124": "the time of --timeout has passed",
   "130": "stopped by SIGINT (Ctrl-C)",
-  "143": "stopped by SIGTERM. After either signal, the servers, link, and work without --drain exit with 0 instead",
+  "143": "stopped by SIGTERM. After either signal, the servers, link, and work without --drain exit with 0 instead, " +
+    "unless they have dropped events",
 };
 
 /** Environment variables. Backends have others. */

@@ -29,7 +29,7 @@ export const HANDLER_OPTIONS = {
   retries: { heading: "Failures and retries", value: "N", help: "retry a failed job up to N times (default: 5)" },
   backoff: {
     value: "MIN..MAX",
-    help: "wait MIN before a retry, doubling up to MAX; jitter takes off up to half (default: 1s..5m)",
+    help: "wait MIN before a retry, doubling up to MAX (default: 1s..5m); jitter takes off up to half",
   },
   timeout: { value: "DURATION", help: "stop a command after DURATION, and count that as a failure" },
   "dead-on": { value: "STATUS", many: true, help: "mark the job as dead, without retries, if it exits with STATUS" },

@@ -45,7 +45,7 @@ const options = {
   group,
   event,
   jobs,
-  drain: { help: "exit when no job is left, with status 1 if a job became dead" },
+  drain: { help: "exit when no matching job is left, with status 1 if a job became dead" },
   ...otherOptions,
   handlers: {
     value: "DIR",
