@@ -16,7 +16,7 @@ import { createLockFile, removeQuietly } from "../files/writer.ts";
 import { createSystemError, tryOrUndefined } from "../runtime/errors.ts";
 import { type OpenFile, SEEK, system } from "../runtime/system.ts";
 import { realTime } from "../time/clock.ts";
-import { isIoError, Sqlite } from "./sqlite.ts";
+import { isIoError, isLocked, Sqlite } from "./sqlite.ts";
 
 /** The layout of a WAL, in bytes. See https://sqlite.org/fileformat.html, section 4.1. */
 export const WAL_HEADER = { bytes: 32, pageSize: 8, salt: 16, checksum: 24 } as const;
@@ -30,6 +30,8 @@ const CHECKPOINT_BACKOFF = 1.25;
 
 /** Time after which the failure marker is opened again by its name, in milliseconds. */
 const MARKER_REOPEN_MS = 100;
+
+const REWRITE_CHUNK_BYTES = 64 * 1024;
 
 /** Options of a {@linkcode DurableSqlite}. */
 export interface DurableSqliteOptions {
@@ -86,6 +88,7 @@ export class DurableSqlite extends Sqlite {
    */
   checkpoint(mode: "RESTART" | "TRUNCATE"): boolean {
     this.#configure(this.#sync ?? true);
+    if ((this.hasFailed || this.#isMarked) && !this.#rewriteWal()) return false;
     if (this.#recordIoError(() => this.get<{ busy: number }>(`PRAGMA wal_checkpoint(${mode})`))?.busy) return false;
     if (mode === "TRUNCATE") {
       this.hasFailed = false;
@@ -125,6 +128,22 @@ export class DurableSqlite extends Sqlite {
     this.#marker?.file.close();
     this.#wal?.close();
     super.close();
+  }
+
+  /**
+   * Makes the pages of the WAL dirty again, so that the sync at the start of a checkpoint fills its holes, or fails.
+   * Only a complete WAL can repair the file after an interrupted checkpoint.
+   *
+   * @returns `false` if another connection is writing
+   */
+  #rewriteWal(): boolean {
+    try {
+      this.transaction(() => rewriteFile(this.#walPath));
+      return true;
+    } catch (error) {
+      if (isLocked(error)) return false;
+      throw error;
+    }
   }
 
   get #isMarked(): boolean {
@@ -176,6 +195,19 @@ export class DurableSqlite extends Sqlite {
       }
       throw error;
     }
+  }
+}
+
+/** Writes a file over itself, as far as it can be read. The end of a WAL may be a failed commit that nobody needs. */
+function rewriteFile(path: string): void {
+  using file = openRegularFile(path, { read: true, write: true });
+  const chunk = new Uint8Array(REWRITE_CHUNK_BYTES);
+  for (let offset = 0;;) {
+    const length = tryOrUndefined(() => file.readSync(chunk));
+    if (!length) return;
+    file.seekSync(offset, SEEK.start);
+    writeAllSync(file, chunk.subarray(0, length));
+    offset += length;
   }
 }
 

@@ -122,3 +122,24 @@ Deno.test("the jobs of a directory stay done in a power cut after a failed sync"
   await using bus = new DirectoryBus(path);
   assert.equal((await bus.groups.list())[0].done, 5);
 });
+
+Deno.test("synced events survive a power cut right after the failed sync of an event without a sync", async () => {
+  using disk = new CuttableDisk({ thin: true });
+  const address = `sqlite:${disk.path}/bus.db`;
+  {
+    await using hub = await startHub(address);
+    assert.match(await hub.post("synced"), /^201/);
+    await using unsynced = new Running([...OLLIE, "pub", "--no-sync", "-l", "-v", address, "b"]);
+    await unsynced.write("the first commit of a process is always synced\n");
+    await unsynced.stdout.next();
+    using _failure = disk.failSyncs();
+    await unsynced.write(`${LARGE}\n`);
+    await unsynced.stdout.next();
+    assert.match(await hub.post(LARGE), /^503/);
+  }
+  await disk.cut();
+  await disk.restart();
+  await using bus = new SqliteBus(`${disk.path}/bus.db`);
+  assert.equal((await readTexts(bus))[0], "synced");
+  assert.equal((await ollie(["doctor", address])).code, 0);
+});
