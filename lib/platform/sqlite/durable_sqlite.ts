@@ -75,7 +75,7 @@ export class DurableSqlite extends Sqlite {
    */
   commit<Result>(change: () => Result, sync = true): Result {
     this.#configure(sync);
-    if (this.hasFailed || this.#isMarked) {
+    if (this.#mayHaveHoles) {
       if (!this.checkpoint("TRUNCATE")) throw createSystemError("Busy");
     }
     return this.#recordIoError(() => this.transaction(change));
@@ -88,7 +88,7 @@ export class DurableSqlite extends Sqlite {
    */
   checkpoint(mode: "RESTART" | "TRUNCATE"): boolean {
     this.#configure(this.#sync ?? true);
-    if ((this.hasFailed || this.#isMarked) && !this.#rewriteWal()) return false;
+    if (this.#mayHaveHoles && !this.#rewriteWal()) return false;
     if (this.#recordIoError(() => this.get<{ busy: number }>(`PRAGMA wal_checkpoint(${mode})`))?.busy) return false;
     if (mode === "TRUNCATE") {
       this.hasFailed = false;
@@ -144,6 +144,11 @@ export class DurableSqlite extends Sqlite {
       if (isLocked(error)) return false;
       throw error;
     }
+  }
+
+  /** Whether any connection has had an I/O error since the WAL was last emptied. */
+  get #mayHaveHoles(): boolean {
+    return this.hasFailed || this.#isMarked;
   }
 
   get #isMarked(): boolean {
