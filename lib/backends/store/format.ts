@@ -78,14 +78,13 @@ export class FormatError extends Error {
   }
 }
 
-/** The error for a file in another format that cannot be changed, since other processes have it open. */
+/** The error for a file whose format cannot be changed while it is open. {@linkcode retryMigration} adds the remedy. */
 export class FormatInUseError extends FormatError {
+  readonly path: string;
+
   constructor(reason: string, path: string) {
-    const holders = describeLockHolders([path]);
-    const remedy = holders.length === 0
-      ? `stop that process, which root can find with lsof ${path}`
-      : ["stop these first:", ...holders].join("\n  ");
-    super("conflict", `${reason} while another version of Ollie, or another program, has it open; ${remedy}`);
+    super("conflict", `${reason} while another version of Ollie, or another program, has it open`);
+    this.path = path;
   }
 }
 
@@ -187,13 +186,21 @@ export function migrate(sql: DurableSqlite, { store, path, log, hasCurrentSchema
  * @param open closes its connections if it fails
  */
 export async function retryMigration<Result>(open: () => Result | Promise<Result>): Promise<Result> {
-  for (const maxPauseMs of MIGRATION_BACKOFF_MS) {
+  for (let retries = 0;; retries++) {
     try {
       return await open();
     } catch (error) {
       if (!(error instanceof FormatInUseError)) throw error;
+      if (retries === MIGRATION_BACKOFF_MS.length) throw addLockHolders(error);
     }
-    await sleep(Math.random() * maxPauseMs);
+    await sleep(Math.random() * MIGRATION_BACKOFF_MS[retries]);
   }
-  return await open();
+}
+
+function addLockHolders({ code, message, path }: FormatInUseError): FormatError {
+  const holders = describeLockHolders([path]);
+  const remedy = holders.length === 0
+    ? `stop that process, which root can find with lsof ${path}`
+    : ["stop these first:", ...holders].join("\n  ");
+  return new FormatError(code, `${message}; ${remedy}`);
 }

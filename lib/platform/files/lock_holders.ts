@@ -11,6 +11,12 @@ import { isDeno, loadNodeFs, system } from "../runtime/system.ts";
 /** A line of `/proc/locks`, with the process and the inode. */
 const LOCK_PATTERN = /^\d+: (?:POSIX|FLOCK) +\w+ +\w+ +(\d+) \w+:\w+:(\d+) /gm;
 
+/**
+ * Number of times that `/proc/locks` is read. It is no snapshot: each page resumes at a line number, so a pass skips
+ * as many lines as earlier locks were released meanwhile.
+ */
+const LOCK_LIST_PASSES = 8;
+
 /** The words with which Deno starts a script. They say nothing about the process, and can be hundreds of characters. */
 const RUNTIME_PATTERN = /^\S*deno run (?:-\S+ )*(?:\S+\.json )?\S*cli\.[jt]s\b/;
 
@@ -41,7 +47,8 @@ export function describeLockHolders(paths: readonly string[]): string[] {
   if (system.build.os !== "linux") return [];
   // The device is left out, since an overlay and Btrfs report another one here than to `stat`.
   const inodes = paths.map((path) => `${tryOrUndefined(() => system.lstatSync(path).ino)}`);
-  const locks = [...readProcFile("/proc/locks").matchAll(LOCK_PATTERN)];
+  const passes = Array.from({ length: LOCK_LIST_PASSES }, () => readProcFile("/proc/locks"));
+  const locks = [...passes.join("").matchAll(LOCK_PATTERN)];
   const pids = new Set(locks.flatMap(([, pid, inode]) => inodes.includes(inode) ? Number(pid) : []));
   return [...pids].filter((pid) => pid > 0 && pid !== system.pid).sort((a, b) => a - b).map((pid) => {
     const words = readProcFile(`/proc/${pid}/cmdline`).replace(/[\0\n]/g, " ").trim();
