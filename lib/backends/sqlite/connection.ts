@@ -508,7 +508,11 @@ function openForWriting(path: string, files: DatabaseFiles, resources: Disposabl
     throw error;
   }
   const lock = resources.use(new FileLock(`${path}-run/lock`));
-  const options = { getFailureMarker: () => `${path}-run/failed`, maxWalBytes: MAX_WAL_BYTES };
+  const options = {
+    getFailureMarker: () => `${path}-run/failed`,
+    checkFiles: () => checkFilesInPlace(path, files),
+    maxWalBytes: MAX_WAL_BYTES,
+  };
   const sql = resources.adopt(new DurableSqlite(path, options), (sql) => sql.close());
   const signalFiles = { all: open("all/commit"), followers: open("followers/commit") };
   return { sql, lock, reserve, signalFiles, files, inodes: identifyFiles(path) };

@@ -48,6 +48,7 @@ import { createSystemError, errorMessage, errorReason, isSystemError } from "../
 import { type FileInfo, hasPermission, system } from "../../platform/runtime/system.ts";
 import {
   CorruptDatabaseError,
+  DISK_ERROR_REMEDY,
   isCorrupt,
   isIoError,
   isLocked,
@@ -258,7 +259,10 @@ export function checkFormat(sql: Sqlite): number {
 
 /** Returns the reason of an error of a database, with its remedy. */
 export function describeError(error: unknown): string {
-  if (isCorrupt(error)) return `it is damaged, or not a bus (${errorMessage(error)}); restore it from a backup`;
+  if (isCorrupt(error)) {
+    const remedy = `${DISK_ERROR_REMEDY}; otherwise restore it from a backup`;
+    return `it is damaged, or not a bus (${errorMessage(error)}); ${remedy}`;
+  }
   if (isLocked(error)) return "another process holds its lock; if that process is stopped, continue or kill it";
   if (isOutOfSpaceError(error)) return `${errorReason(error)}; if the disk is full, make room with ollie prune`;
   if (isSystemError(error, "PermissionDenied")) {

@@ -7,9 +7,9 @@ import { lstatIfExists } from "../../platform/files/paths.ts";
 import { openRegularFile, readRegularFile } from "../../platform/files/regular_file.ts";
 import { hasCode } from "../../platform/runtime/errors.ts";
 import { type FileInfo, system } from "../../platform/runtime/system.ts";
-import { readAt } from "../../platform/sqlite/durable_sqlite.ts";
 import { ReplacedFilesError } from "../../platform/sqlite/replaced_files.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { readAt } from "../../platform/sqlite/wal.ts";
 
 /** The two bytes of the header that name the journal mode. See https://sqlite.org/fileformat.html, section 1.3.3. */
 const JOURNAL_MODE = { offset: 18, bytes: 2, rollback: 1 } as const;

@@ -14,8 +14,8 @@ import { computeHashPair } from "../../platform/encoding/hash.ts";
 import { openRegularFile } from "../../platform/files/regular_file.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { type OpenFile, system } from "../../platform/runtime/system.ts";
-import { FRAME_HEADER, readAt, readUint32, WAL_HEADER } from "../../platform/sqlite/durable_sqlite.ts";
 import { runIfUnused, type Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { type Frame, readAt, readFrames, readUint32, WAL_HEADER } from "../../platform/sqlite/wal.ts";
 import { PAGE_BYTES } from "./schema.ts";
 
 /** The page of the first table. Its only row is at the end of the page. */
@@ -23,7 +23,6 @@ const STAMP_PAGE = 3;
 const MAX_STAMP_BYTES = 256;
 
 const FILE_HEADER = { bytes: 100, writeVersion: 18, schemaCookie: 40 } as const;
-const FRAME_BYTES = FRAME_HEADER.bytes + PAGE_BYTES;
 
 /** The identities of a file and its WAL. A WAL has a new one once it is copied or moved. */
 export interface Inodes {
@@ -98,7 +97,7 @@ export class StampChecker {
       if (isSameState(state, this.#verified)) return true;
       using wal = openRegularFile(`${this.#path}-wal`);
       const header = readAt(wal, 0, WAL_HEADER.bytes);
-      if (!this.#hasRegressed(state) && this.#matchesFrames(state, readFrames(wal, header))) {
+      if (!this.#hasRegressed(state) && this.#matchesFrames(state, readFrames(wal, header, PAGE_BYTES))) {
         this.#verified = state;
         return true;
       }
@@ -171,36 +170,4 @@ const decoder = new TextDecoder();
 function parseStamp(page: Uint8Array): Stamp | undefined {
   const start = page.lastIndexOf("{".charCodeAt(0));
   return start === -1 ? undefined : tryOrUndefined(() => JSON.parse(decoder.decode(page.subarray(start))));
-}
-
-interface Frame {
-  readonly pageNumber: number;
-  readonly page: Uint8Array;
-  /** The pages of the database, in the last frame of a commit; otherwise 0. */
-  readonly pageCount: number;
-}
-
-/** Yields the frames of a WAL, up to the first that is torn or older than its header. */
-function* readFrames(wal: OpenFile, header: Uint8Array): Generator<Frame> {
-  let [first, second] = [readUint32(header, WAL_HEADER.checksum), readUint32(header, WAL_HEADER.checksum + 4)];
-  for (let offset: number = WAL_HEADER.bytes;; offset += FRAME_BYTES) {
-    const frame = readAt(wal, offset, FRAME_BYTES);
-    // The checksum covers neither the salt nor itself. Its words have the byte order of the machine.
-    const words = new Uint32Array(frame.buffer);
-    for (const part of [words.subarray(0, FRAME_HEADER.salt / 4), words.subarray(FRAME_HEADER.bytes / 4)]) {
-      for (let at = 0; at < part.length; at += 2) {
-        first = (first + part[at] + second) >>> 0;
-        second = (second + part[at + 1] + first) >>> 0;
-      }
-    }
-    const pageNumber = readUint32(frame, 0);
-    const isIntact = first === readUint32(frame, FRAME_HEADER.checksum) &&
-      second === readUint32(frame, FRAME_HEADER.checksum + 4);
-    if (pageNumber === 0 || !isIntact) return;
-    yield {
-      pageNumber,
-      page: frame.subarray(FRAME_HEADER.bytes),
-      pageCount: readUint32(frame, FRAME_HEADER.pageCount),
-    };
-  }
 }

@@ -6,6 +6,9 @@
  * disk, at which recovery would stop: in an earlier commit without a sync, or in the failed one, which the next process
  * recovers from the page cache. So no process appends to that WAL: a checkpoint comes first.
  *
+ * Linux may also evict those pages, and a checkpoint would copy the hole into the file. So it verifies the WAL first. If
+ * a commit is lost, nothing is written until all processes have ended. SQLite then recovers as after a power cut.
+ *
  * @see https://sqlite.org/wal.html
  * @module
  */
@@ -17,10 +20,7 @@ import { createSystemError, tryOrUndefined } from "../runtime/errors.ts";
 import { type OpenFile, SEEK, system } from "../runtime/system.ts";
 import { realTime } from "../time/clock.ts";
 import { isIoError, isLocked, Sqlite } from "./sqlite.ts";
-
-/** The layout of a WAL, in bytes. See https://sqlite.org/fileformat.html, section 4.1. */
-export const WAL_HEADER = { bytes: 32, pageSize: 8, salt: 16, checksum: 24 } as const;
-export const FRAME_HEADER = { bytes: 24, pageCount: 4, salt: 8, checksum: 16 } as const;
+import { FRAME_HEADER, readAt, readUint32, rewriteWal, WAL_HEADER } from "./wal.ts";
 
 /** Size in bytes to which a WAL is truncated when it is recycled. Only a long transaction makes it larger. */
 export const MAX_KEPT_WAL_BYTES = 16 * 1024 * 1024;
@@ -31,12 +31,15 @@ const CHECKPOINT_BACKOFF = 1.25;
 /** Time after which the failure marker is opened again by its name, in milliseconds. */
 const MARKER_REOPEN_MS = 100;
 
-const REWRITE_CHUNK_BYTES = 64 * 1024;
+/** The first version of SQLite 3 with `wal_checkpoint(NOOP)`. An earlier one would run a passive checkpoint instead. */
+const NOOP_CHECKPOINT_MINOR_VERSION = 51;
 
 /** Options of a {@linkcode DurableSqlite}. */
 export interface DurableSqliteOptions {
   /** Returns the path of the file that has a byte from an I/O error until the next checkpoint. It may be missing. */
   getFailureMarker(): string;
+  /** Throws if the files were replaced. A repair would change the WAL of their successor. */
+  checkFiles(): void;
   /** Size of the WAL in bytes at which it is recycled. */
   readonly maxWalBytes: number;
 }
@@ -88,7 +91,7 @@ export class DurableSqlite extends Sqlite {
    */
   checkpoint(mode: "RESTART" | "TRUNCATE"): boolean {
     this.#configure(this.#sync ?? true);
-    if (this.#mayHaveHoles && !this.#rewriteWal()) return false;
+    if (this.#mayHaveHoles && !this.#repairWal()) return false;
     if (this.#recordIoError(() => this.get<{ busy: number }>(`PRAGMA wal_checkpoint(${mode})`))?.busy) return false;
     if (mode === "TRUNCATE") {
       this.hasFailed = false;
@@ -131,19 +134,36 @@ export class DurableSqlite extends Sqlite {
   }
 
   /**
-   * Makes the pages of the WAL dirty again, so that the sync at the start of a checkpoint fills its holes, or fails.
-   * Only a complete WAL can repair the file after an interrupted checkpoint.
+   * Makes the commits in the WAL dirty again, so that Linux keeps them, and the next sync fills their holes, or fails.
+   * Only a complete WAL can repair the file after an interrupted checkpoint. It also removes a failed commit, since a
+   * recovery fails at a page that cannot be read.
    *
    * @returns `false` if another connection is writing
    */
-  #rewriteWal(): boolean {
+  #repairWal(): boolean {
     try {
-      this.transaction(() => rewriteFile(this.#walPath));
-      return true;
+      const version = this.readVersion();
+      // SQLite does not count them in a transaction.
+      const frames = this.#countCommittedFrames();
+      return this.transaction(() => {
+        if (this.readVersion() !== version) return false;
+        this.#options.checkFiles();
+        rewriteWal(this.#walPath, this.readPragma("page_size"), frames);
+        return true;
+      });
     } catch (error) {
       if (isLocked(error)) return false;
       throw error;
     }
+  }
+
+  /** Counts the frames that the index of the WAL knows; `undefined` if this SQLite cannot tell. */
+  #countCommittedFrames(): number | undefined {
+    const minorVersion = this.get<{ version: string }>("SELECT sqlite_version() AS version")?.version.split(".")[1];
+    if (Number(minorVersion) < NOOP_CHECKPOINT_MINOR_VERSION) return undefined;
+    const result = this.get<{ busy: number; log: number }>("PRAGMA wal_checkpoint(NOOP)");
+    if (result?.busy !== 0) throw createSystemError("Busy");
+    return result.log;
   }
 
   /** Whether any connection has had an I/O error since the WAL was last emptied. */
@@ -197,22 +217,10 @@ export class DurableSqlite extends Sqlite {
       if (isIoError(error)) {
         this.hasFailed = true;
         tryOrUndefined(() => this.#setMarker(true));
+        tryOrUndefined(() => this.#repairWal());
       }
       throw error;
     }
-  }
-}
-
-/** Writes a file over itself, as far as it can be read. The end of a WAL may be a failed commit that nobody needs. */
-function rewriteFile(path: string): void {
-  using file = openRegularFile(path, { read: true, write: true });
-  const chunk = new Uint8Array(REWRITE_CHUNK_BYTES);
-  for (let offset = 0;;) {
-    const length = tryOrUndefined(() => file.readSync(chunk));
-    if (!length) return;
-    file.seekSync(offset, SEEK.start);
-    writeAllSync(file, chunk.subarray(0, length));
-    offset += length;
   }
 }
 
@@ -222,17 +230,4 @@ export function resizeReserve(file: OpenFile, minBytes: number, maxBytes: number
   // Random bytes, since some file systems allocate no blocks for zeros.
   for (; size < minBytes; size += stepBytes) writeAllSync(file, crypto.getRandomValues(new Uint8Array(stepBytes)));
   if (size > maxBytes) file.truncateSync(maxBytes);
-}
-
-/** Reads a part of a file. The bytes beyond its end are zero. */
-export function readAt(file: OpenFile, offset: number, length: number): Uint8Array {
-  const bytes = new Uint8Array(length);
-  file.seekSync(offset, SEEK.start);
-  file.readSync(bytes);
-  return bytes;
-}
-
-/** Reads a number of SQLite's file format, which is big-endian. */
-export function readUint32(bytes: Uint8Array, offset: number): number {
-  return (bytes[offset] << 24 | bytes[offset + 1] << 16 | bytes[offset + 2] << 8 | bytes[offset + 3]) >>> 0;
 }

@@ -106,6 +106,9 @@ export function isCorrupt(error: unknown): boolean {
     matchesSqliteError(error, /malformed|not a database|unsupported file|constraint failed/);
 }
 
+/** The first remedy for a corrupt database. SQLite also reports a page that the disk has failed to store as corrupt. */
+export const DISK_ERROR_REMEDY = "after an error of the disk, stop the bus's programs and mount the disk again";
+
 /** `node:sqlite`. A bundler would move an import to the top of a page's script, which a browser then refuses. */
 let sqlite: { readonly DatabaseSync: typeof DatabaseSync } | undefined;
 

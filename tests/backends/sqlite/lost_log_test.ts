@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import { DirectoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
+import { tryOrUndefined } from "../../../lib/platform/runtime/errors.ts";
 import { takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -10,8 +11,11 @@ import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
 
 /** Whether this process has a lock on a file. Without one, the next `sqlite3` to exit removes the log. */
 function isLockedByThisProcess(path: string): boolean {
-  const { ino } = Deno.statSync(path);
-  return new RegExp(`POSIX .* ${Deno.pid} \\w+:\\w+:${ino} `).test(Deno.readTextFileSync("/proc/locks"));
+  const lock = new RegExp(`POSIX .* ${Deno.pid} \\w+:\\w+:${Deno.statSync(path).ino} `);
+  // A read of /proc/locks skips lines while other locks are released. Other tests close their descriptors meanwhile.
+  const readInfo = (descriptor: string) =>
+    tryOrUndefined(() => Deno.readTextFileSync(`/proc/self/fdinfo/${descriptor}`));
+  return [...Deno.readDirSync("/proc/self/fdinfo")].some(({ name }) => lock.test(readInfo(name) ?? ""));
 }
 
 /** Publishes an event from a new thread, which then ends. */
@@ -124,7 +128,7 @@ for (const [state, damage] of [["empty", Deno.truncateSync], ["missing", Deno.re
     await bus.close();
     const content = Deno.readFileSync(path);
     damage(path);
-    const refusal = new RegExp(`work/groups.db is ${state}, but its log is left; restore .*work from a backup`);
+    const refusal = new RegExp(`work/groups.db is ${state}, but its log is left; .*restore .*work from a backup`);
     await assert.rejects(bus.later.list(), refusal);
     await assert.rejects(bus.publish("a", "2", { due }), refusal);
     await assert.rejects(bus.ping(), refusal);

@@ -27,6 +27,7 @@ import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
 import { confirmCommit, ReplacedFilesError, WriterFiles } from "../../../platform/sqlite/replaced_files.ts";
 import {
   CorruptDatabaseError,
+  DISK_ERROR_REMEDY,
   isCorrupt,
   isFailedOpen,
   isLocked,
@@ -157,7 +158,8 @@ export class SharedDatabase implements AsyncDisposable {
     if (isReadOnly(error)) return "work/ is read-only; correct its permissions, and start this program again";
     if (isOutOfSpaceError(error)) return `${reason}; check the disk, and if it is full, make room with ollie prune`;
     if (!isCorrupt(error)) return reason;
-    return `${reason}; restore ${this.bus.name}/work from a backup, or remove it with all groups, keys and schedules`;
+    return `${reason}; ${DISK_ERROR_REMEDY}; ` +
+      `otherwise restore ${this.bus.name}/work from a backup, or remove it with all groups, keys and schedules`;
   }
 
   /** Returns the error for a caller. `action` completes "cannot". */
@@ -206,8 +208,9 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
       checkSubdirectory(busPath, "work");
       return `${busPath}/work/failed`;
     };
+    const options = { getFailureMarker, checkFiles: () => this.#files?.check(), maxWalBytes: MAX_WAL_BYTES };
     try {
-      this.sql = checkConnection(new DurableSqlite(path, { getFailureMarker, maxWalBytes: MAX_WAL_BYTES }), path);
+      this.sql = checkConnection(new DurableSqlite(path, options), path);
     } catch (error) {
       throw explainOpenError(error, bus, path, file);
     }

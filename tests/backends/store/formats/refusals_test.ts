@@ -80,7 +80,7 @@ Deno.test("the ping of a directory fails while a table of its publishers is dama
   sql.close();
   Deno.writeFileSync(file, Deno.readFileSync(file).fill(0xff, (page - 1) * 1024, page * 1024));
   await using bus = await openRawBus(address);
-  await assert.rejects(bus.ping(), /malformed; restore/);
+  await assert.rejects(bus.ping(), /malformed; .*restore/);
   Deno.removeSync(`${address}/work`, { recursive: true });
   await bus.ping();
 });

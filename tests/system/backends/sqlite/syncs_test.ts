@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus, SqliteBus } from "../../../../lib/backends/mod.ts";
 import { publishMany, readTexts, temporaryDatabase } from "../../../backends/sqlite/database.ts";
 import { within } from "../../../support/deadline.ts";
-import { OLLIE, ollie, Running, succeed } from "../../../support/ollie.ts";
+import { OLLIE, ollie, Running, shell, succeed } from "../../../support/ollie.ts";
 import { CuttableDisk } from "../../../support/power_cut.ts";
 import { takeJob } from "../../../support/reading.ts";
 import { SyncGate } from "../../../support/sync_gate.ts";
@@ -20,6 +20,11 @@ async function startHub(address: string, under: readonly string[] = []) {
     return `${response.status} ${await response.text()}`;
   };
   return Object.assign(hub, { url, request, post: (body: string) => request("/pub/a", { method: "POST", body }) });
+}
+
+/** Drops the clean pages of a file from the cache, as Linux does when it needs memory. */
+async function evictPages(path: string): Promise<void> {
+  assert.equal((await shell(`dd if=${path} iflag=nocache count=0`)).code, 0);
 }
 
 Deno.test("no reader sees an event before the end of its sync", async () => {
@@ -89,6 +94,7 @@ for (const situation of ["beside a subscriber", "after an event without a sync",
       await publishUnsynced(LARGE);
       assert.match(await hub.post(LARGE), /^503 .*may or may not be stored/);
     }
+    await evictPages(`${disk.path}/bus.db-wal`);
     await using hub = await startHub(address);
     const numbers = Array.from({ length: 50 }, (_, n) => `${n}`);
     for (const number of numbers) assert.match(await hub.post(number), /^201/);
@@ -142,4 +148,44 @@ Deno.test("synced events survive a power cut right after the failed sync of an e
   await using bus = new SqliteBus(`${disk.path}/bus.db`);
   assert.equal((await readTexts(bus))[0], "synced");
   assert.equal((await ollie(["doctor", address])).code, 0);
+});
+
+Deno.test("the work of a directory opens after a failed sync whose pages have left the cache", async () => {
+  using disk = new CuttableDisk({ thin: true });
+  const path = `${disk.path}/bus`;
+  {
+    await succeed("pub", "--in", "1h", "-d", "1", path, "synced");
+    using _failure = disk.failSyncs();
+    assert.match((await ollie(["pub", "--in", "1h", "-d", LARGE, path])).stderr, /disk I\/O error/);
+  }
+  await evictPages(`${path}/work/groups.db-wal`);
+  assert.match(await succeed("later", path), /synced/);
+});
+
+Deno.test("when the disk has lost an event without a sync, the remedy of the error keeps the synced ones", async () => {
+  using disk = new CuttableDisk({ thin: true });
+  const path = `${disk.path}/bus.db`;
+  {
+    await using hub = await startHub(`sqlite:${path}`);
+    assert.match(await hub.post("synced"), /^201/);
+    await using unsynced = new Running([...OLLIE, "pub", "--no-sync", "-l", "-v", `sqlite:${path}`, "b"]);
+    await unsynced.write("first\n");
+    await unsynced.stdout.next();
+    {
+      using _failure = disk.failSyncs();
+      await unsynced.write(`${LARGE}\n`);
+      await unsynced.stdout.next();
+      assert.match(await hub.post(LARGE), /^503/);
+      // The next writeback fails, too.
+      await shell(`sync ${path}-wal`);
+      await evictPages(`${path}-wal`);
+    }
+    const { stderr } = await ollie(["pub", "-d", "refused", `sqlite:${path}`]);
+    assert.match(stderr, /stop the bus's programs and mount the disk again/);
+  }
+  await disk.restart();
+  await using bus = new SqliteBus(path);
+  await bus.publish("a", "next");
+  assert.deepEqual(await readTexts(bus), ["synced", "first", "next"]);
+  assert.equal((await ollie(["doctor", `sqlite:${path}`])).code, 0);
 });

@@ -99,7 +99,7 @@ Deno.test("a damaged database is reported, and not replaced", async () => {
   const path = databasePath(directory.path);
   Deno.removeSync(`${path}-wal`);
   Deno.writeTextFileSync(path, "x".repeat(5000));
-  await assert.rejects(bus.work("g").next(), /not a database; restore .*work from a backup, or remove it/);
+  await assert.rejects(bus.work("g").next(), /not a database; .*restore .*work from a backup, or remove it/);
   await assert.rejects(bus.groups.list(), /not a database/);
   assert.equal(Deno.statSync(path).size, 5000);
 });
