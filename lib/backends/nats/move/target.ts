@@ -21,6 +21,7 @@ import { MISSING_FEATURES } from "../missing_features.ts";
 import type { NatsOptions } from "../options.ts";
 import { ServerConnection } from "../server_connection.ts";
 import { LOCK_NAME, updateConfig } from "../stream/config.ts";
+import { fetchConsumers } from "../stream/consumers.ts";
 import { findStreamName, toDefaultStreamName } from "../stream/search.ts";
 import { DEFAULT_REPLICAS, isStreamNotFound, requestStreamInfo, Stream, type StreamOptions } from "../stream/stream.ts";
 import { subjectsOverlap } from "../subject.ts";
@@ -117,7 +118,7 @@ export class NatsTarget implements MoveTarget {
 
   async #readUnmarkedState(stream: Stream, identity: string): Promise<TargetState> {
     const { manager, name, prefix } = stream;
-    const consumers = await this.#connection.request(() => Array.fromAsync(manager.consumers.list(name)));
+    const consumers = await this.#connection.request(() => fetchConsumers(manager, name));
     // That list lacks a group without a leader.
     consumers.push(...(await fetchGroupInfos(stream)).values());
     if (consumers.some((consumer) => isReader(consumer, stream))) return "other";

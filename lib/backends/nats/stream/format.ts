@@ -17,6 +17,7 @@ import {
   type NatsConnection,
   type StreamInfo,
 } from "../library.ts";
+import { fetchConsumers } from "./consumers.ts";
 
 /** The description of a new stream, and a part of that of a group's consumer. */
 export const FORMAT_DESCRIPTION = `Ollie format ${FORMAT}`;
@@ -69,10 +70,8 @@ function parseDescription({ config }: StreamInfo | ConsumerInfo): number | undef
   return match === null ? undefined : Number(match[1]);
 }
 
-async function findContentFormat(
-  { streams, consumers }: JetStreamManager,
-  info: StreamInfo,
-): Promise<number | undefined> {
+async function findContentFormat(manager: JetStreamManager, info: StreamInfo): Promise<number | undefined> {
+  const { streams } = manager;
   const { config: { name, sources }, state } = info;
   const formats: number[] = [];
   for (const seq of state.messages === 0 ? [] : [state.first_seq, state.last_seq]) {
@@ -86,7 +85,7 @@ async function findContentFormat(
   // One stray event of an older publisher must not lock all other programs out.
   if (formats.length > 0) return formats.find((format) => format > FORMAT) ?? formats[0];
   // Groups and schedules can precede all events of Ollie.
-  for await (const consumer of state.consumer_count === 0 ? [] : consumers.list(name)) {
+  for (const consumer of state.consumer_count === 0 ? [] : await fetchConsumers(manager, name)) {
     if (consumer.config.description?.startsWith("Ollie's work group ")) return parseDescription(consumer) ?? 1;
   }
   const [later] = sources === undefined ? [] : await streams.names(`_ollie.later.${name}.>`).next();

@@ -1,6 +1,7 @@
 /** A hub on a stream reads only the first segments that its clients want, and they miss nothing. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
+import { fetchConsumers } from "../../../../lib/backends/nats/stream/consumers.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { EventStream } from "../../../servers/hub/event_stream.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
@@ -17,9 +18,9 @@ async function startScene(stack: AsyncDisposableStack) {
   const publisher = stack.use(new NatsBus(server.url(), STREAM));
   const connect = async () => stack.use(await RawWebSocket.connect(Number(new URL(hub.url).port)));
   const waitForSubjects = (...expected: string[]) =>
-    server.administer(({ consumers }) =>
+    server.administer((manager) =>
       until(`a consumer of ${expected}`, async () => {
-        const all = await consumers.list("EVENTS").next();
+        const all = await fetchConsumers(manager, "EVENTS");
         return all.flatMap(({ config }) => config.filter_subjects ?? config.filter_subject).join() === expected.join();
       })
     );
