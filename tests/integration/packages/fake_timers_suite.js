@@ -47,7 +47,8 @@ export function defineTests({ test, load, jumps, restore }) {
       testBus(`publishes a delayed and a recurring event after ${way}`, async (bus) => {
         const events = await subscribe(bus, "n");
         await bus.publish("n", "delayed", { due: new Date(Date.now() + 2 * DAY_MS).toISOString() });
-        await bus.publish("n", "recurring", { cron: "* * * * *" });
+        // Once in each jump. An advance stops at each timer, so the bus may publish any occurrence that it passes.
+        await bus.publish("n", "recurring", { cron: `0 ${(new Date().getUTCHours() + 12) % 24} * * *` });
         assert.equal((await bus.later.list()).length, 2);
         await jump(DAY_MS);
         assert.equal(await readText(events), "recurring");
