@@ -169,7 +169,7 @@ Deno.test("/readyz and ollie doctor report a damaged work/", async () => {
   await using _ = hub.running;
   const response = await fetch(new URL("readyz", hub.address.replace(/^ws/, "http")));
   assert.equal(response.status, 503, await response.text());
-  assert.match((await ollie(["doctor", address])).stdout, /^problem +work +file is not a database: restore/m);
+  assert.match((await ollie(["doctor", address])).stdout, /^problem +work +file is not a database: .*restore/m);
 });
 
 for (
