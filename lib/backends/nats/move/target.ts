@@ -21,7 +21,7 @@ import { MISSING_FEATURES } from "../missing_features.ts";
 import type { NatsOptions } from "../options.ts";
 import { ServerConnection } from "../server_connection.ts";
 import { LOCK_NAME, updateConfig } from "../stream/config.ts";
-import { fetchConsumers } from "../stream/consumers.ts";
+import { fetchConsumers } from "../stream/consumer_list.ts";
 import { findStreamName, toDefaultStreamName } from "../stream/search.ts";
 import { DEFAULT_REPLICAS, isStreamNotFound, requestStreamInfo, Stream, type StreamOptions } from "../stream/stream.ts";
 import { subjectsOverlap } from "../subject.ts";

@@ -6,13 +6,7 @@
  */
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { isResponsive } from "../cluster.ts";
-import {
-  type ApiError,
-  type ConsumerConfig,
-  type ConsumerInfo,
-  JetStreamApiError,
-  type JetStreamManager,
-} from "../library.ts";
+import { type ApiError, type ConsumerConfig, type ConsumerInfo, JetStreamApiError } from "../library.ts";
 import { CHEAP, REPEAT_INTERVAL_MS } from "../repeat_request.ts";
 import type { Stream } from "./stream.ts";
 
@@ -86,11 +80,4 @@ export async function listConsumerNames({ connection, manager, name }: Stream): 
     names.push(...consumers ?? []);
     if (!consumers?.length || names.length >= total) return names;
   }
-}
-
-/** Fetches the settings and the state of each consumer of a stream. */
-export async function fetchConsumers(manager: JetStreamManager, streamName: string): Promise<ConsumerInfo[]> {
-  // NATS 2.9 lists a consumer that is being deleted as `null`.
-  const consumers = await Array.fromAsync<ConsumerInfo | null>(manager.consumers.list(streamName));
-  return consumers.filter((consumer) => consumer !== null);
 }

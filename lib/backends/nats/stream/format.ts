@@ -17,7 +17,7 @@ import {
   type NatsConnection,
   type StreamInfo,
 } from "../library.ts";
-import { fetchConsumers } from "./consumers.ts";
+import { fetchConsumers } from "./consumer_list.ts";
 
 /** The description of a new stream, and a part of that of a group's consumer. */
 export const FORMAT_DESCRIPTION = `Ollie format ${FORMAT}`;

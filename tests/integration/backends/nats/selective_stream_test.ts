@@ -1,7 +1,7 @@
 /** A hub on a stream reads only the first segments that its clients want, and they miss nothing. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { fetchConsumers } from "../../../../lib/backends/nats/stream/consumers.ts";
+import { fetchConsumers } from "../../../../lib/backends/nats/stream/consumer_list.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { EventStream } from "../../../servers/hub/event_stream.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
