@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { waitAtMost } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import type { Log } from "../../../platform/runtime/callbacks.ts";
@@ -24,10 +25,18 @@ export interface Revocation {
 
 const OTHER_NAME_REASON = "the new token is that of another user";
 
+/**
+ * Maximum time for which later messages wait for a new token, in milliseconds. An identity provider that is down must
+ * not stall a client whose old token is still valid.
+ */
+const MAX_VERIFICATION_WAIT_MS = 1000;
+
 /** The token renewals of one client. */
 export class SessionRenewal {
   /** Whether the client has sent an `__authenticate`. */
   isUsed = false;
+  /** Set while later messages wait for a new token, whose permissions they may need. */
+  pending: Promise<void> | undefined;
   readonly #session: ClientSession;
   readonly #renewToken: AddConnectionOptions["renewToken"];
   readonly #log: Log;
@@ -40,7 +49,7 @@ export class SessionRenewal {
   }
 
   /**
-   * Starts to verify a token. Later messages do not wait for that, since it may need an identity provider.
+   * Starts to verify a token.
    *
    * @throws {EnvelopeError} If the request has no token.
    * @throws {BusError} If the connection cannot renew its token now.
@@ -57,7 +66,8 @@ export class SessionRenewal {
     if (this.#isVerifying) {
       throw new BusError("conflict", "cannot renew the token: the hub is checking another one; wait for its answer");
     }
-    this.#answer(this.#renewToken(token), ref);
+    const answered = this.#answer(this.#renewToken(token), ref);
+    this.pending = waitAtMost(MAX_VERIFICATION_WAIT_MS, answered).finally(() => this.pending = undefined);
   }
 
   async #answer(verified: Promise<Access>, ref: unknown): Promise<void> {

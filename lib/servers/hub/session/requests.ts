@@ -277,7 +277,12 @@ export class ClientRequests implements FilterOwner {
     const task = this.#handle(data, bytes);
     if (task === undefined) return;
     const isDone = runInTurn(task);
-    if (!isDone || this.#subscriptions.starting !== undefined) this.#processing = this.#processQueue(task);
+    if (!isDone || this.#pendingRequest !== undefined) this.#processing = this.#processQueue(task);
+  }
+
+  /** The request for which the next message must wait, if there is one. */
+  get #pendingRequest(): Promise<unknown> | undefined {
+    return this.#subscriptions.starting ?? this.#renewal.pending;
   }
 
   #enqueue(data: unknown, bytes: number): void {
@@ -290,7 +295,7 @@ export class ClientRequests implements FilterOwner {
   async #processQueue(task?: SlicedTask): Promise<void> {
     const isOpen = () => this.session.isOpen;
     if (task !== undefined) await finishSlicedTask(task, isOpen);
-    await this.#subscriptions.starting;
+    await this.#pendingRequest;
     for (let first; (first = this.#inboundQueue.first) !== undefined;) {
       if (first.bytes > LARGE_MESSAGE_BYTES || isTurnOver()) {
         this.#publisher.flush();
@@ -302,7 +307,7 @@ export class ClientRequests implements FilterOwner {
       this.#queuedBytes -= first.bytes + EVENT_OVERHEAD_BYTES;
       const nextTask = this.#handle(first.data, first.bytes);
       if (nextTask !== undefined && !runInTurn(nextTask)) await finishSlicedTask(nextTask, isOpen);
-      await this.#subscriptions.starting;
+      await this.#pendingRequest;
     }
     this.#publisher.flush();
     this.#processing = undefined;
