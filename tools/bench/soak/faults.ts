@@ -1,4 +1,5 @@
 /** The faults of a soak: kills, stops with bursts, files with old names, and removals without a pause. */
+import { tryOrUndefined } from "../../../lib/platform/runtime/errors.ts";
 import { OLLIE } from "../../../tests/support/ollie.ts";
 import { sleep } from "../interrupt.ts";
 import type { Random } from "./random.ts";
@@ -198,7 +199,8 @@ export class FaultInjector {
     await ledger.scanDirectory();
     const [program, ...args] = [...OLLIE, "prune", ...limit, bus];
     const child = new Deno.Command(program, { args, stdin: "null", stdout: "piped", stderr: "piped" }).spawn();
-    const killTimer = setTimeout(() => child.kill("SIGKILL"), killAfterMs);
+    // The process may have ended while its output is still being read.
+    const killTimer = setTimeout(() => tryOrUndefined(() => child.kill("SIGKILL")), killAfterMs);
     const { stdout, stderr } = await child.output();
     clearTimeout(killTimer);
     const output = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
