@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import { DirectoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { tryOrUndefined } from "../../../lib/platform/runtime/errors.ts";
+import { DISK_ERROR_REMEDY } from "../../../lib/platform/sqlite/sqlite.ts";
 import { takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -128,7 +129,9 @@ for (const [state, damage] of [["empty", Deno.truncateSync], ["missing", Deno.re
     await bus.close();
     const content = Deno.readFileSync(path);
     damage(path);
-    const refusal = new RegExp(`work/groups.db is ${state}, but its log is left; .*restore .*work from a backup`);
+    const refusal = new RegExp(
+      `work/groups.db is ${state}, but its log is left; ${DISK_ERROR_REMEDY}; otherwise restore .*work from a backup`,
+    );
     await assert.rejects(bus.later.list(), refusal);
     await assert.rejects(bus.publish("a", "2", { due }), refusal);
     await assert.rejects(bus.ping(), refusal);

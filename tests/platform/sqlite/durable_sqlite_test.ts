@@ -67,3 +67,16 @@ Deno.test("after a failure, the WAL of a database that has replaced the open one
   assert.throws(() => sql.commit(() => {}), /replaced/);
   assert.equal(Deno.readTextFileSync(wal), "other commits");
 });
+
+Deno.test("after a failure, a commit of another connection just before the repair's lock is kept", () => {
+  using database = openDatabase();
+  const { sql, other, marker } = database;
+  const transaction = sql.transaction.bind(sql);
+  sql.transaction = (change) => {
+    other.exec("INSERT INTO a VALUES ('late')");
+    return transaction(change);
+  };
+  Deno.writeTextFileSync(marker, "x");
+  assert.equal(sql.checkpoint("TRUNCATE"), false);
+  assert.equal(sql.getNumber("SELECT count(*) AS number FROM a"), 2);
+});

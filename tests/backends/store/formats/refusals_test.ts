@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { openRawBus } from "../../../../lib/backends/open_raw.ts";
 import { FIRST_FORMAT, FORMAT } from "../../../../lib/backends/store/format.ts";
+import { DISK_ERROR_REMEDY } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { captureConsole } from "../../../support/console.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { readTexts, runSql } from "../../sqlite/database.ts";
@@ -80,7 +81,7 @@ Deno.test("the ping of a directory fails while a table of its publishers is dama
   sql.close();
   Deno.writeFileSync(file, Deno.readFileSync(file).fill(0xff, (page - 1) * 1024, page * 1024));
   await using bus = await openRawBus(address);
-  await assert.rejects(bus.ping(), /malformed; .*restore/);
+  await assert.rejects(bus.ping(), new RegExp(`malformed; ${DISK_ERROR_REMEDY}; otherwise restore`));
   Deno.removeSync(`${address}/work`, { recursive: true });
   await bus.ping();
 });

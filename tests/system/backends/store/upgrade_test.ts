@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { openRawBus } from "../../../../lib/backends/open_raw.ts";
 import { FIRST_FORMAT, FORMAT } from "../../../../lib/backends/store/format.ts";
+import { DISK_ERROR_REMEDY } from "../../../../lib/platform/sqlite/sqlite.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { MAILS, readTables, STORES, unpackSample } from "../../../backends/store/formats/sample.ts";
 import { captureConsole } from "../../../support/console.ts";
@@ -169,7 +170,10 @@ Deno.test("/readyz and ollie doctor report a damaged work/", async () => {
   await using _ = hub.running;
   const response = await fetch(new URL("readyz", hub.address.replace(/^ws/, "http")));
   assert.equal(response.status, 503, await response.text());
-  assert.match((await ollie(["doctor", address])).stdout, /^problem +work +file is not a database: .*restore/m);
+  assert.match(
+    (await ollie(["doctor", address])).stdout,
+    new RegExp(`^problem +work +file is not a database: ${DISK_ERROR_REMEDY}; otherwise restore`, "m"),
+  );
 });
 
 for (

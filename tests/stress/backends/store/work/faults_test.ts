@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { EventIndex } from "../../../../../lib/backends/directory/index/event_index.ts";
 import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
-import { CorruptDatabaseError } from "../../../../../lib/platform/sqlite/sqlite.ts";
+import { CorruptDatabaseError, DISK_ERROR_REMEDY } from "../../../../../lib/platform/sqlite/sqlite.ts";
 import { readLines } from "../../../../../tools/bench/lines.ts";
 import { within } from "../../../../support/deadline.ts";
 import { takeJob } from "../../../../support/reading.ts";
@@ -99,7 +99,10 @@ Deno.test("a damaged database is reported, and not replaced", async () => {
   const path = databasePath(directory.path);
   Deno.removeSync(`${path}-wal`);
   Deno.writeTextFileSync(path, "x".repeat(5000));
-  await assert.rejects(bus.work("g").next(), /not a database; .*restore .*work from a backup, or remove it/);
+  await assert.rejects(
+    bus.work("g").next(),
+    new RegExp(`not a database; ${DISK_ERROR_REMEDY}; otherwise restore .*work from a backup, or remove it`),
+  );
   await assert.rejects(bus.groups.list(), /not a database/);
   assert.equal(Deno.statSync(path).size, 5000);
 });
