@@ -2,11 +2,12 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { DirectoryBus, type RawPublishOptions } from "../../../../lib/backends/mod.ts";
+import { formatTime, systemClock } from "../../../../lib/platform/time/clock.ts";
 import { pruneDirectory } from "../../../support/prune.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { runSql } from "../../sqlite/database.ts";
-import { listNames, MOMENT, readPayloads } from "../bus_files.ts";
+import { listNames, readPayloads } from "../bus_files.ts";
 
 /** Publishes a batch with a plain event between two keys, as a process that is killed before its renames. */
 async function stageEvents(path: string): Promise<void> {
@@ -75,10 +76,11 @@ for (
 
 Deno.test("a tick fails while a delayed event that is due stays in tmp/", async () => {
   using directory = temporaryDirectory();
-  let now = MOMENT;
+  let now = systemClock();
   await using bus = new DirectoryBus(directory.path, { clock: () => now });
-  await bus.publish("n", "1", { due: "2027-01-01T00:00:00Z" });
-  now *= 2n;
+  const inOneHour = now + 3_600_000_000_000n;
+  await bus.publish("n", "1", { due: formatTime(inOneHour) });
+  now = inOneHour;
   const tick = async () => await bus.later.publishDue?.();
   {
     using _ = refuseRenames();
