@@ -1,5 +1,6 @@
 /** A disk whose power a test can cut, and whose syncs can fail: ext4 in a file, on a loop device. It needs root. */
 import assert from "node:assert/strict";
+import { basename } from "node:path";
 import { until } from "./deadline.ts";
 import { fillRest, smallDisk } from "./small_disk.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "./temporary.ts";
@@ -48,8 +49,14 @@ export class CuttableDisk implements Disposable {
     // Each block in use gets its space, also one that is not written yet. A failed write of metadata would stop ext4.
     assert(run("fallocate", "--length", "256M", this.#image));
     assert(run("fstrim", this.path));
+    const failure = new DisposableStack();
+    // Some kernels report a request that the loop device has partly written as a success. One block fails as a whole.
+    const limit = `/sys/block/${basename(this.#findDevice())}/queue/max_sectors_kb`;
+    failure.adopt(Deno.readTextFileSync(limit), (before) => Deno.writeTextFileSync(limit, before));
+    Deno.writeTextFileSync(limit, "4");
     fillRest(filler);
-    return { [Symbol.dispose]: () => Deno.removeSync(filler, { recursive: true }) };
+    failure.defer(() => Deno.removeSync(filler, { recursive: true }));
+    return failure;
   }
 
   /** Commits the journal, as the system does every few seconds. Names then reach the disk, but not their content. */
@@ -77,10 +84,14 @@ export class CuttableDisk implements Disposable {
   async restart(): Promise<void> {
     await until("the release of the disk", () => run("umount", this.path));
     // A process with mounts of its own may keep the device, and with it the old state.
-    await until("the release of the device", () => {
-      return new Deno.Command("losetup", { args: ["-j", this.#image] }).outputSync().stdout.length === 0;
-    });
+    await until("the release of the device", () => this.#findDevice() === "");
     this.#mount();
+  }
+
+  /** Returns the path of the loop device; an empty text if there is none. */
+  #findDevice(): string {
+    const args = ["--noheadings", "--output", "NAME", "--associated", this.#image];
+    return new TextDecoder().decode(new Deno.Command("losetup", { args }).outputSync().stdout).trim();
   }
 
   #mount(): void {
