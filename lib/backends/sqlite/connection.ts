@@ -22,6 +22,7 @@ import {
 } from "../../platform/runtime/errors.ts";
 import { isLastingThread, onExit, type OpenFile, system } from "../../platform/runtime/system.ts";
 import { DurableSqlite, MAX_KEPT_WAL_BYTES, resizeReserve } from "../../platform/sqlite/durable_sqlite.ts";
+import { FAILED_SYNC_REMEDY, recoverFromFailedSync } from "../../platform/sqlite/failed_sync.ts";
 import { FileLock } from "../../platform/sqlite/file_lock.ts";
 import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import {
@@ -40,9 +41,10 @@ import {
   runIfUnused,
   Sqlite,
 } from "../../platform/sqlite/sqlite.ts";
+import { retryWhileInUse } from "../../platform/sqlite/unusable_database.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import type { Row } from "../store/event_table.ts";
-import { createReadOnlyError, FORMAT, migrate, retryMigration } from "../store/format.ts";
+import { createReadOnlyError, FORMAT, migrate } from "../store/format.ts";
 import { releaseKeys } from "../store/ledger.ts";
 import { checkFence } from "../store/move/fence.ts";
 import type { SavedProducer } from "../store/producers.ts";
@@ -82,8 +84,7 @@ const CHECKPOINT_TIMEOUT_MS = 100;
 /** Maximum number of attempts to open a database whose side files vanish meanwhile. */
 const MAX_OPEN_ATTEMPTS = 5;
 
-const FAILED_SYNC_REASON =
-  "the disk has failed to sync, so the event may or may not be stored; check the disk and its space";
+const FAILED_SYNC_REASON = `the disk has failed to sync, so the event may or may not be stored; ${FAILED_SYNC_REMEDY}`;
 
 /**
  * The use of a connection. A bus creates a missing database, and completes the commit of a killed process. Only a move
@@ -166,7 +167,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
         }
       }
     };
-    return retryMigration(() => retryWhileLocked(open));
+    return retryWhileInUse(() => retryWhileLocked(open));
   }
 
   private constructor(path: string, purpose: Purpose, log: Log) {
@@ -174,6 +175,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     this.path = path;
     this.#purpose = purpose;
     this.#checkFence();
+    recoverFromFailedSync(path, getFailureMarker(path));
     const files = isReadOnlyCopy(path) ? undefined : openFiles(path, resources);
     this.#files = files ?? { file: system.lstatSync(path) };
     this.#stamps = files && verifyStamps(path);
@@ -240,6 +242,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     this.#writerFiles = resources.use(new WriterFiles(this.path, files));
     // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.
     if (recovers && files.wal.size > 0 && lock.tryLock("exclusive")) emptyWal(access, "publish");
+    this.checkSyncs();
     if (!lock.tryLock("shared")) throw createSystemError("Busy");
   }
 
@@ -269,10 +272,12 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
    * Returns the size of the WAL.
    *
    * @throws {ReplacedFilesError} If the file or its WAL is no longer the one that was opened.
+   * @throws {FailedSyncError} If a sync has failed. Readers end, too, since they would prevent the recovery.
    */
   checkFiles(): { readonly walBytes: number } {
     if (this.#resources.disposed) throw new Error("the bus was closed");
     try {
+      this.checkSyncs();
       const walBytes = this.#checkFilesInPlace();
       this.#writerFiles?.check();
       this.#checkFence();
@@ -282,6 +287,10 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
       this.#lastCheck = undefined;
       throw error;
     }
+  }
+
+  checkSyncs(): void {
+    if (!isError(this.#writeAccess)) this.#writeAccess.sql.checkSyncs();
   }
 
   /** Returns the size of the WAL. */
@@ -466,6 +475,10 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
   }
 }
 
+function getFailureMarker(path: string): string {
+  return `${path}-run/failed`;
+}
+
 function openFiles(path: string, resources: DisposableStack): DatabaseFiles {
   // On an overlay file system, this gives the WAL its final inode.
   tryOrUndefined(() => openRegularFile(`${path}-wal`, { write: true }).close());
@@ -508,11 +521,7 @@ function openForWriting(path: string, files: DatabaseFiles, resources: Disposabl
     throw error;
   }
   const lock = resources.use(new FileLock(`${path}-run/lock`));
-  const options = {
-    getFailureMarker: () => `${path}-run/failed`,
-    checkFiles: () => checkFilesInPlace(path, files),
-    maxWalBytes: MAX_WAL_BYTES,
-  };
+  const options = { getFailureMarker: () => getFailureMarker(path), maxWalBytes: MAX_WAL_BYTES };
   const sql = resources.adopt(new DurableSqlite(path, options), (sql) => sql.close());
   const signalFiles = { all: open("all/commit"), followers: open("followers/commit") };
   return { sql, lock, reserve, signalFiles, files, inodes: identifyFiles(path) };

@@ -6,7 +6,7 @@
  * FILE                the database
  * FILE-wal, FILE-shm  SQLite's write-ahead log, and its index
  * FILE-journal        empty; takes the name in a directory such as /tmp
- * FILE-run/failed     has a byte from an I/O error until the next checkpoint
+ * FILE-run/failed     has a byte from a failed sync until the recovery
  * FILE-run/leader     is locked by the connection that signals through `followers/`
  * FILE-run/lock       has a shared lock from each connection that may write
  * FILE-run/moved-to   names the bus that this one has moved to

@@ -26,6 +26,7 @@ import { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { toError, warn } from "../../platform/runtime/errors.ts";
 import { system } from "../../platform/runtime/system.ts";
+import { FailedSyncError } from "../../platform/sqlite/failed_sync.ts";
 import { catchRefusal, CHANGE_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { ReplacedFilesError } from "../../platform/sqlite/replaced_files.ts";
 import { isCorrupt } from "../../platform/sqlite/sqlite.ts";
@@ -235,7 +236,7 @@ export class SqliteBus extends AbstractBus {
       try {
         connection.checkHealth();
       } catch (error) {
-        if (!(error instanceof ReplacedFilesError || isCorrupt(error))) return;
+        if (!(error instanceof ReplacedFilesError || error instanceof FailedSyncError || isCorrupt(error))) return;
         realTime.clearInterval(this.#checkTimer);
         onFailure(toBusError(`use ${this.#name}`, error));
       }

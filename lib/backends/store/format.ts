@@ -6,13 +6,11 @@
  *
  * @module
  */
-import { sleep } from "../../platform/async/timers.ts";
-import type { ErrorCode } from "../../platform/errors/bus_error.ts";
-import { describeLockHolders } from "../../platform/files/lock_holders.ts";
 import type { Log } from "../../platform/runtime/callbacks.ts";
 import { system } from "../../platform/runtime/system.ts";
 import type { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
 import { isLocked, isReadOnly, type Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { DatabaseInUseError, UnusableDatabaseError } from "../../platform/sqlite/unusable_database.ts";
 
 /** The statements that turn the previous format into another. They use no constant, which a later format may change. */
 interface Step {
@@ -48,9 +46,6 @@ export const FORMAT: number = STEPS[STEPS.length - 1].format;
 /** The view with the number of the format. It is a part of each store's schema. */
 export const FORMAT_VIEW = `CREATE VIEW ollie_format AS SELECT ${FORMAT} AS number`;
 
-/** The longest pauses between the attempts to migrate, in milliseconds. An older `ollie pub` ends within them. */
-const MIGRATION_BACKOFF_MS = [20, 40, 80, 160, 320, 500, 500, 500, 500, 500];
-
 const DRAIN_REMEDY = "finish its jobs and list its schedules with the Ollie that has made it";
 
 /** The wording of the errors of each store. */
@@ -67,31 +62,16 @@ const STORES = {
 
 type Store = keyof typeof STORES;
 
-/** The error for sound files in a format that this process cannot use. Its message has the reason and the remedy. */
-export class FormatError extends Error {
-  override name = "FormatError";
-  readonly code: ErrorCode;
-
-  constructor(code: ErrorCode, message: string) {
-    super(message);
-    this.code = code;
-  }
-}
-
-/** The error for a file whose format cannot be changed while it is open. {@linkcode retryMigration} adds the remedy. */
-export class FormatInUseError extends FormatError {
-  readonly path: string;
-
-  constructor(reason: string, path: string) {
-    super("conflict", `${reason} while another version of Ollie, or another program, has it open`);
-    this.path = path;
-  }
+/** Returns the error for a file whose format cannot be changed while it is open. */
+export function createInUseError(reason: string, path: string): DatabaseInUseError {
+  const message = `${reason} while another version of Ollie, or another program, has it open`;
+  return new DatabaseInUseError("conflict", message, path);
 }
 
 /**
  * Returns the format of a file that has tables.
  *
- * @throws {FormatError} If this version can neither use nor migrate it.
+ * @throws {UnusableDatabaseError} If this version can neither use nor migrate it.
  */
 export function readFormat(sql: Sqlite, store: Store): number {
   const format = sql.readPragma("user_version") || inferFormat(sql.readSchema());
@@ -99,7 +79,7 @@ export function readFormat(sql: Sqlite, store: Store): number {
   if (format > FORMAT) throw createNewerFormatError(subject, format, "restore a backup from before the migration");
   if (format >= FIRST_FORMAT) return format;
   const found = format > 0 ? `format ${format}` : "an earlier format";
-  throw new FormatError(
+  throw new UnusableDatabaseError(
     "unsupported",
     `${subject} has ${found}, and this Ollie migrates formats from ${FIRST_FORMAT} on; ${olderRemedy}`,
   );
@@ -114,16 +94,16 @@ function inferFormat(schema: string): number {
 }
 
 /** Returns the error for a file of a later version. `otherRemedy` is the way to keep using this one. */
-export function createNewerFormatError(subject: string, format: number, otherRemedy: string): FormatError {
-  return new FormatError(
+export function createNewerFormatError(subject: string, format: number, otherRemedy: string): UnusableDatabaseError {
+  return new UnusableDatabaseError(
     "unsupported",
     `${subject} has format ${format}, and this Ollie knows formats up to ${FORMAT}; upgrade Ollie, or ${otherRemedy}`,
   );
 }
 
 /** Returns the error for a process that may not write a file which needs a migration. */
-export function createReadOnlyError(store: Store, path: string, format: number): FormatError {
-  return new FormatError(
+export function createReadOnlyError(store: Store, path: string, format: number): UnusableDatabaseError {
+  return new UnusableDatabaseError(
     "forbidden",
     `${STORES[store].subject} has format ${format}, and this process may not write it to migrate it to format ` +
       `${FORMAT}; let its owner, the user ${
@@ -148,7 +128,7 @@ export interface MigrateOptions {
  * file is unchanged.
  *
  * @param sql the only connection of this process that has read the file
- * @throws {FormatError} If the file is in use or read-only, or has a format that cannot be migrated.
+ * @throws {UnusableDatabaseError} If the file is in use or read-only, or has a format that cannot be migrated.
  */
 export function migrate(sql: DurableSqlite, { store, path, log, hasCurrentSchema, onBegin }: MigrateOptions): void {
   const format = readFormat(sql, store);
@@ -166,41 +146,15 @@ export function migrate(sql: DurableSqlite, { store, path, log, hasCurrentSchema
       sql.exec(`DROP VIEW IF EXISTS ollie_format; ${FORMAT_VIEW}; PRAGMA user_version = ${FORMAT}`);
       if (hasCurrentSchema(sql)) return;
       const remedy = `if another program has changed them, undo that; otherwise ${olderRemedy}`;
-      throw new FormatError("unsupported", `${subject} has other tables than format ${format}; ${remedy}`);
+      throw new UnusableDatabaseError("unsupported", `${subject} has other tables than format ${format}; ${remedy}`);
     });
   } catch (error) {
     if (isReadOnly(error)) throw createReadOnlyError(store, path, format);
     if (!isLocked(error)) throw error;
-    throw new FormatInUseError(`${subject} has format ${format}, and cannot be migrated to format ${FORMAT}`, path);
+    throw createInUseError(`${subject} has format ${format}, and cannot be migrated to format ${FORMAT}`, path);
   } finally {
     // SQLite releases the lock with the next read.
     sql.tryExec("PRAGMA locking_mode = NORMAL; PRAGMA schema_version");
   }
   log(`migrated ${path} from format ${format} to format ${FORMAT}`);
-}
-
-/**
- * Opens a file again while other processes prevent its migration, for about two seconds. New processes that start
- * together prevent each other's, so the pauses have jitter.
- *
- * @param open closes its connections if it fails
- */
-export async function retryMigration<Result>(open: () => Result | Promise<Result>): Promise<Result> {
-  for (let retries = 0;; retries++) {
-    try {
-      return await open();
-    } catch (error) {
-      if (!(error instanceof FormatInUseError)) throw error;
-      if (retries === MIGRATION_BACKOFF_MS.length) throw addLockHolders(error);
-    }
-    await sleep(Math.random() * MIGRATION_BACKOFF_MS[retries]);
-  }
-}
-
-function addLockHolders({ code, message, path }: FormatInUseError): FormatError {
-  const holders = describeLockHolders([path]);
-  const remedy = holders.length === 0
-    ? `stop that process, which root can find with lsof ${path}`
-    : ["stop these first:", ...holders].join("\n  ");
-  return new FormatError(code, `${message}; ${remedy}`);
 }

@@ -5,7 +5,6 @@
  */
 import { openRawBus } from "../../backends/open_raw.ts";
 import { findBackend } from "../../backends/registry.ts";
-import { FormatError } from "../../backends/store/format.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
 import { resolvePath } from "../../platform/files/paths.ts";
 import { PinnedPath } from "../../platform/files/pinned_path.ts";
@@ -14,6 +13,7 @@ import { formatUrlHostPort } from "../../platform/network/address.ts";
 import type { Log } from "../../platform/runtime/callbacks.ts";
 import { errorReason, formatMissingPermission } from "../../platform/runtime/errors.ts";
 import { hasPermission } from "../../platform/runtime/system.ts";
+import { UnusableDatabaseError } from "../../platform/sqlite/unusable_database.ts";
 import { CommandError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
 import type { StartMessage } from "./worker.ts";
@@ -69,7 +69,7 @@ async function prepareWork(path: string, log: Log): Promise<void> {
     await database.create();
   } catch (error) {
     // After another failure, the server still serves the events, and reports that it is not ready.
-    if (error instanceof FormatError) throw database.toBusError(`open ${path}`, error);
+    if (error instanceof UnusableDatabaseError) throw database.toBusError(`open ${path}`, error);
   }
 }
 

@@ -1,26 +1,17 @@
 /**
  * A connection that writes to a database which holds the truth. SQLite syncs a transaction before any reader can see
- * it, and rolls it back if the sync fails.
- *
- * After a failed sync, Linux counts the unwritten pages as clean. The write-ahead log (WAL) can then have a hole on the
- * disk, at which recovery would stop: in an earlier commit without a sync, or in the failed one, which the next process
- * recovers from the page cache. So no process appends to that WAL: a checkpoint comes first.
- *
- * Linux may also evict those pages, and a checkpoint would copy the hole into the file. So it verifies the WAL first. If
- * a commit is lost, nothing is written until all processes have ended. SQLite then recovers as after a power cut.
+ * it, and rolls it back if the sync fails. No connection writes after that: see `failed_sync.ts`.
  *
  * @see https://sqlite.org/wal.html
  * @module
  */
 import { writeAllSync } from "../encoding/bytes.ts";
-import { ignoreNotFound } from "../files/paths.ts";
 import { openRegularFile } from "../files/regular_file.ts";
-import { createLockFile, removeQuietly } from "../files/writer.ts";
-import { createSystemError, tryOrUndefined } from "../runtime/errors.ts";
-import { type OpenFile, SEEK, system } from "../runtime/system.ts";
-import { realTime } from "../time/clock.ts";
-import { isIoError, isLocked, Sqlite } from "./sqlite.ts";
-import { FRAME_HEADER, readAt, readUint32, rewriteWal, WAL_HEADER } from "./wal.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
+import { type OpenFile, SEEK } from "../runtime/system.ts";
+import { FailedSyncError, FailureMarker } from "./failed_sync.ts";
+import { isFailedSync, isIoError, Sqlite } from "./sqlite.ts";
+import { FRAME_HEADER, readAt, readUint32, WAL_HEADER } from "./wal.ts";
 
 /** Size in bytes to which a WAL is truncated when it is recycled. Only a long transaction makes it larger. */
 export const MAX_KEPT_WAL_BYTES = 16 * 1024 * 1024;
@@ -28,39 +19,25 @@ export const MAX_KEPT_WAL_BYTES = 16 * 1024 * 1024;
 /** Factor by which a WAL grows before the next checkpoint, if a transaction of another connection has prevented one. */
 const CHECKPOINT_BACKOFF = 1.25;
 
-/** Time after which the failure marker is opened again by its name, in milliseconds. */
-const MARKER_REOPEN_MS = 100;
-
-/** The first version of SQLite 3 with `wal_checkpoint(NOOP)`. An earlier one would run a passive checkpoint instead. */
-const NOOP_CHECKPOINT_MINOR_VERSION = 51;
-
 /** Options of a {@linkcode DurableSqlite}. */
 export interface DurableSqliteOptions {
-  /** Returns the path of the file that has a byte from an I/O error until the next checkpoint. It may be missing. */
+  /** Returns the path of the {@linkcode FailureMarker}. */
   getFailureMarker(): string;
-  /** Throws if the files were replaced. A repair would change the WAL of their successor. */
-  checkFiles(): void;
   /** Size of the WAL in bytes at which it is recycled. */
   readonly maxWalBytes: number;
 }
 
 /** An open database. Its methods block while they sync, but never wait for a lock. */
 export class DurableSqlite extends Sqlite {
-  /**
-   * Whether an I/O error of this connection may have left a commit in the WAL, which the next process recovers. It also
-   * stands in for the marker, which a full disk may refuse.
-   */
-  hasFailed = false;
+  /** Number of I/O errors. Each may have left a failed commit in the WAL, which the next process recovers. */
+  ioErrors = 0;
   readonly #walPath: string;
-  readonly #options: DurableSqliteOptions;
+  readonly #maxWalBytes: number;
+  readonly #marker: FailureMarker;
   /** The current sync setting; `undefined` before the first write. */
   #sync: boolean | undefined;
   #isClosed = false;
-  /**
-   * The open failure marker. It stays open, as does the WAL, since each commit reads them and Deno takes long to
-   * resolve a path.
-   */
-  #marker: { readonly file: OpenFile; readonly expiresAt: number } | undefined;
+  /** The WAL stays open, since each commit reads it and Deno takes long to resolve a path. */
   #wal: OpenFile | undefined;
   /** The salt of the last WAL that was full, and the size at which it is full again. */
   #fullWal: { readonly salt: number; readonly bytes: number } | undefined;
@@ -68,7 +45,18 @@ export class DurableSqlite extends Sqlite {
   constructor(path: string, options: DurableSqliteOptions) {
     super(path);
     this.#walPath = `${path}-wal`;
-    this.#options = options;
+    this.#maxWalBytes = options.maxWalBytes;
+    this.#marker = new FailureMarker(options.getFailureMarker);
+  }
+
+  /** Whether a sync of any connection has failed while this one was open. */
+  get isStopped(): boolean {
+    return this.#marker.isSet;
+  }
+
+  /** @throws {FailedSyncError} If a sync has failed. */
+  checkSyncs(): void {
+    if (this.isStopped) throw new FailedSyncError();
   }
 
   /**
@@ -78,10 +66,7 @@ export class DurableSqlite extends Sqlite {
    */
   commit<Result>(change: () => Result, sync = true): Result {
     this.#configure(sync);
-    if (this.#mayHaveHoles) {
-      if (!this.checkpoint("TRUNCATE")) throw createSystemError("Busy");
-    }
-    return this.#recordIoError(() => this.transaction(change));
+    return this.#write(() => this.transaction(change));
   }
 
   /**
@@ -91,13 +76,7 @@ export class DurableSqlite extends Sqlite {
    */
   checkpoint(mode: "RESTART" | "TRUNCATE"): boolean {
     this.#configure(this.#sync ?? true);
-    if (this.#mayHaveHoles && !this.#repairWal()) return false;
-    if (this.#recordIoError(() => this.get<{ busy: number }>(`PRAGMA wal_checkpoint(${mode})`))?.busy) return false;
-    if (mode === "TRUNCATE") {
-      this.hasFailed = false;
-      if (this.#isMarked) tryOrUndefined(() => this.#setMarker(false));
-    }
-    return true;
+    return !this.#write(() => this.get<{ busy: number }>(`PRAGMA wal_checkpoint(${mode})`))?.busy;
   }
 
   /**
@@ -112,7 +91,7 @@ export class DurableSqlite extends Sqlite {
       const wal = this.#wal ??= openRegularFile(this.#walPath);
       const header = readAt(wal, 0, WAL_HEADER.bytes);
       const salt = readUint32(header, WAL_HEADER.salt);
-      const bytes = this.#fullWal?.salt === salt ? this.#fullWal.bytes : this.#options.maxWalBytes;
+      const bytes = this.#fullWal?.salt === salt ? this.#fullWal.bytes : this.#maxWalBytes;
       // A recycled file keeps its size. It is full once its last frame has the salt of its header.
       const frameBytes = FRAME_HEADER.bytes + readUint32(header, WAL_HEADER.pageSize);
       const frame = readAt(wal, WAL_HEADER.bytes + bytes - bytes % frameBytes, FRAME_HEADER.bytes);
@@ -128,74 +107,9 @@ export class DurableSqlite extends Sqlite {
   override close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#marker?.file.close();
+    this.#marker.close();
     this.#wal?.close();
     super.close();
-  }
-
-  /**
-   * Makes the commits in the WAL dirty again, so that Linux keeps them, and the next sync fills their holes, or fails.
-   * Only a complete WAL can repair the file after an interrupted checkpoint. It also removes a failed commit, since a
-   * recovery fails at a page that cannot be read.
-   *
-   * @returns `false` if another connection is writing
-   */
-  #repairWal(): boolean {
-    try {
-      const version = this.readVersion();
-      // SQLite does not count them in a transaction.
-      const frames = this.#countCommittedFrames();
-      return this.transaction(() => {
-        if (this.readVersion() !== version) return false;
-        this.#options.checkFiles();
-        rewriteWal(this.#walPath, this.readPragma("page_size"), frames);
-        return true;
-      });
-    } catch (error) {
-      if (isLocked(error)) return false;
-      throw error;
-    }
-  }
-
-  /** Counts the frames that the index of the WAL knows; `undefined` if this SQLite cannot tell. */
-  #countCommittedFrames(): number | undefined {
-    const minorVersion = this.get<{ version: string }>("SELECT sqlite_version() AS version")?.version.split(".")[1];
-    if (Number(minorVersion) < NOOP_CHECKPOINT_MINOR_VERSION) return undefined;
-    const result = this.get<{ busy: number; log: number }>("PRAGMA wal_checkpoint(NOOP)");
-    if (result?.busy !== 0) throw createSystemError("Busy");
-    return result.log;
-  }
-
-  /** Whether any connection has had an I/O error since the WAL was last emptied. */
-  get #mayHaveHoles(): boolean {
-    return this.hasFailed || this.#isMarked;
-  }
-
-  get #isMarked(): boolean {
-    const marker = this.#marker;
-    if (marker && realTime.now() < marker.expiresAt) return marker.file.seekSync(0, SEEK.end) > 0;
-    marker?.file.close();
-    this.#marker = undefined;
-    const info = ignoreNotFound(() => system.lstatSync(this.#options.getFailureMarker()));
-    // A process that fails replaces a marker which has a second name.
-    const file = info?.nlink === 1
-      ? tryOrUndefined(() => openRegularFile(this.#options.getFailureMarker()))
-      : undefined;
-    this.#marker = file && { file, expiresAt: realTime.now() + MARKER_REOPEN_MS };
-    return Boolean(info?.size);
-  }
-
-  /**
-   * Sets or clears the failure marker. An empty file is faster to check than a missing one, and grows by a hole even on
-   * a full disk.
-   */
-  #setMarker(hasFailed: boolean): void {
-    const path = this.#options.getFailureMarker();
-    // The marker may be a hard link to that of a backup, or to another user's file.
-    if (ignoreNotFound(() => system.lstatSync(path))?.nlink !== 1) removeQuietly(path);
-    createLockFile(path);
-    using file = openRegularFile(path, { write: true });
-    if (file.statSync().nlink === 1) file.truncateSync(Number(hasFailed));
   }
 
   #configure(sync: boolean): void {
@@ -210,15 +124,14 @@ export class DurableSqlite extends Sqlite {
     this.#sync = sync;
   }
 
-  #recordIoError<Result>(write: () => Result): Result {
+  #write<Result>(write: () => Result): Result {
+    // If another sync fails after this check, Linux reports that to each open descriptor. So this one fails, too.
+    this.checkSyncs();
     try {
       return write();
     } catch (error) {
-      if (isIoError(error)) {
-        this.hasFailed = true;
-        tryOrUndefined(() => this.#setMarker(true));
-        tryOrUndefined(() => this.#repairWal());
-      }
+      if (isFailedSync(error)) this.#marker.set();
+      if (isIoError(error)) this.ioErrors++;
       throw error;
     }
   }

@@ -334,7 +334,7 @@ function tryLockExclusively(sql: Sqlite): boolean {
     sql.exec(`PRAGMA locking_mode = EXCLUSIVE; BEGIN; PRAGMA user_version = ${version}`);
     return true;
   } catch (error) {
-    if (isCorrupt(error)) throw error;
+    if (isCorrupt(error) || isIoError(error)) throw error;
     return false;
   }
 }

@@ -1,14 +1,10 @@
 /**
- * Reads and rewrites the file of a write-ahead log (WAL). SQLite verifies its checksums only in a recovery.
+ * Reads the file of a write-ahead log (WAL). SQLite verifies its checksums only in a recovery.
  *
  * @see https://sqlite.org/fileformat.html, section 4
  * @module
  */
-import { writeAllSync } from "../encoding/bytes.ts";
-import { openRegularFile } from "../files/regular_file.ts";
-import { tryOrUndefined } from "../runtime/errors.ts";
 import { type OpenFile, SEEK } from "../runtime/system.ts";
-import { CorruptDatabaseError } from "./sqlite.ts";
 
 /** The layout of a WAL, in bytes. */
 export const WAL_HEADER = { bytes: 32, pageSize: 8, salt: 16, checksum: 24 } as const;
@@ -16,8 +12,6 @@ export const FRAME_HEADER = { bytes: 24, pageCount: 4, salt: 8, checksum: 16 } a
 
 /** A version of one page. */
 export interface Frame {
-  /** The frame with its header. */
-  readonly bytes: Uint8Array;
   readonly pageNumber: number;
   readonly page: Uint8Array;
   /** The pages of the database, in the last frame of a commit; otherwise 0. */
@@ -43,37 +37,11 @@ export function* readFrames(wal: OpenFile, header: Uint8Array, pageBytes: number
       second === readUint32(frame, FRAME_HEADER.checksum + 4);
     if (pageNumber === 0 || !isIntact) return;
     yield {
-      bytes: frame,
       pageNumber,
       page: frame.subarray(FRAME_HEADER.bytes),
       pageCount: readUint32(frame, FRAME_HEADER.pageCount),
     };
   }
-}
-
-/**
- * Writes the committed frames of a WAL over themselves, and removes what follows them. The caller has the write lock.
- *
- * @param committedFrames if it is unknown, all intact frames are written, and nothing is removed
- * @throws {CorruptDatabaseError} If a committed frame is lost. Nothing is removed then, since the disk may recover.
- */
-export function rewriteWal(path: string, pageBytes: number, committedFrames: number | undefined): void {
-  using wal = openRegularFile(path, { read: true, write: true });
-  if (committedFrames === 0) return wal.truncateSync(0);
-  const frames = readFrames(wal, readAt(wal, 0, WAL_HEADER.bytes), pageBytes);
-  let offset: number = WAL_HEADER.bytes;
-  for (let count = 0; count !== committedFrames; count++) {
-    // A hole reads as zeros, as an older frame, or as an I/O error.
-    const frame = tryOrUndefined(() => frames.next().value);
-    if (frame === undefined) {
-      if (committedFrames === undefined) return;
-      throw new CorruptDatabaseError("the disk has lost a part of the write-ahead log");
-    }
-    wal.seekSync(offset, SEEK.start);
-    writeAllSync(wal, frame.bytes);
-    offset += frame.bytes.length;
-  }
-  wal.truncateSync(offset);
 }
 
 /** Reads a part of a file. The bytes beyond its end are zero. */

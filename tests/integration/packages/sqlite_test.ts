@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 import { openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, succeed } from "../../support/ollie.ts";
+import { SyncGate } from "../../support/sync_gate.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { RUNTIMES } from "../runtimes.ts";
 import { installLibrary } from "./npm_project.ts";
@@ -44,6 +45,18 @@ async function countDoneJobs(bus: RawBus): Promise<number | undefined> {
 }
 
 for (const [runtime, executable] of Object.entries(RUNTIMES)) {
+  Deno.test(`${runtime}: a failed checkpoint stops the writes, and the next process recovers`, async () => {
+    using gate = new SyncGate("*/bus.db");
+    const address = createAddress();
+    await using publisher = new Running([...gate.under, ...COMMANDS[runtime], "publish", address, "first"]);
+    await publisher.stdout.next();
+    gate.fail();
+    const lines = await publisher.stdout.rest();
+    assert.match(lines.pop() ?? "", /the disk has failed to sync/);
+    const acknowledged = [...lines, ...await killAfter(start(runtime, "publish", address), 1)];
+    assert.deepEqual(new Set(acknowledged).difference(new Set(await readPayloads(address))), new Set());
+  });
+
   Deno.test(`${runtime}: mem: and sqlite: pass the conformance suite`, async () => {
     const runner = runtime === "Bun" ? "test --timeout 120000" : "--test-reporter tap";
     await using suite = new Running([

@@ -24,8 +24,9 @@ import {
   runIfUnused,
   Sqlite,
 } from "../../../platform/sqlite/sqlite.ts";
+import { retryWhileInUse } from "../../../platform/sqlite/unusable_database.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import { createNewerFormatError, FORMAT, FormatInUseError, retryMigration } from "../../store/format.ts";
+import { createInUseError, createNewerFormatError, FORMAT } from "../../store/format.ts";
 import {
   checkConnection,
   checkDatabaseFiles,
@@ -86,7 +87,7 @@ export class IndexDatabase extends Sqlite {
    * @param directory an existing directory that is not a symbolic link
    * @param schema the statements that create the tables
    * @throws {UntrustedFileError} If one of the files is not a plain one.
-   * @throws {FormatError} If it has newer tables, or older ones and is in use.
+   * @throws {UnusableDatabaseError} If it has newer tables, or older ones and is in use.
    */
   static async open(directory: string, name: string, schema: readonly string[]): Promise<IndexDatabase> {
     const path = resolveDatabasePath(directory, name);
@@ -98,7 +99,7 @@ export class IndexDatabase extends Sqlite {
     using _lock = await openLockFile(`${directory}/lock`, INDEX_LOCK_TIMEOUT_MS);
     const found = await tryOpen();
     if (found instanceof IndexDatabase) return found;
-    if (found === "older") await retryMigration(() => removeOlderIndex(path));
+    if (found === "older") await retryWhileInUse(() => removeOlderIndex(path));
     const wasDamaged = checkDatabaseFiles(path)[0] !== undefined;
     await createDatabase(directory, path, schema);
     const created = await tryOpen();
@@ -257,7 +258,7 @@ function removeOlderIndex(path: string): void {
     Deno.removeSync(path);
     return true;
   });
-  if (!isRemoved) throw new FormatInUseError("its index has an earlier format, and cannot be rebuilt", path);
+  if (!isRemoved) throw createInUseError("its index has an earlier format, and cannot be rebuilt", path);
 }
 
 /** Removes a database. The processes that use it notice that, and make a new one. */

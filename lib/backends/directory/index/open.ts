@@ -12,7 +12,7 @@ import { createPrivateDirectory } from "../../../platform/files/writer.ts";
 import { isOutOfDescriptors, tryOrUndefined, warn } from "../../../platform/runtime/errors.ts";
 import { hasPermission } from "../../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
-import { FormatError } from "../../store/format.ts";
+import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { MAX_DATABASE_PATH_BYTES, resolveDatabasePath, UntrustedFileError } from "../database_file.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 import { IndexDatabase, SHARED_INDEX_FILE } from "./database.ts";
@@ -42,7 +42,7 @@ export async function openPrivateIndex(bus: PinnedPath, directory: string): Prom
  * @param bus the directory of the bus, which has `events/`
  * @returns `undefined` if this process may not write it, or is on a network file system
  * @throws {UntrustedFileError} If a link is in the place of the index or of its files.
- * @throws {FormatError} If the index belongs to another version.
+ * @throws {UnusableDatabaseError} If the index belongs to another version.
  * @throws {Error} If the index is locked, or the disk is full. Another call may succeed.
  */
 export async function openSharedIndex(bus: PinnedPath): Promise<EventIndex | undefined> {
@@ -59,7 +59,7 @@ export async function openSharedIndex(bus: PinnedPath): Promise<EventIndex | und
   } catch (error) {
     if (isLocked(error) || isOutOfSpaceError(error) || isCorrupt(error) || isOutOfDescriptors(error)) throw error;
     if (error instanceof NotRegularFileError) throw new UntrustedFileError(`the lock of its index is not a plain file`);
-    if (error instanceof UntrustedFileError || error instanceof FormatError) throw error;
+    if (error instanceof UntrustedFileError || error instanceof UnusableDatabaseError) throw error;
     return undefined;
   }
 }

@@ -6,7 +6,7 @@
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
-import { FormatError } from "../../store/format.ts";
+import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { UntrustedFileError } from "../database_file.ts";
 import { reserveDiskSpace } from "./database.ts";
 import type { EventIndex } from "./event_index.ts";
@@ -46,7 +46,7 @@ export async function repairIndex(busPath: string, options: ListingOptions): Pro
     if (isLocked(error)) {
       return { state: "unusable", reason: "another process holds its lock", remedy: "continue or kill that process" };
     }
-    if (error instanceof FormatError) {
+    if (error instanceof UnusableDatabaseError) {
       const [reason, remedy] = error.message.split(/; (.*)/s);
       return { state: "unusable", reason, remedy };
     }

@@ -16,10 +16,10 @@ import { syncPath, TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.
 import { errorReason, isDiskFull, tryOrUndefined, warn } from "../../../platform/runtime/errors.ts";
 import { loadNodeFs } from "../../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
+import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { isEventName, mayBeCopiedByLink, mayHaveHeaders } from "../../store/event_name.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
-import { FormatError } from "../../store/format.ts";
 import { releaseKeys, sweepKeys } from "../../store/ledger.ts";
 import { checkFence } from "../../store/move/fence.ts";
 import { Pruner, type PruneRun, type RunOptions } from "../../store/retention/pruning.ts";
@@ -101,7 +101,7 @@ export async function pruneOnce(
     checkFence(bus.path);
     // A removal may end jobs, which cannot be recorded in another format. Later steps report any other failure.
     await database.open().catch((error) => {
-      if (error instanceof FormatError) throw error;
+      if (error instanceof UnusableDatabaseError) throw error;
     });
     // Remove the orphans first. They may take the space that the index needs.
     if (!options.isQuick) await pruning.removeOrphans();

@@ -17,10 +17,10 @@ import { probeUserId } from "../../../platform/files/writer.ts";
 import type { Log } from "../../../platform/runtime/callbacks.ts";
 import { isOutOfDescriptors, isWriteRefused } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
+import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { type Clock, realTime, systemClock } from "../../../platform/time/clock.ts";
 import { parseEpochNs } from "../../../platform/time/parse.ts";
 import { formatName, ORIGINS } from "../../store/event_name.ts";
-import { FormatError } from "../../store/format.ts";
 import { checkEvent, needsLedger, type NewEvent } from "../../store/ledger.ts";
 import { Schedules } from "../../store/schedules.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
@@ -55,7 +55,7 @@ export class CompletePublisher extends DirectoryPublisher {
       async openForScheduler() {
         // A subscriber may lack the rights. It or the server reports a directory that cannot be used at all.
         const opened = await database.open().catch((error) => {
-          if (isCorrupt(error) || error instanceof FormatError) throw error;
+          if (isCorrupt(error) || error instanceof UnusableDatabaseError) throw error;
           return undefined;
         });
         if (opened !== undefined) await staged.finish();

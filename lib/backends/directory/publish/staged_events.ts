@@ -54,8 +54,10 @@ export class StagedEvents implements BatchLedger {
     let database: DirectoryDatabase | undefined;
     let decisions: Decision[] = [];
     let isCommitted = false;
+    let earlierIoErrors = 0;
     try {
       const { sql } = database = await this.#database.create();
+      earlierIoErrors = sql.ioErrors;
       const { finished } = this.#renameAll(sql);
       // The rows of earlier batches may go once their renames are on the disk.
       const eventsSynced = finished.some((row) => sync || row.sync) && syncPath(`${bus.path}/events`);
@@ -83,7 +85,7 @@ export class StagedEvents implements BatchLedger {
       const failure = this.#database.toBusError(`publish to ${bus.name}`, error);
       if (isCommitted) return decisions.map(({ isStaged }) => ({ result: toUnacknowledgedError(failure), isStaged }));
       // The next process may recover a commit whose sync has failed, so its files must stay.
-      const mayBeCommitted = decisions.length > 0 && database?.sql.hasFailed === true;
+      const mayBeCommitted = decisions.length > 0 && database?.sql.ioErrors !== earlierIoErrors;
       const result = mayBeCommitted ? toUnacknowledgedError(failure) : failure;
       return writes.map(({ event }) => event.entry && { result, isStaged: mayBeCommitted });
     }

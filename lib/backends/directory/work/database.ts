@@ -1,6 +1,6 @@
 /**
  * The SQLite database of a directory's work groups and its ledger, in `DIR/work/`. Unlike the index, it cannot be
- * rebuilt. So it is never replaced, and all users who may write to `work/` share it.
+ * rebuilt. So it is never discarded, and all users who may write to `work/` share it.
  *
  * @module
  */
@@ -23,6 +23,7 @@ import { type Log, logToConsole } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage, errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import type { FileInfo, OpenFile } from "../../../platform/runtime/system.ts";
 import { DurableSqlite, resizeReserve } from "../../../platform/sqlite/durable_sqlite.ts";
+import { FailedSyncError, recoverFromFailedSync } from "../../../platform/sqlite/failed_sync.ts";
 import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
 import { confirmCommit, ReplacedFilesError, WriterFiles } from "../../../platform/sqlite/replaced_files.ts";
 import {
@@ -36,8 +37,9 @@ import {
   retryWhileLocked,
   Sqlite,
 } from "../../../platform/sqlite/sqlite.ts";
+import { retryWhileInUse, UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import { FIRST_FORMAT, FORMAT, FORMAT_VIEW, FormatError, migrate, retryMigration } from "../../store/format.ts";
+import { FIRST_FORMAT, FORMAT, FORMAT_VIEW, migrate } from "../../store/format.ts";
 import { LEDGER_SCHEMA } from "../../store/ledger.ts";
 import { checkFence } from "../../store/move/fence.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
@@ -86,7 +88,7 @@ interface SharedDatabaseOptions {
   readonly log?: Log;
 }
 
-/** The database of a bus, for all its parts. It opens at its first use, and again if its file has been replaced. */
+/** The database of a bus, for all its parts. It opens at its first use, and again once it is replaced or stopped. */
 export class SharedDatabase implements AsyncDisposable {
   readonly bus: PinnedPath;
   /** The open database, if there is one. */
@@ -127,7 +129,7 @@ export class SharedDatabase implements AsyncDisposable {
 
   #open(create: boolean): Promise<DirectoryDatabase> {
     return this.#openCloseQueue.runExclusive(async () => {
-      if (this.current?.isRemoved) this.#close();
+      if (this.current?.isRemoved || this.current?.sql.isStopped) this.#close();
       if (this.current !== undefined) return this.current;
       this.#checkFence();
       checkScheduleFiles(this.bus.path);
@@ -138,7 +140,7 @@ export class SharedDatabase implements AsyncDisposable {
       }
       if (create) { for (const part of ["events", "work"] as const) ensureSubdirectory(this.bus.path, part); }
       using resources = new DisposableStack();
-      const database = resources.use(await retryMigration(() => DirectoryDatabase.open(this.bus, create, this.#log)));
+      const database = resources.use(await retryWhileInUse(() => DirectoryDatabase.open(this.bus, create, this.#log)));
       // A move sets its fence, and then waits for the open connections. This one may have come too late for that.
       this.#checkFence();
       resources.move();
@@ -204,11 +206,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     this.#path = path;
     this.#file = file;
     this.#reserve = new DiskReserve(busPath);
-    const getFailureMarker = () => {
-      checkSubdirectory(busPath, "work");
-      return `${busPath}/work/failed`;
-    };
-    const options = { getFailureMarker, checkFiles: () => this.#files?.check(), maxWalBytes: MAX_WAL_BYTES };
+    const options = { getFailureMarker: () => getFailureMarker(busPath), maxWalBytes: MAX_WAL_BYTES };
     try {
       this.sql = checkConnection(new DurableSqlite(path, options), path);
     } catch (error) {
@@ -230,19 +228,20 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
       using _lock = await openLockFile(`${busPath}/work/lock`, LOCK_WARNING_DELAY_MS);
       if (checkDatabaseFiles(path)[0] === undefined) createEmptyDatabase(path, workDirectory);
     }
-    const file = checkDatabaseFiles(path)[0] ?? Deno.lstatSync(path);
+    checkDatabaseFiles(path);
     if (!claimDatabase(path)) {
       throw new Error(
         "the database in work/ is a hard link to that of another bus; stop the programs of both, " +
           `and run this in ${bus.name}: cp -a work work.new && rm -r work && mv work.new work`,
       );
     }
-    const database = new DirectoryDatabase(bus, path, file);
+    recoverFromFailedSync(path, getFailureMarker(busPath));
+    const database = new DirectoryDatabase(bus, path, Deno.lstatSync(path));
     try {
       await database.#retry(() => database.#prepare(log), true);
       return database;
     } catch (error) {
-      database.sql.close();
+      database[Symbol.dispose]();
       throw error;
     }
   }
@@ -288,6 +287,10 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     this.#isWritable = true;
   }
 
+  checkSyncs(): void {
+    this.sql.checkSyncs();
+  }
+
   get isLowOnSpace(): boolean {
     return this.#reserve.isLow;
   }
@@ -306,7 +309,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     for (let isFull = false;; isFull = true) {
       try {
         return await retryWhileLocked(() => {
-          if (this.#isClosed) throw new Error("the bus was closed");
+          if (this.#isClosed) throw this.sql.isStopped ? new FailedSyncError() : new Error("the bus was closed");
           // Otherwise the WAL would consume the whole reserve.
           if (isFull && !this.sql.checkpoint("RESTART")) throw new Deno.errors.Busy();
           return operation();
@@ -383,6 +386,11 @@ class DiskReserve {
   }
 }
 
+function getFailureMarker(busPath: string): string {
+  checkSubdirectory(busPath, "work");
+  return `${busPath}/work/failed`;
+}
+
 /** Whether a database has only the tables of this version. Another user may have added a trigger that never ends. */
 function hasCurrentSchema(sql: Sqlite): boolean {
   return sql.readSchema() === SCHEMA.toSorted().join();
@@ -393,7 +401,7 @@ function checkScheduleFiles(busPath: string): void {
   if (!lstatIfExists(`${busPath}/later`)?.isDirectory) return;
   const hasFiles = (part: string) => tryOrUndefined(() => [...Deno.readDirSync(`${busPath}/later/${part}`)].length > 0);
   if (!hasFiles("events") && !hasFiles("recurring")) return;
-  throw new FormatError(
+  throw new UnusableDatabaseError(
     "unsupported",
     `later/ has schedules in an earlier format, and this Ollie migrates formats from ${FIRST_FORMAT} on; ` +
       "list them with ollie later of the Ollie that has made them, then move later/ away, and publish them again",

@@ -48,6 +48,11 @@ export class JobClient {
     return this.#retrier.write(() => this.#database.changeJobs(() => this.#store.apply(change), sync));
   }
 
+  /** @throws {FailedSyncError} If a failed sync has stopped the database. */
+  checkSyncs(): void {
+    this.#database.checkSyncs?.();
+  }
+
   /** @throws {BusError} If there is no such group. */
   getGroup(name: string): Group {
     const group = findGroup(this.sql, name);

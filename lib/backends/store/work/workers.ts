@@ -15,6 +15,7 @@ import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorMessage, isOutOfDescriptors, warn } from "../../../platform/runtime/errors.ts";
+import { FailedSyncError } from "../../../platform/sqlite/failed_sync.ts";
 import { isLocked } from "../../../platform/sqlite/sqlite.ts";
 import { programTime } from "../../../platform/time/clock.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
@@ -196,8 +197,8 @@ export class Workers {
     try {
       await resources.client.change((store) => store.leave(name, member, release), syncs);
     } catch (error) {
-      // Groups that were removed have no job to release.
-      if (!resources.lock.renew()) return;
+      // Groups that were removed have no job to release. After a recovery, the jobs count as those of a dead process.
+      if (error instanceof FailedSyncError || !resources.lock.renew()) return;
       throw toGroupError(this.#host, error);
     }
     await this.#announce(resources.client);
@@ -241,6 +242,7 @@ export class Workers {
 
   /** Aborts the jobs that an operator has cancelled, follows new filters, and wakes the groups whose jobs are due. */
   #pollChanges(client: JobClient, lock: ProcessLock): void {
+    client.checkSyncs();
     if (!lock.renew()) {
       throw new BusError("not-found", `cannot use the work groups of ${this.#host.name}: they were removed`);
     }

@@ -11,7 +11,7 @@ import { isBusDirectory } from "../../../backends/directory/presence.ts";
 import { INCOMPLETE_EVENT_REMEDY, readSidecars } from "../../../backends/directory/sidecars.ts";
 import { SharedDatabase } from "../../../backends/directory/work/database.ts";
 import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends/store/event_name.ts";
-import { FORMAT, FormatError } from "../../../backends/store/format.ts";
+import { FORMAT } from "../../../backends/store/format.ts";
 import { readFence } from "../../../backends/store/move/fence.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
@@ -21,6 +21,7 @@ import { GROUP_WRITE, OTHERS_WRITE, STICKY_BIT, TEMPORARY_FILE_PREFIX } from "..
 import { errorReason, isWriteRefused } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../../platform/sqlite/sqlite.ts";
+import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
 import { ProgressBar } from "../../output/terminal.ts";
@@ -199,7 +200,9 @@ async function checkWork(path: string, facts: SystemFacts): Promise<Finding | un
     await database.changeLedger(() => {}, false);
     return ok("work", `its groups, keys and schedules are sound, in format ${FORMAT}`);
   } catch (error) {
-    if (error instanceof FormatError || isCorrupt(error) || (mayPublish(path, facts) && !isWriteRefused(error))) {
+    if (
+      error instanceof UnusableDatabaseError || isCorrupt(error) || (mayPublish(path, facts) && !isWriteRefused(error))
+    ) {
       return errorToFinding("work", shared.describeError(error), "check the files in work/");
     }
     return note("work", "you cannot use groups, keys and schedules", "to check them, run this as the owner of the bus");

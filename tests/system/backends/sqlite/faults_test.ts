@@ -26,10 +26,19 @@ const SUB = ["-f", "{id}", "--cursor"];
 const WORK = ["-g", "g", "-e", "job", "--retries", "100", "--backoff", "1ms"];
 const COMMAND = ["--", "sh", "-c", "echo $OLLIE_ID"];
 
-/** Loads a bus from several processes, cuts the power of its disk if one is given, and kills them. */
-async function failUnderLoad(path: string, round: number, ledger: Ledger, disk?: CuttableDisk): Promise<void> {
+/**
+ * Loads a bus from several processes, and kills them. If a disk is given, its power is cut or its syncs fail first.
+ *
+ * @param round makes the names of the events unique
+ */
+async function failUnderLoad(
+  path: string,
+  round: number,
+  ledger: Ledger,
+  disk?: CuttableDisk,
+  fault: "power cut" | "failed sync" = "power cut",
+): Promise<void> {
   const bus = `sqlite:${path}`;
-  const failsSyncs = disk !== undefined && round % 2 === 1;
   const { running, address } = await startListening("hub", ["-l", "0", bus]);
   await using hub = running;
   await using subscriber = await Running.sub("-m", ...SUB, `${path}.cursor`, bus);
@@ -39,7 +48,7 @@ async function failUnderLoad(path: string, round: number, ledger: Ledger, disk?:
     "sh",
     "-ec",
     `for n in $(seq -f ${round}.%g 9999); do
-    ${OLLIE_IN_SHELL} pub --in 200ms --header name=$n -d $n ${bus} job ${failsSyncs ? "&&" : ";"} echo $n; done`,
+    ${OLLIE_IN_SHELL} pub --in 200ms --header name=$n -d $n ${bus} job; echo $n; done`,
   ]);
   const send = async (name: string) => {
     ledger.sent.push(name);
@@ -54,18 +63,20 @@ async function failUnderLoad(path: string, round: number, ledger: Ledger, disk?:
   assert.deepEqual(last.filter((name) => ledger.acknowledged.has(name) && !stored.includes(name)), []);
   for (const name of last) await send(name);
   ledger.ran.push(await worker.stdout.next() ?? "");
-  if (failsSyncs) {
-    using _failure = disk.failSyncs();
-    await assert.rejects(async () => {
-      for (let n = 0;; n++) await send(`${round}-failing-${n}`);
-    }, /disk/);
-  }
   const sending = Promise.allSettled(Array.from({ length: 4 }, async (_, sender) => {
-    for (let n = 0; n < 200; n++) await send(`${round}-${sender}-${n}`);
+    for (let n = 0; n < 200 || fault === "failed sync"; n++) await send(`${round}-${sender}-${n}`);
   }));
-  const count = 50 + Math.random() * 300;
-  await until("the load", () => ledger.sent.length > count);
-  await disk?.cut(hub.pid, subscriber.pid, worker.pid, -script.pid);
+  if (fault === "failed sync") {
+    using _failure = disk?.failSyncs();
+    for (const { stderr, status } of [hub, subscriber, worker]) {
+      assert.match((await stderr.rest()).join("\n"), /the disk has failed to sync/);
+      assert.equal((await status).code, 1);
+    }
+  } else {
+    const count = 50 + Math.random() * 300;
+    await until("the load", () => ledger.sent.length > count);
+    await disk?.cut(hub.pid, subscriber.pid, worker.pid, -script.pid);
+  }
   for (const running of [hub, subscriber, worker]) running.signal("SIGKILL");
   await shell(`kill -9 -- -${script.pid}`);
   await sending;
@@ -98,6 +109,8 @@ Deno.test(`no acknowledged or delivered event is lost or repeated in ${ROUNDS} p
   using disk = new CuttableDisk({ thin: true });
   const [path, ledger] = [`${disk.path}/bus.db`, new Ledger()];
   for (let round = 0; round < ROUNDS; round++) {
+    // No new mount comes between the failure and the recovery.
+    if (round % 2 === 1) await failUnderLoad(path, ROUNDS + round, ledger, disk, "failed sync");
     await failUnderLoad(path, round, ledger, disk);
     await disk.restart();
   }

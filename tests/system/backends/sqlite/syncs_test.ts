@@ -1,6 +1,7 @@
 /** The databases that hold the truth, while a sync is slow and after one has failed. */
 import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus, SqliteBus } from "../../../../lib/backends/mod.ts";
+import { tryOrUndefined } from "../../../../lib/platform/runtime/errors.ts";
 import { publishMany, readTexts, temporaryDatabase } from "../../../backends/sqlite/database.ts";
 import { within } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell, succeed } from "../../../support/ollie.ts";
@@ -26,6 +27,80 @@ async function startHub(address: string, under: readonly string[] = []) {
 async function evictPages(path: string): Promise<void> {
   assert.equal((await shell(`dd if=${path} iflag=nocache count=0`)).code, 0);
 }
+
+/** Opens a bus, and follows the remedy of the error. Some kernels cannot read a lost page before the next mount. */
+async function recover(disk: CuttableDisk, address: string): Promise<void> {
+  const { code, stderr } = await ollie(["later", address]);
+  if (code === 0) return;
+  assert.match(stderr, /stop the bus's programs and mount the disk again/);
+  await disk.restart();
+}
+
+Deno.test("the failing disk of these tests keeps each write whose sync has succeeded", async () => {
+  using disk = new CuttableDisk({ thin: true });
+  const append = (path: string, bytes: number) => {
+    using file = Deno.openSync(path, { create: true, append: true });
+    file.writeSync(new Uint8Array(bytes).fill(1));
+    file.syncDataSync();
+    return true;
+  };
+  const paths = Array.from({ length: 10 }, (_, n) => `${disk.path}/${n}`);
+  paths.forEach((path, n) => append(path, 100_000 + 20_000 * n));
+  using failure = disk.failSyncs();
+  const synced = paths.filter((path) => tryOrUndefined(() => append(path, 20_000)));
+  failure[Symbol.dispose]();
+  await disk.restart();
+  assert(synced.length < paths.length);
+  assert.deepEqual(synced.filter((path) => Deno.readFileSync(path).includes(0)), []);
+});
+
+Deno.test("a failed checkpoint keeps the log, also while the recovery fails, and loses nothing in a power cut", async () => {
+  using disk = new CuttableDisk({ thin: true });
+  const path = `${disk.path}/bus.db`;
+  await using bus = new SqliteBus(path);
+  await bus.publish("a", LARGE);
+  const wal = Deno.readFileSync(`${path}-wal`);
+  {
+    using _failure = disk.failSyncs();
+    await bus.close();
+    await assert.rejects(bus.publish("a", "refused"), { code: "unavailable", message: /make room for a copy/ });
+  }
+  assert.deepEqual(Deno.readFileSync(`${path}-wal`), wal);
+  await succeed("pub", "-d", "next", `sqlite:${path}`, "a");
+  await disk.cut();
+  await disk.restart();
+  assert.deepEqual(await readTexts(bus), [LARGE, "next"]);
+  await succeed("doctor", `sqlite:${path}`);
+});
+
+Deno.test("a failed checkpoint of a directory's work/ is not repeated in the same file", async () => {
+  using directory = temporaryDirectory();
+  using gate = new SyncGate("*/groups.db");
+  const args = ["pub", "--in", "1h", directory.path];
+  await succeed(...args, "-d", "1", "first");
+  using original = Deno.openSync(`${directory.path}/work/groups.db`);
+  gate.fail();
+  assert.equal((await ollie([...args, "second"], { under: gate.under, stdin: LARGE.repeat(20) })).code, 0);
+  assert.match(await succeed("later", directory.path), /first.*second/s);
+  assert.equal(original.statSync().nlink, 0);
+});
+
+Deno.test("a recovery that is killed loses nothing, and the next one removes its copy", async () => {
+  using database = temporaryDatabase();
+  using gate = new SyncGate("*.db");
+  gate.fail();
+  await ollie(["pub", "-d", "1", database.address, "a"], { under: gate.under });
+  const listNames = () => Array.from(Deno.readDirSync(database.directory), ({ name }) => name).sort();
+  const names = listNames();
+  {
+    using copyGate = new SyncGate("*.db-unfinished-*");
+    copyGate.hold();
+    await using recovering = new Running([...copyGate.under, ...OLLIE, "events", database.address]);
+    await copyGate.awaitSync(recovering.pid);
+  }
+  assert.equal(await succeed("events", "-f", "text", database.address), "a 1\n");
+  assert.deepEqual(listNames(), names);
+});
 
 Deno.test("no reader sees an event before the end of its sync", async () => {
   using database = temporaryDatabase();
@@ -94,11 +169,11 @@ for (const situation of ["beside a subscriber", "after an event without a sync",
       await publishUnsynced(LARGE);
       assert.match(await hub.post(LARGE), /^503 .*may or may not be stored/);
     }
-    await evictPages(`${disk.path}/bus.db-wal`);
+    if (subscriber) assert.match((await subscriber.stderr.rest()).join(), /the disk has failed to sync/);
     await using hub = await startHub(address);
     const numbers = Array.from({ length: 50 }, (_, n) => `${n}`);
     for (const number of numbers) assert.match(await hub.post(number), /^201/);
-    await disk.cut(hub.pid, ...subscriber ? [subscriber.pid] : []);
+    await disk.cut(hub.pid);
     await disk.restart();
     await using bus = new SqliteBus(`${disk.path}/bus.db`);
     assert.deepEqual((await readTexts(bus)).slice(-50), numbers);
@@ -118,9 +193,12 @@ Deno.test("the jobs of a directory stay done in a power cut after a failed sync"
     {
       using _failure = disk.failSyncs();
       first.log(LARGE);
-      await Promise.race([first.ack().catch(() => {}), hub.stderr.next()]);
+      await assert.rejects(first.ack());
     }
-    for (let n = 1; n < 5; n++) await (await takeJob(jobs)).ack();
+    await jobs.return();
+    // The hub recovers work/ without a restart.
+    const { code, stderr } = await ollie(["work", "--drain", "-g", "g", hub.url.replace("http", "ws"), "--", "true"]);
+    assert.equal(code, 0, stderr);
     await client.close();
     await disk.cut(hub.pid);
   }
@@ -150,15 +228,16 @@ Deno.test("synced events survive a power cut right after the failed sync of an e
   assert.equal((await ollie(["doctor", address])).code, 0);
 });
 
-Deno.test("the work of a directory opens after a failed sync whose pages have left the cache", async () => {
+Deno.test("the work of a directory keeps its schedules after a failed sync whose pages have left the cache", async () => {
   using disk = new CuttableDisk({ thin: true });
   const path = `${disk.path}/bus`;
   {
     await succeed("pub", "--in", "1h", "-d", "1", path, "synced");
     using _failure = disk.failSyncs();
-    assert.match((await ollie(["pub", "--in", "1h", "-d", LARGE, path])).stderr, /disk I\/O error/);
+    assert.match((await ollie(["pub", "--in", "1h", "-d", LARGE, path])).stderr, /the disk has failed to sync/);
   }
   await evictPages(`${path}/work/groups.db-wal`);
+  await recover(disk, path);
   assert.match(await succeed("later", path), /synced/);
 });
 
@@ -176,14 +255,10 @@ Deno.test("when the disk has lost an event without a sync, the remedy of the err
       await unsynced.write(`${LARGE}\n`);
       await unsynced.stdout.next();
       assert.match(await hub.post(LARGE), /^503/);
-      // The next writeback fails, too.
-      await shell(`sync ${path}-wal`);
       await evictPages(`${path}-wal`);
     }
-    const { stderr } = await ollie(["pub", "-d", "refused", `sqlite:${path}`]);
-    assert.match(stderr, /stop the bus's programs and mount the disk again/);
   }
-  await disk.restart();
+  await recover(disk, `sqlite:${path}`);
   await using bus = new SqliteBus(path);
   await bus.publish("a", "next");
   assert.deepEqual(await readTexts(bus), ["synced", "first", "next"]);

@@ -1,0 +1,144 @@
+/**
+ * Stops the writes to a database after a failed sync, and recovers it once no connection has it open.
+ *
+ * A failed sync cannot be retried. Linux counts the unwritten pages as clean, so the next sync succeeds without them.
+ * Even if they are written again, ext4 may leave their extent marked as unwritten, and return zeros after the next
+ * mount. A second checkpoint would so seem to succeed, and discard the write-ahead log (WAL) with the only good copy.
+ *
+ * As long as nothing is written, the file and its WAL still hold each synced commit, in the cache and on the disk. So a
+ * marker stops all processes, and the recovery copies both into new files, whose syncs can be trusted.
+ *
+ * @see https://wiki.postgresql.org/wiki/Fsync_Errors
+ * @module
+ */
+import { writeAllSync } from "../encoding/bytes.ts";
+import { ignoreNotFound, lstatIfExists } from "../files/paths.ts";
+import { isSameInode, openRegularFile } from "../files/regular_file.ts";
+import { copyPermissions, createFile, createLockFile, removeQuietly, syncParent } from "../files/writer.ts";
+import { errorReason, isWriteRefused, tryOrUndefined } from "../runtime/errors.ts";
+import { type OpenFile, SEEK, system } from "../runtime/system.ts";
+import { realTime } from "../time/clock.ts";
+import { isCorrupt, runIfUnused } from "./sqlite.ts";
+import { DatabaseInUseError, UnusableDatabaseError } from "./unusable_database.ts";
+
+/** Time after which the marker is opened again by its name, in milliseconds. */
+const MARKER_REOPEN_MS = 100;
+
+const COPY_CHUNK_BYTES = 1024 * 1024;
+
+/** The remedy for a connection that has stopped. */
+export const FAILED_SYNC_REMEDY = "check the disk and its space, then start all programs of the bus again";
+
+/** The error of a connection that was open when a sync failed. */
+export class FailedSyncError extends UnusableDatabaseError {
+  constructor() {
+    super("unavailable", `the disk has failed to sync, which has stopped the database; ${FAILED_SYNC_REMEDY}`);
+  }
+}
+
+/** One connection's view of the file that has a byte from a failed sync until the recovery. It may be missing. */
+export class FailureMarker {
+  readonly #getPath: () => string;
+  /** Stays set after a recovery, which replaces the files of this connection. */
+  #wasSet = false;
+  #isClosed = false;
+  /** The file stays open, since each commit reads it and Deno takes long to resolve a path. */
+  #opened: { readonly file: OpenFile; readonly expiresAt: number } | undefined;
+
+  constructor(getPath: () => string) {
+    this.#getPath = getPath;
+  }
+
+  get isSet(): boolean {
+    return this.#wasSet ||= !this.#isClosed && this.#readSize() > 0;
+  }
+
+  set(): void {
+    this.#wasSet = true;
+    // A disk that refuses this has usually become read-only, and so needs a new mount.
+    tryOrUndefined(() => resizeMarker(this.#getPath(), 1));
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#opened?.file.close();
+  }
+
+  #readSize(): number {
+    if (this.#opened && realTime.now() < this.#opened.expiresAt) return this.#opened.file.seekSync(0, SEEK.end);
+    this.#opened?.file.close();
+    this.#opened = undefined;
+    const info = ignoreNotFound(() => system.lstatSync(this.#getPath()));
+    // A process that fails replaces a marker which has a second name.
+    const file = info?.nlink === 1 ? tryOrUndefined(() => openRegularFile(this.#getPath())) : undefined;
+    this.#opened = file && { file, expiresAt: realTime.now() + MARKER_REOPEN_MS };
+    return info?.size ?? 0;
+  }
+}
+
+/** An empty file is faster to check than a missing one, and grows by a hole even on a full disk. */
+function resizeMarker(path: string, size: 0 | 1): void {
+  // The marker may be a hard link to that of a backup, or to another user's file.
+  if (lstatIfExists(path)?.nlink !== 1) removeQuietly(path);
+  createLockFile(path);
+  using file = openRegularFile(path, { write: true });
+  if (file.statSync().nlink === 1) file.truncateSync(size);
+}
+
+/**
+ * Recovers a database if its marker is set, and this process may write. Call it before opening a connection. An
+ * interrupted recovery does no harm, since the copies have the same content.
+ *
+ * @throws {DatabaseInUseError} If a connection has the database open.
+ * @throws {UnusableDatabaseError} If the files cannot be copied.
+ */
+export function recoverFromFailedSync(path: string, markerPath: string): void {
+  if (!needsRecovery(markerPath)) return;
+  const failure = "the disk has failed to sync, and the database cannot be recovered";
+  try {
+    const file = system.lstatSync(path);
+    const isRecovered = runIfUnused(path, () => {
+      // The lock is on the old file if another process has recovered it meanwhile.
+      if (!isSameInode(file, system.lstatSync(path))) return false;
+      // Windows cannot replace an open file. The database comes last, since its lock does not cover its copy.
+      if (system.build.os !== "windows") [`${path}-wal`, path].forEach(replaceWithCopy);
+      resizeMarker(markerPath, 0);
+      return true;
+    });
+    if (isRecovered) return;
+  } catch (error) {
+    if (isCorrupt(error)) throw error;
+    const remedy = isWriteRefused(error)
+      ? "let its owner run ollie doctor on the bus, with write access to the directory"
+      : `check the disk and make room for a copy of ${path}, or restart the machine and only then remove ${markerPath}`;
+    throw new UnusableDatabaseError("unavailable", `${failure} (${errorReason(error)}); ${remedy}`);
+  }
+  throw new DatabaseInUseError("unavailable", `${failure} while a program has it open`, path);
+}
+
+function needsRecovery(markerPath: string): boolean {
+  return tryOrUndefined(() => {
+    using marker = openRegularFile(markerPath, { write: true });
+    return marker.statSync().size > 0;
+  }) ?? false;
+}
+
+/** It reads and writes each byte, since `copyFile` may share the blocks of the original. */
+function replaceWithCopy(path: string): void {
+  // With a fixed name, the copies of killed processes cannot fill the disk.
+  const temporary = `${path}-unfinished-recovery`;
+  const removeTemporary = () => ignoreNotFound(() => system.removeSync(temporary));
+  removeTemporary();
+  using original = openRegularFile(path);
+  try {
+    using copy = createFile(temporary, "", copyPermissions(original.statSync()));
+    const buffer = new Uint8Array(COPY_CHUNK_BYTES);
+    for (let bytes; (bytes = original.readSync(buffer));) writeAllSync(copy, buffer.subarray(0, bytes));
+    copy.syncSync();
+  } catch (error) {
+    removeTemporary();
+    throw error;
+  }
+  system.renameSync(temporary, path);
+  syncParent(path);
+}

@@ -1,0 +1,58 @@
+/**
+ * The errors for a database that is not damaged, but needs a migration or a recovery first. Both need it unused.
+ *
+ * @module
+ */
+import { sleep } from "../async/timers.ts";
+import type { ErrorCode } from "../errors/bus_error.ts";
+import { describeLockHolders } from "../files/lock_holders.ts";
+
+/** The longest pauses between two attempts, in milliseconds. A short command such as `ollie pub` ends within them. */
+const BACKOFF_MS = [20, 40, 80, 160, 320, 500, 500, 500, 500, 500];
+
+/** The error for sound files that this process cannot use. Its message has the reason and the remedy. */
+export class UnusableDatabaseError extends Error {
+  override name = "UnusableDatabaseError";
+  readonly code: ErrorCode;
+
+  constructor(code: ErrorCode, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+/** The error for a change that another connection prevents. {@linkcode retryWhileInUse} adds the remedy. */
+export class DatabaseInUseError extends UnusableDatabaseError {
+  readonly path: string;
+
+  constructor(code: ErrorCode, reason: string, path: string) {
+    super(code, reason);
+    this.path = path;
+  }
+}
+
+/**
+ * Opens a database again while other processes prevent its migration or recovery, for about two seconds. Processes
+ * that start together prevent each other's, so the pauses have jitter.
+ *
+ * @param open closes its connections if it fails
+ */
+export async function retryWhileInUse<Result>(open: () => Result | Promise<Result>): Promise<Result> {
+  for (let retries = 0;; retries++) {
+    try {
+      return await open();
+    } catch (error) {
+      if (!(error instanceof DatabaseInUseError)) throw error;
+      if (retries === BACKOFF_MS.length) throw addLockHolders(error);
+    }
+    await sleep(Math.random() * BACKOFF_MS[retries]);
+  }
+}
+
+function addLockHolders({ code, message, path }: DatabaseInUseError): UnusableDatabaseError {
+  const holders = describeLockHolders([path]);
+  const remedy = holders.length === 0
+    ? `stop that process, which root can find with lsof ${path}`
+    : ["stop these first:", ...holders].join("\n  ");
+  return new UnusableDatabaseError(code, `${message}; ${remedy}`);
+}

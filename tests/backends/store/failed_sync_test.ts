@@ -1,0 +1,77 @@
+/** A database after another process has recorded a failed sync. `tests/system` lets real syncs fail. */
+import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
+import { openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { succeed } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+const STORES = {
+  "a database": { scheme: "sqlite", file: "bus", marker: "bus-run/failed" },
+  "a directory's work/": { scheme: "dir", file: "bus/work/groups.db", marker: "bus/work/failed" },
+};
+
+const STOPPED = { code: "unavailable", message: /the disk has failed to sync/ };
+
+function schedule(bus: RawBus, topic: string): Promise<unknown> {
+  return bus.publish(topic, "", { due: new Date(Date.now() + 3_600_000).toISOString() });
+}
+
+async function listSchedules(bus: RawBus): Promise<string[] | undefined> {
+  return (await bus.later?.list())?.map(({ topic }) => topic).sort();
+}
+
+for (const [name, { scheme, file, marker }] of Object.entries(STORES)) {
+  /** Opens a bus whose schedule `before` is only in the WAL. */
+  const openStore = async () => {
+    const resources = new AsyncDisposableStack();
+    const { path } = resources.use(temporaryDirectory());
+    const address = `${scheme}:${path}/bus`;
+    const bus = resources.use(await openRawBus(address));
+    await schedule(bus, "before");
+    const recordFailure = () => Deno.writeTextFileSync(`${path}/${marker}`, "x");
+    return Object.assign(resources, { address, bus, recordFailure, files: [`${path}/${file}`, `${path}/${file}-wal`] });
+  };
+
+  Deno.test(`after a failed sync, ${name} stays unchanged while another program has it open`, async () => {
+    await using store = await openStore();
+    const { bus, files } = store;
+    const other = store.adopt(new DatabaseSync(files[0], { readOnly: true }), (sql) => sql.close());
+    other.exec("PRAGMA schema_version");
+    const statFiles = () => files.map((path) => Deno.statSync(path)).map(({ ino, size }) => ({ ino, size }));
+    const before = statFiles();
+    store.recordFailure();
+    await assert.rejects(schedule(bus, "refused"), STOPPED);
+    await bus.close();
+    await assert.rejects(schedule(bus, "refused"), /cannot be recovered while a program has it open; stop/);
+    assert.deepEqual(statFiles(), before);
+  });
+
+  Deno.test(`after a failed sync, ${name} goes on in new files with the same content and mode`, async () => {
+    await using store = await openStore();
+    const { bus, files } = store;
+    store.recordFailure();
+    await bus.close();
+    for (const path of files) Deno.chmodSync(path, 0o640);
+    const originals = files.map((path) => store.use(Deno.openSync(path)));
+    await schedule(bus, "later");
+    assert.deepEqual(await listSchedules(bus), ["before", "later"]);
+    assert.deepEqual(originals.map((file) => file.statSync().nlink), [0, 0]);
+    assert.deepEqual(files.map((path) => Deno.statSync(path).mode), [0o100640, 0o100640]);
+  });
+
+  Deno.test(`commands that start together recover ${name}, and lose nothing`, async () => {
+    await using store = await openStore();
+    store.recordFailure();
+    await store.bus.close();
+    await Promise.all([..."wxyz"].map((topic) => succeed("pub", "--in", "1h", "-d", "", store.address, topic)));
+    assert.deepEqual(await listSchedules(store.bus), ["before", ..."wxyz"]);
+  });
+
+  Deno.test(`an idle worker of ${name} reports a failed sync`, async () => {
+    await using store = await openStore();
+    const jobs = store.bus.work("g");
+    await jobs.ready;
+    store.recordFailure();
+    await assert.rejects(jobs.next(), STOPPED);
+  });
+}
