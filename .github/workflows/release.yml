@@ -80,7 +80,7 @@ jobs:
       # The job `check` runs all tests on its own build. These run on the file that is released, also for ARM.
       - if: runner.os == 'Linux'
         run: >
-          OLLIE="$PWD/ollie-$TARGET/ollie" deno task test:only
+          OLLIE="$PWD/ollie-$TARGET/ollie" deno task test
           tests/cli tests/slow/cli/{commands,options,output,sandbox}
 
   # Packages have the executables that were tried.

@@ -3,46 +3,37 @@ import assert from "node:assert/strict";
 import { DirectoryBus, openRawBus } from "../../lib/backends/mod.ts";
 import { trustPath } from "../../mod.ts";
 import { CursorFile } from "../../lib/core/bus/position/cursor_file.ts";
-import { testInOwnProcess } from "../support/own_process.ts";
 import { awaitReady, storedTexts, takeJob, takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
-/** The directories `old` and `new`, and a link `current` to the first. */
+/** The directories `old` and `new`, and a link `current` to the first. Disposal restores the working directory. */
 function createReleases() {
-  const directory = temporaryDirectory();
-  const { path } = directory;
+  const resources = new DisposableStack();
+  const { path } = resources.use(temporaryDirectory());
+  resources.adopt(Deno.cwd(), Deno.chdir);
   for (const name of ["old", "new"]) Deno.mkdirSync(`${path}/${name}`);
   const link = (target: string) => {
     Deno.symlinkSync(target, `${path}/next`);
     Deno.renameSync(`${path}/next`, `${path}/current`);
   };
   link("old");
-  return { path, link, [Symbol.dispose]: () => directory[Symbol.dispose]() };
+  return Object.assign(resources, { path, link });
 }
 
-interface Change {
-  readonly test: (name: string, test: () => Promise<void>) => void;
-  /** Returns a path that leads to `old`, and a function after which it leads to `new`. */
-  readonly prepare: (releases: ReturnType<typeof createReleases>) => [string, () => void];
-}
+/** Returns a path that leads to `old`, and a function after which it leads to `new`. */
+type Change = (releases: ReturnType<typeof createReleases>) => [string, () => void];
 
 const CHANGES: Record<string, Change> = {
-  "its link is changed": {
-    test: Deno.test,
-    prepare: ({ path, link }) => [`${path}/current`, () => link("new")],
-  },
-  "the working directory is changed": {
-    test: (name, test) => testInOwnProcess(import.meta.url, name, test),
-    prepare: ({ path }) => {
-      Deno.chdir(`${path}/old`);
-      return [".", () => Deno.chdir(`${path}/new`)];
-    },
+  "its link is changed": ({ path, link }) => [`${path}/current`, () => link("new")],
+  "the working directory is changed": ({ path }) => {
+    Deno.chdir(`${path}/old`);
+    return [".", () => Deno.chdir(`${path}/new`)];
   },
 };
 
-for (const [change, { test, prepare }] of Object.entries(CHANGES)) {
+for (const [change, prepare] of Object.entries(CHANGES)) {
   for (const scheme of ["dir:", "sqlite:"]) {
-    test(`a bus at ${scheme} keeps its files when ${change}`, async () => {
+    Deno.test(`a bus at ${scheme} keeps its files when ${change}`, async () => {
       using releases = createReleases();
       await using old = await openRawBus(`${scheme}${releases.path}/old/bus`);
       await old.publish("n", "1");
@@ -58,7 +49,7 @@ for (const [change, { test, prepare }] of Object.entries(CHANGES)) {
     });
   }
 
-  test(`a cursor keeps its file when ${change}`, async () => {
+  Deno.test(`a cursor keeps its file when ${change}`, async () => {
     using releases = createReleases();
     const [parent, leadElsewhere] = prepare(releases);
     using cursor = await CursorFile.open(`${parent}/cursor`);
@@ -85,7 +76,7 @@ Deno.test("a subscriber that has waited for a link stays with the first bus behi
   assert.deepEqual(await takeTexts(events, 1), ["2"]);
 });
 
-testInOwnProcess(import.meta.url, "an error names a bus by the path that the user has written", async () => {
+Deno.test("an error names a bus by the path that the user has written", async () => {
   using releases = createReleases();
   Deno.chdir(releases.path);
   Deno.writeTextFileSync("old/events", "");

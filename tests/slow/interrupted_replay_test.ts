@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus, type RawPublishOptions, type RawSubscribeOptions } from "../../lib/backends/mod.ts";
 import { type Access, hub, ninep } from "../../lib/conformance/backend.ts";
 import { within } from "../support/deadline.ts";
-import { awaitPortRelease, freePort } from "../support/ports.ts";
+import { freePort } from "../support/ports.ts";
 import { pruneDirectory } from "../support/prune.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
@@ -38,7 +38,6 @@ async function readAcrossRestart(
       if (found.push(value.topic) > 1) continue;
       await server.close();
       await meanwhile(bus, directory.path);
-      await awaitPortRelease(port);
       server = await access.serve(bus, port);
     }
     return found;

@@ -2,7 +2,7 @@
 import { serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import type { RawBus } from "../../lib/backends/mod.ts";
-import { awaitPortRelease, freePort } from "../support/ports.ts";
+import { freePort } from "../support/ports.ts";
 
 /** Each token is the name of its user. */
 export const TOKENS = "ana ana sub=>\nbob bob sub=chat:garden sub=__presence\ncat cat sub=chat:*\n";
@@ -23,7 +23,6 @@ export async function startChatHub(bus: RawBus) {
     changeTokens: async (text: string) => await hub.changeTokens(await Tokens.parse(text)),
     stop: () => hub.close(),
     async restart() {
-      await awaitPortRelease(options.port);
       hub = await serveHub(bus, options);
     },
     [Symbol.asyncDispose]: () => stack.disposeAsync(),

@@ -5,7 +5,7 @@ import { BusError, FilterError, TopicError } from "../../mod.ts";
 import { LocalHub } from "../servers/hub/local_hub.ts";
 import { getTime, type Peer, ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { within } from "../support/deadline.ts";
-import { awaitPortRelease, freePort } from "../support/ports.ts";
+import { freePort } from "../support/ports.ts";
 import { announced } from "./announced.ts";
 
 /** Waits until all events that a peer has sent before have been dispatched. */
@@ -181,7 +181,6 @@ Deno.test("a Spoke dispatches status events when it connects, disconnects and mi
   assert.match(await refused, /^cannot connect to ws:/);
   assert.equal(spoke.connected, false);
   const missed = announced(spoke, "__missed");
-  await awaitPortRelease(port);
   await using back = new ScriptedHub({ port });
   await (await back.next()).accept();
   assert.equal(await missed, "the connection was lost, and the bus keeps no events, so events may have been missed");

@@ -1,11 +1,12 @@
 /**
- * Runs ollie as a process: the executable that the environment variable OLLIE names, or else the bundle of
- * `deno task bundle` with the permissions of the executable.
+ * Runs ollie as a process: the executable that the environment variable OLLIE names, or else the bundle of the
+ * current source with the permissions of the executable.
  */
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { Queue } from "../../lib/platform/async/queue.ts";
-import { BUNDLE, getBundleArguments } from "../../tools/release/program.ts";
+import { getBundleArguments } from "../../tools/release/program.ts";
+import { BUNDLE } from "./bundle.ts";
 import { within } from "./deadline.ts";
 
 const EXECUTABLE = Deno.env.get("OLLIE");

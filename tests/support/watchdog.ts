@@ -1,5 +1,5 @@
 /**
- * Fails a test that hangs, so that the run ends and reports its errors. `deno task test:only` preloads this module,
+ * Fails a test that hangs, so that the run ends and reports its errors. `deno task test` preloads this module,
  * since Deno has no default for the `timeout` of a test.
  */
 

@@ -1,8 +1,9 @@
 /** The bundle that the executable embeds. */
 import assert from "node:assert/strict";
 import project from "../../deno.json" with { type: "json" };
-import { BUNDLE, ENTRY, getBundleArguments, PERMISSIONS, ROOT } from "../../tools/release/program.ts";
+import { ENTRY, getBundleArguments, PERMISSIONS, ROOT } from "../../tools/release/program.ts";
 import { createBus } from "../cli/commands/colors.ts";
+import { BUNDLE } from "../support/bundle.ts";
 import { Running } from "../support/ollie.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 

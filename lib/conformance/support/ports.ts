@@ -39,8 +39,8 @@ export async function freePort(): Promise<number> {
 }
 
 /**
- * Waits until a closed server has released its port. Test files are threads of one process, so a child that another
- * file is starting holds a copy of each listener from `fork` to `exec`.
+ * Waits until a closed server has released its port. Under `deno test --parallel`, test files are threads
+ * of one process. A child that another file is starting then holds a copy of each listener from `fork` to `exec`.
  */
 export function awaitPortRelease(port: number): Promise<void> {
   return until(`the release of port ${port}`, async () => !await isPortListening(port));

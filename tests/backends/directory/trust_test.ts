@@ -3,9 +3,9 @@ import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { trustPath, UnreadableEventError } from "../../../mod.ts";
 import { assumeConfinement } from "../../support/confinement.ts";
 import { within } from "../../support/deadline.ts";
-import { testInOwnProcess } from "../../support/own_process.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { changeUmask } from "../../support/umask.ts";
 import { listNames, make, nameAt, useCursor } from "./bus_files.ts";
 import assert from "node:assert/strict";
 import { pruneDirectory } from "../../support/prune.ts";
@@ -267,9 +267,9 @@ Deno.test("only users who may write to a bus can open the files that processes l
   }
 });
 
-testInOwnProcess(import.meta.url, "files in a directory of a group get its permissions with any umask", async () => {
+Deno.test("files in a directory of a group get its permissions with any umask", async () => {
   using _confinement = assumeConfinement();
-  Deno.umask(0o077);
+  using _umask = changeUmask(0o077);
   for (const [mode, group] of [[0o2775, 0o070], [0o2750, 0o050], [0o775, 0], [0o2700, 0]]) {
     using directory = temporaryDirectory();
     const { path } = directory;

@@ -1,8 +1,9 @@
 /** An unpacked release for this machine, for tests of the packages that are built from it. */
 import { GENERATED_FILES, UNLINKED_FILES } from "../../../tools/release/contents.ts";
 import { generateNotices, NOTICES } from "../../../tools/release/notices.ts";
-import { BUNDLE, ROOT } from "../../../tools/release/program.ts";
+import { ROOT } from "../../../tools/release/program.ts";
 import { TARGETS } from "../../../tools/release/targets.ts";
+import { BUNDLE } from "../../support/bundle.ts";
 
 /** The target of this machine. */
 export const target = TARGETS.find(({ triple }) => triple === Deno.build.target);

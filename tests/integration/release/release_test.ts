@@ -1,8 +1,9 @@
 /** `deno task release`, from the command to an archive that is unpacked and run. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { BUNDLE, ROOT } from "../../../tools/release/program.ts";
+import { ROOT } from "../../../tools/release/program.ts";
 import { getArchiveName, getDirectoryName, TARGETS } from "../../../tools/release/targets.ts";
+import { BUNDLE } from "../../support/bundle.ts";
 import { within } from "../../support/deadline.ts";
 import { installOllie } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";

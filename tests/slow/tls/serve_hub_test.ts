@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
-import { awaitPortRelease } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "../../support/certificate.ts";
 
@@ -17,6 +16,5 @@ Deno.test("a closed hub refuses a new certificate, and does not listen again", a
     message: "cannot use the new certificate: the server is closed",
   });
   const port = Number(new URL(hub.url).port);
-  await awaitPortRelease(port);
   await assert.rejects(Deno.connect({ port }), Deno.errors.ConnectionRefused);
 });

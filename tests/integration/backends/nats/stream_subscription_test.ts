@@ -5,7 +5,7 @@ import { StreamReplay } from "../../../../lib/backends/nats/stream/replay.ts";
 import { HubBus } from "../../../../lib/backends/mod.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { until } from "../../../support/deadline.ts";
-import { awaitPortRelease, freePort } from "../../../support/ports.ts";
+import { freePort } from "../../../support/ports.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -92,7 +92,6 @@ testOnNats("a replay at a hub in front of a restarted hub joins the live events"
   await bus.publish("other", "");
   await take(live, 1);
   await upstream.close();
-  await awaitPortRelease(options.port);
   upstream = await serveHub(bus, options);
   const hasOneFilter = async () => {
     const connections: { filters: string[] }[] = await (await fetch(`${upstream.url}/connections`)).json();

@@ -4,7 +4,6 @@ import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import type { RawBus } from "../../../../lib/backends/mod.ts";
 import { BusError } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
-import { awaitPortRelease } from "../../../support/ports.ts";
 import { storedTexts, takeTexts } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
@@ -154,7 +153,6 @@ Deno.test("a server that cannot be reached, or is not Redis, is reported at once
   assert.match(await captureMessage(bus.publish("n", "1")), /cannot connect to .*: it is not a Redis server/);
   listener.close();
   await serving;
-  await awaitPortRelease(port);
   assert.match(await captureMessage(bus.publish("n", "1")), /cannot connect to .*: connection refused/);
   await bus.close();
   assert.match(await captureMessage(bus.publish("n", "1")), /was closed/);

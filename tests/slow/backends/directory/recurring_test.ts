@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
-import { BUNDLE, getBundleArguments } from "../../../../tools/release/program.ts";
+import { getBundleArguments } from "../../../../tools/release/program.ts";
 import { listNames, readPayloads } from "../../../backends/directory/bus_files.ts";
+import { BUNDLE } from "../../../support/bundle.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, Running, startListening, succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

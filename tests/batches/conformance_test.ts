@@ -1,4 +1,0 @@
-/** The conformance tests, in one isolate. */
-import { importBatch } from "./batch.ts";
-
-await importBatch("conformance");
