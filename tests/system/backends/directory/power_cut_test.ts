@@ -134,13 +134,17 @@ async function cutUnderLoad(disk: CuttableDisk, round: number, ledger: Ledger, s
       if (!isCut) throw error;
     }
   };
+  // After a failed sync in work/, the hub refuses keys until the other programs have closed that database.
+  const allowRecovery = (error: Error) => {
+    if (round < FIRST_FAILING_ROUND || !error.message.includes("the disk has failed to sync")) throw error;
+  };
   const topics = ["job", ...Array(7).fill("hook")];
   const load = Promise.all([
     repeat(() => disk.commitJournal()),
-    ...topics.map((topic) => repeat(() => postNew(topic))),
+    ...topics.map((topic) => repeat(() => postNew(topic).catch(allowRecovery))),
   ]);
-  const wanted = ledger.sent.length + 10 + Math.random() * 50;
-  await Promise.race([load, until("the webhooks", () => isCut || ledger.sent.length > wanted)]);
+  const wanted = ledger.acknowledged.size + 10 + Math.random() * 50;
+  await Promise.race([load, until("the webhooks", () => isCut || ledger.acknowledged.size > wanted)]);
   isCut = true;
   await disk.cut(hub.pid, ...[subscriber, worker, ...scripts].map(({ pid }) => -pid));
   await load;
