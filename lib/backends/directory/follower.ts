@@ -15,6 +15,9 @@
  *   way.
  * - `#runRescanLoop` lists a changing directory at long intervals, since a watch can also drop an event without notice.
  *
+ * The watch of a shared directory reports no removals. There, only a listing records the index as fresh, and a query
+ * for the last events checks their files with `detectRemoval`.
+ *
  * A failed sync of `events/` fails its update, but no loop. The new events wait for an update whose sync succeeds.
  *
  * The first runs from `follow` to `pause`, and the other two end with their watcher. A follower that does not follow
@@ -37,7 +40,7 @@ import { errorReason, isOutOfDescriptors, tryOrUndefined, warn } from "../../pla
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../platform/time/clock.ts";
-import { ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
+import { type Row, ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
 import { type Offset, readNewRows } from "../store/log.ts";
 import { announceReader } from "../store/move/exclusion.ts";
 import { checkFence } from "../store/move/fence.ts";
@@ -55,7 +58,7 @@ import {
   rescanDirectory,
   writeWhenUnlocked,
 } from "./index/listing.ts";
-import { checkSubdirectory } from "./layout.ts";
+import { checkSubdirectory, statEvent } from "./layout.ts";
 import { type AddedFile, DirectoryWatcher, MAX_OWN_EVENT_BYTES } from "./watcher.ts";
 
 /** Time between two polls while the watch reports no change, in milliseconds. */
@@ -105,6 +108,8 @@ export class DirectoryFollower {
   #stop = new AbortController();
   #isLive = false;
   #hasWarnedOfSync = false;
+  /** Whether a query has found a removal that the watch has missed. */
+  #needsListing = false;
   /** Whether other machines may change the directory. Their changes cause no watch events. */
   #isOnNetwork = false;
   /** The last watcher, which may have closed; `undefined` if the last update has failed or got no watch. */
@@ -186,6 +191,16 @@ export class DirectoryFollower {
       await pauseAfterListing("stalled", realTime.now() - startedAt, signal);
       signal.throwIfAborted();
     }
+  }
+
+  /** Returns whether the watch has missed the removal of one of some rows. The next update then lists the directory. */
+  async detectRemoval(index: EventIndex, rows: AsyncIterable<Row>): Promise<boolean> {
+    if (!this.#watcher?.missesRemovals || isIndexFresh(index)) return false;
+    for await (const { id } of rows) {
+      if (statEvent(this.#bus.path, id) === undefined && index.has(id)) return this.#needsListing = true;
+      if (isTimeSliceOver()) await yieldToEventLoop();
+    }
+    return false;
   }
 
   /** Reports an event of this process once it is stored, without waiting for its watch event. */
@@ -272,13 +287,14 @@ export class DirectoryFollower {
   }
 
   /** @param listedStamp the stamp of the directory before its last listing */
-  async #runRescanLoop(index: EventIndex, { signal }: DirectoryWatcher, listedStamp: string): Promise<void> {
+  async #runRescanLoop(index: EventIndex, watcher: DirectoryWatcher, listedStamp: string): Promise<void> {
+    const { signal, missesRemovals } = watcher;
     // The duration of the first listing says little: it may have built the index, or have found it fresh.
     for (let listingMs = index.readTotals().events * LISTING_MS_PER_EVENT;;) {
       await pauseAfterListing("watched", listingMs, signal);
       if (signal.aborted) return;
       const { stamp } = readFreshness(this.#bus.path);
-      if (stamp !== "" && stamp === listedStamp) continue;
+      if (missesRemovals ? isIndexFresh(index) : stamp !== "" && stamp === listedStamp) continue;
       const startedAt = realTime.now();
       await rescanDirectory(index, { signal });
       listingMs = realTime.now() - startedAt;
@@ -316,6 +332,10 @@ export class DirectoryFollower {
     try {
       if (watcher?.signal.aborted === false) await this.#confirmWatch(index, watcher, signal);
       if (watcher === undefined || watcher.signal.aborted) await this.#watchAndList(index, directory, signal);
+      if (this.#needsListing) {
+        this.#needsListing = false;
+        if (!isIndexFresh(index)) await rescanDirectory(index, { signal });
+      }
     } finally {
       // Other processes may add rows while this one is stalled.
       await this.#reportNewRows(index);
@@ -327,7 +347,7 @@ export class DirectoryFollower {
     await completeIndex(index, signal);
     if (isIndexFresh(index)) return void watcher.removedNames.splice(0);
     // The barrier vouches only for the changes before it, so the state to record is read first.
-    const freshness = readFreshness(this.#bus.path);
+    const { stamp, complete } = readFreshness(this.#bus.path);
     const isCertain = await watcher.awaitBarrier();
     await watcher.drain();
     if (watcher.signal.aborted) return;
@@ -336,7 +356,8 @@ export class DirectoryFollower {
       await writeWhenUnlocked(index, () => index.remove(removedNames.slice(at, at + ROWS_PER_PAGE)), signal);
       if (isTimeSliceOver()) await yieldToEventLoop();
     }
-    if (isCertain) await writeWhenUnlocked(index, () => index.freshness = freshness, signal);
+    const record = () => index.freshness = { stamp: watcher.missesRemovals ? index.freshness.stamp : stamp, complete };
+    if (isCertain) await writeWhenUnlocked(index, record, signal);
   }
 
   /** Starts a new watch if it can, brings the index up to date by a listing, and then starts the watcher's loops. */

@@ -12,7 +12,7 @@ import type { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import { FILE_NAME_ID_FORMAT } from "../store/event_name.ts";
-import type { TableHead } from "../store/event_table.ts";
+import type { EventTable, Row, TableHead } from "../store/event_table.ts";
 import type { Offset, TableReader } from "../store/log.ts";
 import { DirectoryFollower, type FollowerOptions } from "./follower.ts";
 import type { EventIndex } from "./index/event_index.ts";
@@ -59,6 +59,12 @@ export class DirectoryReader implements TableReader {
   /** Updates the index. While new events cannot be synced, a live subscription waits, and any other one fails. */
   #updateFor({ isLive, signal }: LogQuery): Promise<void> {
     return isLive ? this.follower.updateWhenSynced(signal) : this.follower.update();
+  }
+
+  async confirmRows(query: LogQuery, select: (table: EventTable) => AsyncIterable<Row>): Promise<void> {
+    if (await this.read(query, (index) => this.follower.detectRemoval(index, select(index)))) {
+      await this.#updateFor(query);
+    }
   }
 
   /** Removes a subscription. */

@@ -52,6 +52,8 @@ export class DirectoryWatcher {
   readonly directory: FileInfo;
   /** The names of the files that may have been removed. The caller empties it. */
   readonly removedNames: string[] = [];
+  /** Whether the watch reports no removals, as in a directory that other users can write to. */
+  missesRemovals = false;
   /** Is notified of each change in the directory, and when the watcher closes. */
   readonly changed = new Wakeup();
   /** Resolves when the watcher is closed and Deno has released the watch. An earlier new watch may receive nothing. */
@@ -139,8 +141,10 @@ export class DirectoryWatcher {
    */
   async awaitBarrier(): Promise<boolean> {
     const barrier = this.#barrier = { name: crypto.randomUUID(), hasPassed: false, ended: new Wakeup() };
-    const hasMarker = this.#touchBarrierFile(barrier.name);
+    const hasMarker = this.#createBarrierFile(barrier.name);
     await barrier.ended.wait(hasMarker ? BARRIER_TIMEOUT_MS : WATCH_LATENCY_MS);
+    // A watch that misses removals also misses the creation of a file that is gone by then.
+    if (hasMarker) tryOrUndefined(() => Deno.removeSync(`${this.#barrierPath}/${barrier.name}`));
     if (hasMarker && !barrier.hasPassed) this.close();
     // A file that is linked into the directory is never closed there.
     for (const name of this.#unclosedNames) this.#addFile({ name });
@@ -188,11 +192,10 @@ export class DirectoryWatcher {
     }
   }
 
-  #touchBarrierFile(name: string): boolean {
+  #createBarrierFile(name: string): boolean {
     if (this.#barrierPath === undefined) return false;
     try {
       createFile(`${this.#barrierPath}/${name}`, "", PRIVATE_FILE).close();
-      Deno.removeSync(`${this.#barrierPath}/${name}`);
       return true;
     } catch {
       return false;
@@ -202,6 +205,7 @@ export class DirectoryWatcher {
   /** Watches some directories, or throws at once. Resolves when the watch has ended, which closes the watcher. */
   #watch(directories: readonly string[]): Promise<void> {
     const { watcher, paths } = watchDirectories(directories);
+    this.missesRemovals = paths[0] !== directories[0];
     // A watch may have closed itself.
     this.signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
     const read = async () => {

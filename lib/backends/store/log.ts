@@ -40,6 +40,8 @@ export interface TableReader {
   readonly head: TableHead;
   /** Moves {@linkcode head} past all events that are stored now, for a query that is about to end. */
   update(query: LogQuery): Promise<void>;
+  /** Updates the table if the event of a selected row was removed without its knowledge. */
+  confirmRows?(query: LogQuery, select: (table: EventTable) => AsyncIterable<Row>): Promise<void>;
   /**
    * Reads from the table, and retries while it is locked.
    *
@@ -61,6 +63,12 @@ export interface TableLogOptions {
   readonly isResumable: boolean;
   /** Returns the number of the first event since the call of `subscribe`, as far as the subscriber can know of one. */
   findFirstLive(table: EventTable): number | undefined;
+}
+
+/** The row from which the last events are counted back, and their order. */
+interface End {
+  readonly upTo: number;
+  readonly order: "date" | "arrival";
 }
 
 /** The log of a table, for one subscription. */
@@ -129,6 +137,9 @@ export class TableLog implements Log<Offset> {
         `${JSON.stringify(before)} is not the id of an event in ${store}: such an id looks like ${example}`,
       );
     }
+    if (from === "latest" || from === "retained" || (typeof from === "object" && "last" in from && from.last > 0)) {
+      await this.#reader.confirmRows?.(this.#query, (table) => this.#selectLast(table, from));
+    }
     const start = await this.#reader.read(this.#query, (table) => this.#findStart(table, this.#reader.head));
     return { ...start ?? { after: head }, afterEventId: after };
   }
@@ -156,17 +167,28 @@ export class TableLog implements Log<Offset> {
       return startAt(seq === undefined ? table.findFirstSeqAfter(this.#ids.toKey(from.after)) : seq + 1);
     }
     if (from.last === 0) return { after: head };
-    if (from.before !== undefined || await this.#countsByArrival(table, upTo)) {
-      const end = from.before === undefined ? undefined : this.#findSeqOrNext(table, from.before);
-      const first = await this.#findNthFromEnd(table, from.last, Math.min(upTo, (end ?? Infinity) - 1), "arrival");
-      return startAt(first?.seq ?? 1, { upTo });
-    }
-    const first = await this.#findNthFromEnd(table, from.last, upTo, "date");
+    const end = await this.#findEnd(table, upTo, from.before);
+    const first = await this.#findNthFromEnd(table, from.last, end);
+    if (end.order === "arrival") return startAt(first?.seq ?? 1, { upTo });
     return this.#startAtDate(
       table,
       head,
       first && { time: this.#ids.toKeyPrefix(this.#ids.parseTime(first.id)), seq: first.seq },
     );
+  }
+
+  /** Yields the rows with which a subscription to the latest or the last events would begin. */
+  async *#selectLast(table: EventTable, from: "latest" | "retained" | { last: number; before?: string }) {
+    const upTo = this.#reader.head.seq;
+    if (typeof from === "string") return yield* await this.#findLatest(table, upTo, from === "latest" ? "all" : from);
+    for await (const rows of this.#readBack(table, from.last, await this.#findEnd(table, upTo, from.before))) {
+      yield* rows;
+    }
+  }
+
+  async #findEnd(table: EventTable, upTo: number, before: string | undefined): Promise<End> {
+    if (before === undefined) return { upTo, order: await this.#countsByArrival(table, upTo) ? "arrival" : "date" };
+    return { upTo: Math.min(upTo, (this.#findSeqOrNext(table, before) ?? Infinity) - 1), order: "arrival" };
   }
 
   /** Whether the last events are those that arrived last, and not those with the latest dates. */
@@ -175,7 +197,7 @@ export class TableLog implements Log<Offset> {
     // The pages before this subscriber's first event must have exactly the events that it does not receive.
     if (this.#options.isResumable) return true;
     // By date, an event dated in the future would stay among the last ones for ever.
-    const newest = await this.#findNthFromEnd(table, 1, upTo, "date");
+    const newest = await this.#findNthFromEnd(table, 1, { upTo, order: "date" });
     return newest !== undefined && newest.key > table.findFutureKey();
   }
 
@@ -193,18 +215,28 @@ export class TableLog implements Log<Offset> {
   }
 
   /** Returns the event that is `count` from the end; `undefined` if there are fewer. */
-  async #findNthFromEnd(table: EventTable, count: number, upTo: number, order: "date" | "arrival") {
+  async #findNthFromEnd(table: EventTable, count: number, end: End): Promise<Row | undefined> {
+    let found = 0;
+    for await (const rows of this.#readBack(table, count, end)) {
+      if ((found += rows.length) === count) return rows.at(-1);
+    }
+  }
+
+  /** Yields the last `count` events in pages, the last event first. */
+  async *#readBack(table: EventTable, count: number, { upTo, order }: End): AsyncGenerator<Row[]> {
     const { filters, signal } = this.#query;
     const query = { filters, upTo, removedAfter: Number.MAX_SAFE_INTEGER, expiredBy: Date.now() };
     for (
-      let before = { key: this.#endKey, seq: upTo + 1 }, found = 0, limit = Math.min(count, ROWS_PER_PAGE);
+      let before = { key: this.#endKey, seq: upTo + 1 }, limit = Math.min(count, ROWS_PER_PAGE);
       !signal.aborted;
     ) {
       const rows = order === "date"
         ? table.readPage("beforeKey", before.key, { ...query, limit })
         : table.readPage("beforeSeq", before.seq, { ...query, limit });
-      for (const row of rows) if (this.#matches(row) && row.key < this.#endKey && ++found === count) return row;
-      if (rows.length < limit) break;
+      const wanted = rows.filter((row) => this.#matches(row) && row.key < this.#endKey).slice(0, count);
+      yield wanted;
+      count -= wanted.length;
+      if (count === 0 || rows.length < limit) break;
       [before, limit] = [rows[limit - 1], ROWS_PER_PAGE];
       if (isTurnOver()) await waitForTurn();
     }

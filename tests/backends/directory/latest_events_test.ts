@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import type { RawSubscription } from "../../../lib/core/bus/bus.ts";
-import { within } from "../../support/deadline.ts";
+import { assumeConfinement } from "../../support/confinement.ts";
+import { until, within } from "../../support/deadline.ts";
 import { pruneDirectory } from "../../support/prune.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { countListings, make, nameAt } from "./bus_files.ts";
@@ -80,6 +81,63 @@ Deno.test("when the last event of a topic is removed, a running bus returns the 
   assert.deepEqual(await findLatest(bus), [blue]);
   await using live = bus.subscribe(">", { from: "latest" });
   assert.deepEqual(await collectIds(live, 1), [blue]);
+});
+
+/** Opens a bus in a directory of a group, and watches it until the bus closes. */
+async function watchSharedBus(path: string): Promise<DirectoryBus> {
+  Deno.chmodSync(path, 0o2770);
+  const bus = new DirectoryBus(path);
+  await bus.publish("other", "");
+  await bus.subscribe("other").ready;
+  return bus;
+}
+
+for (const from of ["latest", "retained", { last: 1 }] as const) {
+  Deno.test(`a shared bus returns the event before the removed ones from ${JSON.stringify(from)}`, async () => {
+    using _confinement = assumeConfinement();
+    using directory = temporaryDirectory();
+    await using bus = await watchSharedBus(directory.path);
+    const publish = async () => (await bus.publish("color", "red", { headers: { retain: "true" } })).id;
+    const kept = await publish();
+    for (const resumable of [false, true]) {
+      const read = () => Array.fromAsync(bus.subscribe("color", { from, until: "now", resumable }), ({ id }) => id);
+      const removed = [await publish(), await publish()];
+      assert.deepEqual(await read(), [removed[1]]);
+      for (const id of removed) Deno.removeSync(`${directory.path}/events/${id}`);
+      assert.deepEqual(await read(), [kept]);
+    }
+  });
+}
+
+Deno.test("a new process does not count an event that was removed while another one watched a shared bus", async () => {
+  using _confinement = assumeConfinement();
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  {
+    await using bus = await watchSharedBus(path);
+    const { id } = await bus.publish("color", "red");
+    await bus.summary();
+    Deno.removeSync(`${path}/events/${id}`);
+    // The index records no time stamp that is too recent to trust.
+    const earlier = new Date(Date.now() - 3000);
+    Deno.utimeSync(`${path}/events`, earlier, earlier);
+    await bus.summary();
+  }
+  await using bus = new DirectoryBus(path);
+  assert.deepEqual((await bus.summary()).topics.map(({ topic }) => topic), ["other"]);
+});
+
+Deno.test("a busy shared bus does not list its directory for each query of the last events", async () => {
+  using _confinement = assumeConfinement();
+  using directory = temporaryDirectory();
+  await using bus = await watchSharedBus(directory.path);
+  // A periodic listing may coincide with some of the queries.
+  await until("a query without a listing", async () => {
+    using listings = countListings(`${directory.path}/events`);
+    const { id } = await bus.publish("color", "red");
+    assert.deepEqual(await findLatest(bus, "color"), [id]);
+    return listings.count === 0;
+  });
 });
 
 Deno.test("a subscriber that resumes among the latest events gets a gap for one that was removed meanwhile", async () => {

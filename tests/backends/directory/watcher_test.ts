@@ -97,3 +97,17 @@ Deno.test("a watcher does not wait for a named pipe that another user has put in
     Deno.openSync(pipe, { read: true, write: true }).close();
   }
 });
+
+Deno.test("each barrier passes in a directory of a group, and leaves no file", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  Deno.chmodSync(path, 0o2770);
+  const watcher = new DirectoryWatcher(path, Deno.statSync(path), path);
+  try {
+    for (let i = 0; i < 300; i++) assert(await watcher.awaitBarrier());
+    assert.deepEqual([...Deno.readDirSync(`${path}/barriers`)], []);
+  } finally {
+    watcher.close();
+    await watcher.released;
+  }
+});
