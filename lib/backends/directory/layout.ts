@@ -10,7 +10,7 @@
 import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../platform/files/paths.ts";
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
 import { caller, checkPath, confirmPath, createCheckedDirectories } from "../../platform/files/trust.ts";
-import { createDirectory, inheritPermissions } from "../../platform/files/writer.ts";
+import { createDirectory, ignorePrivateGroup, inheritPermissions } from "../../platform/files/writer.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { checkFence } from "../store/move/fence.ts";
 
@@ -73,7 +73,7 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
   }
   // A user who can open a database can lock it for ever.
   const kind = subdirectory === "index" || subdirectory === "work" ? "writers' directory" : "directory";
-  const permissions = inheritPermissions(Deno.statSync(getParentDirectory(path)), kind);
+  const permissions = inheritPermissions(ignorePrivateGroup(Deno.statSync(getParentDirectory(path))), kind);
   // A user who may not enter `events/` must not read headers or the ledger either.
   const eventsMode = ignoreNotFound(() => Deno.lstatSync(`${busPath}/events`))?.mode ?? 0o777;
   const deniedBits = (~eventsMode & 0o011) * 0o7;

@@ -34,6 +34,7 @@ import {
   createLockFile,
   generateTemporaryPath,
   GROUP_WRITE,
+  ignorePrivateGroup,
   inheritPermissions,
   isMountPoint,
   OTHERS_WRITE,
@@ -142,7 +143,7 @@ function createDatabase(path: string, requested: Permissions | undefined): void 
   checkLocalFileSystem(path, getParentDirectory(path), parent);
   // Each user who can open a database can lock it. The users of a directory such as /tmp do not trust each other.
   const permissions = ((parent.mode ?? 0) & STICKY_BIT) === 0
-    ? requested ?? inheritPermissions(parent, "writers' file")
+    ? requested ?? inheritPermissions(ignorePrivateGroup(parent), "writers' file")
     : PRIVATE_FILE;
   const temporary = generateTemporaryPath(path);
   try {

@@ -71,6 +71,16 @@ export function inheritPermissions({ uid, gid, mode }: FileInfo, kind: FileKind)
   }
 }
 
+/**
+ * Returns a user's directory as a new bus or cursor inherits from it. Many systems give each user a group with the same
+ * id, and the umask 002. The resulting mode 775 is not meant to share anything.
+ */
+export function ignorePrivateGroup(directory: FileInfo): FileInfo {
+  const { uid, gid, mode } = directory;
+  const isPrivate = gid === uid && gid !== 0 && mode !== null && (mode & 0o7777) === 0o775;
+  return isPrivate ? { ...directory, mode: mode & ~GROUP_WRITE } : directory;
+}
+
 /** Whether a file has one of some mode bits. Never on Windows, where Deno reports the same bits for all users. */
 export function hasModeBit({ mode }: FileInfo, bits: number): boolean {
   return system.build.os !== "windows" && ((mode ?? 0) & bits) !== 0;
@@ -293,8 +303,9 @@ export function createLockFile(path: string, explicitPermissions?: Permissions):
 }
 
 /**
- * Creates a directory that a user has named, and its missing parents, as `mkdir -p` does. Below a directory with the
- * set-group-ID bit, the group gets the permissions that it has there. Root gives it to the owner of its parent.
+ * Creates a directory that a user has named, and its missing parents. Only its owner may write to it, and the umask
+ * decides who may read. Below a directory with the set-group-ID bit, the group gets the permissions that it has there.
+ * Root gives it to the owner of its parent.
  *
  * @throws {Deno.errors.AlreadyExists} If the path contains a dangling symbolic link.
  */
@@ -307,10 +318,11 @@ export function createDirectories(userPath: string): void {
     const { uid, mode } = system.statSync(parent);
     const groupBits = mode !== null && (mode & SETGID_BIT) !== 0 ? mode & GROUP_BITS : 0;
     const owner = ((mode ?? 0) & STICKY_BIT) === 0 ? uid : null;
-    createDirectoryAtomically(path, 0o777, (created) => ({ uid: owner, gid: null, mode: created | groupBits }));
+    const choosePermissions = (created: number) => ({ uid: owner, gid: null, mode: created | groupBits });
+    createDirectoryAtomically(path, 0o755 | groupBits, choosePermissions);
   }
   // Deno lets a program create the parents of a directory that it may write to, but only together with the directory.
-  system.mkdirSync(path, { recursive: true });
+  system.mkdirSync(path, { mode: 0o755, recursive: true });
 }
 
 /**

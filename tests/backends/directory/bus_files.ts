@@ -19,7 +19,7 @@ export function toEventKey(name: string): { id: string; time: string } {
 
 /** Creates event files. Each has its name as its payload, unless another is given. */
 export function make(bus: string, names: readonly string[], payload?: string): void {
-  Deno.mkdirSync(`${bus}/events`, { recursive: true });
+  Deno.mkdirSync(`${bus}/events`, { mode: 0o755, recursive: true });
   for (const name of names) {
     Deno.writeTextFileSync(`${bus}/events/${name}`, payload ?? name);
     // The file is as old as its name says.

@@ -1,6 +1,7 @@
 /** Files of other users in a bus's directory: links are not followed, and pipes do not block. */
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { trustPath, UnreadableEventError } from "../../../mod.ts";
+import { openBus } from "../../../mod.ts";
 import { assumeConfinement } from "../../support/confinement.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
@@ -280,6 +281,36 @@ Deno.test("files in a directory of a group get its permissions with any umask", 
       assert.equal(readMode(`${path}/a${part}`) & 0o777, 0o700 | group, `${part} in ${mode.toString(8)}`);
     }
   }
+});
+
+testInOwnProcess(
+  import.meta.url,
+  "only the owner may write to a new bus and its new parents with any umask",
+  async () => {
+    Deno.umask(0);
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(`${directory.path}/a/b`);
+    await bus.publish("n", "x");
+    for (const part of ["a", "a/b", "a/b/events"]) assert.equal(readMode(`${directory.path}/${part}`), 0o755, part);
+  },
+);
+
+Deno.test("a directory of mode 775 shares no bus or cursor with its owner's private group", async () => {
+  using _confinement = assumeConfinement();
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/project`;
+  Deno.mkdirSync(path);
+  if (Deno.uid() === 0) Deno.chownSync(path, 61_001, 61_001);
+  Deno.chmodSync(path, 0o775);
+  for (const address of [path, `sqlite:${path}/bus.db`]) {
+    await using bus = await openBus(address);
+    await bus.publish("n", "x");
+  }
+  await useCursor(`${path}/cursor`);
+  // The user who runs this test may have no private group.
+  const { uid, gid } = Deno.statSync(path);
+  const modes = ["events", "bus.db", "cursor"].map((name) => readMode(`${path}/${name}`));
+  assert.deepEqual(modes, uid === gid ? [0o755, 0o600, 0o600] : [0o2775, 0o660, 0o660]);
 });
 
 Deno.test("headers and delayed events are hidden from the users who may not enter events/", async () => {

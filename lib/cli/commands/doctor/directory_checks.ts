@@ -17,7 +17,13 @@ import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { isTrustedPath } from "../../../platform/files/trust.ts";
-import { GROUP_WRITE, OTHERS_WRITE, STICKY_BIT, TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
+import {
+  GROUP_WRITE,
+  ignorePrivateGroup,
+  OTHERS_WRITE,
+  STICKY_BIT,
+  TEMPORARY_FILE_PREFIX,
+} from "../../../platform/files/writer.ts";
 import { errorReason, isWriteRefused } from "../../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../../platform/runtime/system.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../../platform/sqlite/sqlite.ts";
@@ -350,7 +356,7 @@ interface User extends Account {
 
 /** Checks the files for this user, for the owner of the bus, and for a group that may write to it. */
 async function checkPermissions(bus: string, account: Account | undefined): Promise<Finding> {
-  const busInfo = Deno.statSync(bus);
+  const busInfo = ignorePrivateGroup(Deno.statSync(bus));
   const users = listUsers(busInfo, account);
   let firstViolation: { readonly path: string; readonly info: FileInfo; readonly user: User } | undefined;
   let count = 0;

@@ -31,6 +31,7 @@ import { resolveTrustedPath } from "../../../platform/files/pinned_path.ts";
 import { caller, confirmPath, resolveTrustedSymlink } from "../../../platform/files/trust.ts";
 import {
   copyPermissions,
+  ignorePrivateGroup,
   inheritPermissions,
   type Permissions,
   PRIVATE_FILE,
@@ -199,5 +200,5 @@ function choosePermissions(path: string): Permissions {
   const parent = getParentDirectory(path);
   const directory = hasPermission("read", parent) ? ignoreNotFound(() => system.statSync(parent)) : undefined;
   if (directory === undefined || ((directory.mode ?? 0) & STICKY_BIT) !== 0) return PRIVATE_FILE;
-  return inheritPermissions(directory, "writers' file");
+  return inheritPermissions(ignorePrivateGroup(directory), "writers' file");
 }

@@ -117,6 +117,12 @@ Deno.test("a bus that root creates in the directory of a user belongs to that us
   await machine.succeed("owner", "ollie pub -d 2 a/bus; ollie pub -d 2 b");
 });
 
+Deno.test("doctor accepts a bus in a directory that its owner has made under the umask 002", async () => {
+  using machine = new Machine(0o700);
+  const script = "umask 002; mkdir own; ollie pub -d 1 ./own; ollie doctor ./own || true";
+  assert.match(await machine.succeed("owner", script), /^ok +files/m);
+});
+
 Deno.test("a hub of root resumes its clients after a restart on the bus of a user", async () => {
   using machine = new Machine(0o755);
   const resume = async () => {
