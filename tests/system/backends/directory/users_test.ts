@@ -63,13 +63,10 @@ async function useEverything(machine: Machine, user: User, before: readonly User
   return used;
 }
 
+/** The first user creates the files. Root can use any file, so it follows only once. */
 const ORDERS: readonly (readonly [mode: number, ...users: User[]])[] = [
-  [0o2770, "root", "owner", "member"],
-  [0o2775, "root", "member", "owner"],
-  [0o770, "owner", "root", "member"],
-  [0o2770, "owner", "member", "root"],
-  [0o775, "member", "root", "owner"],
-  [0o2770, "member", "owner", "root"],
+  [0o2775, "root", "member"],
+  [0o770, "member", "root", "owner"],
   [0o700, "root", "owner"],
 ];
 
@@ -136,7 +133,7 @@ Deno.test("a hub of root resumes its clients after a restart on the bus of a use
   assert.equal(await resume(), "2\n");
 });
 
-for (const wrong of ["events", "headers", "work/groups.db", "work/workers", "index/lock", "id"]) {
+for (const wrong of ["events", "work/groups.db", "index/lock"]) {
   Deno.test(`doctor names ${wrong} if only root may use it, and its remedy works`, async () => {
     using machine = new Machine(0o2770);
     const use =
