@@ -25,7 +25,7 @@ import { getCloudEventSource } from "./cloud_event.ts";
 import { createEventResponse } from "./last_event.ts";
 import { negotiateFormat, type RequestContext } from "./stream.ts";
 
-/** Maximum number of leases that the hub watches for revoked tokens. */
+/** Default maximum number of leases that the hub watches for revoked tokens. */
 const MAX_WATCHED_LEASES = 65_536;
 
 /** A request for a path of a group, from a client that may work in that group. */
@@ -43,13 +43,15 @@ interface LeaseWatch {
 /** The jobs of HTTP clients. */
 export class HttpJobs {
   readonly #log: (message: string) => void;
+  readonly #maxLeases: number;
   /** The sessions of the requests that wait for a job. */
   readonly #waitingSessions = new Set<JobSession>();
   /** The leases that end early if their client loses its permissions, by secret. */
   readonly #leaseWatches = new Map<string, LeaseWatch>();
 
-  constructor(log: (message: string) => void) {
+  constructor(log: (message: string) => void, maxLeases = MAX_WATCHED_LEASES) {
     this.#log = log;
+    this.#maxLeases = maxLeases;
   }
 
   /**
@@ -65,7 +67,7 @@ export class HttpJobs {
       query;
     const workRequest = { group, filters, options: { ...options, backoffMs: backoff, graceMs: grace } };
     const format = named === "json" ? named : negotiateFormat(request, { format: named, payload: encoding });
-    if (this.#leaseWatches.size >= MAX_WATCHED_LEASES) {
+    if (this.#leaseWatches.size >= this.#maxLeases) {
       throw createOverloadError("the hub keeps too many jobs of HTTP clients; retry later");
     }
     // It takes a millisecond to open a group.

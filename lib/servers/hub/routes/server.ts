@@ -88,6 +88,12 @@ const OPEN_TIMEOUT_MS = 5000;
 
 const OPEN = 1;
 
+/** Options of a {@linkcode HubServer}. */
+interface HubServerOptions extends HubHandlerOptions {
+  /** Maximum number of leases of HTTP clients with tokens. `@default {65_536}` */
+  readonly maxLeases?: number;
+}
+
 /** A hub with its routes. */
 export class HubServer {
   /** The hub that gets the WebSockets. */
@@ -112,7 +118,7 @@ export class HubServer {
   #onAllClosed: (() => void) | undefined;
 
   /** @throws {BusError} If one of `trustedProxies` is not an address. */
-  constructor(bus: RawBus, originPolicy: OriginPolicy, handlerOptions: HubHandlerOptions) {
+  constructor(bus: RawBus, originPolicy: OriginPolicy, handlerOptions: HubServerOptions) {
     const options = guardCallbacks(handlerOptions);
     const { tokens, anonymous = false, trustedProxies = [], maxMessageBytes = 1024 * 1024, log } = options;
     const app = createApp<TextSocket>({ ...options, originPolicy, log });
@@ -127,7 +133,7 @@ export class HubServer {
     this.#responses = new ActiveResponses(() => this.#checkConnectionLimit(), { log });
     const memory = new MemoryBudget(Math.max(MAX_PARTIAL_BODY_BYTES, MIN_PARTIAL_BODIES * maxMessageBytes));
     this.#limits = { maxBytes: maxMessageBytes, memory };
-    this.#workRoutes = new WorkRoutes(this.#limits, log);
+    this.#workRoutes = new WorkRoutes(this.#limits, log, options.maxLeases);
     this.#groupMetrics = new GroupMetrics(bus, log);
     this.#addRoutes(app);
     this.handle = app.fetch;

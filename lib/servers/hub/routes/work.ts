@@ -52,9 +52,9 @@ export class WorkRoutes {
   /** Serializes the searches, so that only one payload is in memory at a time. */
   readonly #searches = new FairSingleFlight();
 
-  constructor(limits: BodyLimits, log: (message: string) => void) {
+  constructor(limits: BodyLimits, log: (message: string) => void, maxLeases?: number) {
     this.#limits = limits;
-    this.#jobs = new HttpJobs(log);
+    this.#jobs = new HttpJobs(log, maxLeases);
   }
 
   /** Adds the routes of `/work`. */
