@@ -283,17 +283,13 @@ Deno.test("files in a directory of a group get its permissions with any umask", 
   }
 });
 
-testInOwnProcess(
-  import.meta.url,
-  "only the owner may write to a new bus and its new parents with any umask",
-  async () => {
-    Deno.umask(0);
-    using directory = temporaryDirectory();
-    await using bus = new DirectoryBus(`${directory.path}/a/b`);
-    await bus.publish("n", "x");
-    for (const part of ["a", "a/b", "a/b/events"]) assert.equal(readMode(`${directory.path}/${part}`), 0o755, part);
-  },
-);
+Deno.test("only the owner may write to a new bus and its new parents with any umask", async () => {
+  using _umask = changeUmask(0);
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(`${directory.path}/a/b`);
+  await bus.publish("n", "x");
+  for (const part of ["a", "a/b", "a/b/events"]) assert.equal(readMode(`${directory.path}/${part}`), 0o755, part);
+});
 
 Deno.test("a directory of mode 775 shares no bus or cursor with its owner's private group", async () => {
   using _confinement = assumeConfinement();
