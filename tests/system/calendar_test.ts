@@ -20,8 +20,8 @@ for (const zone of ["Europe/Berlin", "Europe/London", "Asia/Kolkata", "Australia
     using directory = temporaryDirectory();
     const { stdout, stderr } = await runInZone(
       `/usr/share/zoneinfo/${zone}`,
-      `date -u -d @$(date -d 2037-07-01T03:00 +%s) +%FT%T.000000000Z
-      ollie pub --at 2037-07-01T03:00 -d '' ./bus once
+      `date -u -d @$(date -d 2099-07-01T03:00 +%s) +%FT%T.000000000Z
+      ollie pub --at 2099-07-01T03:00 -d '' ./bus once
       ollie later --json ./bus | jq -r .time
       date -u -d @$(date -d 2020-07-01T03:00 +%s) +%FT%T.000000000Z
       echo '{"topic":"a","payload":"","time":"2020-07-01T03:00"}' | ollie pub -f json ./bus
@@ -37,7 +37,7 @@ Deno.test("a local time is refused when a zone without a name is mounted over /e
   using directory = temporaryDirectory();
   const prepare = await shell("echo 'Zone Own 3:20 - OWN' | zic -d . -", { cwd: directory.path });
   assert.equal(prepare.code, 0, prepare.stderr);
-  const { code, stderr } = await runInZone("Own", "ollie pub --at 2037-07-01T03:00 -d '' ./bus a", directory.path);
+  const { code, stderr } = await runInZone("Own", "ollie pub --at 2099-07-01T03:00 -d '' ./bus a", directory.path);
   assert.equal(code, 2);
   assert.match(stderr, /the local time zone is unknown; set TZ/);
 });

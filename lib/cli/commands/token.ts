@@ -28,7 +28,7 @@ const ACTIONS = {
 } as const;
 
 const options = {
-  expires: { value: "TIME", help: "let the new token expire at TIME, such as 90d (from now) or 2027-12-24T18:00Z" },
+  expires: { value: "TIME", help: "let the new token expire at TIME, such as 90d (from now) or 2099-12-24T18:00Z" },
   ...createFormatOptions("an object for each token of list, on a line, with id, name, permissions, signed and expires"),
   ...HELP_OPTION,
 
@@ -133,7 +133,7 @@ function parseExpires(text: string): string {
     : parseEpochMs(parseTimeOption(text, "--expires", "90d (from now)"));
   if (milliseconds <= Date.now()) {
     throw new UsageError(
-      `--expires takes a time in the future, such as 90d or 2027-12-24T18:00Z, not ${JSON.stringify(text)}`,
+      `--expires takes a time in the future, such as 90d or 2099-12-24T18:00Z, not ${JSON.stringify(text)}`,
     );
   }
   return formatIsoSeconds(milliseconds);

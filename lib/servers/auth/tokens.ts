@@ -196,7 +196,7 @@ function parseSecret(encoded: string): string {
 function parseExpiry(text: string): number {
   const time = normalizeTime(text);
   if (time === undefined) {
-    throw new TokensError(`${JSON.stringify(text)} is not a time; write one such as 2027-12-24T18:00Z`);
+    throw new TokensError(`${JSON.stringify(text)} is not a time; write one such as 2099-12-24T18:00Z`);
   }
   return parseEpochMs(time);
 }

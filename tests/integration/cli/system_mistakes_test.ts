@@ -27,16 +27,16 @@ Deno.test("with TZ=:/etc/localtime in Berlin, pub and a hub read a local time as
   using directory = temporaryDirectory();
   const script = `set -e
     mount -t tmpfs etc /etc && ln -s /usr/share/zoneinfo/Europe/Berlin /etc/localtime
-    date -u -d "@$(date -d 2037-07-01T12:00 +%s)" +%FT%T
-    "$@" pub -d x --at 2037-07-01T12:00 ./a t
+    date -u -d "@$(date -d 2099-07-01T12:00 +%s)" +%FT%T
+    "$@" pub -d x --at 2099-07-01T12:00 ./a t
     exec 3< <("$@" hub --listen 0 a 2>&1 & echo $! > pid; wait)
     hub=$(grep -o -m 1 'http://[0-9.:]*' <&3)
-    curl -sS -o /dev/null -d x "$hub/pub/t?due=2037-07-01T12:00"
+    curl -sS -o /dev/null -d x "$hub/pub/t?due=2099-07-01T12:00"
     kill "$(cat pid)"
     "$@" later a | cut -d . -f 1`;
   const { stdout, stderr } = await shell(`unshare --mount bash -c "$SCRIPT" - ${OLLIE_IN_SHELL}`, {
     cwd: directory.path,
     env: { TZ: ":/etc/localtime", SCRIPT: script },
   });
-  assert.equal(stdout, "2037-07-01T10:00:00\n".repeat(3), stderr);
+  assert.equal(stdout, "2099-07-01T10:00:00\n".repeat(3), stderr);
 });

@@ -57,7 +57,7 @@ const options = {
     value: "DURATION",
     help: "publish after a delay, such as 10m or 2h",
   },
-  at: { value: "TIME", help: "publish at TIME, such as 2026-12-24T18:00 (local time)" },
+  at: { value: "TIME", help: "publish at TIME, such as 2099-12-24T18:00 (local time)" },
   cron: { value: "EXPRESSION", help: "publish on a cron schedule, such as '0 3 * * *' for 3:00 each day" },
   tz: { value: "ZONE", help: "use the time zone ZONE for --cron, such as Europe/Berlin (default: your time zone)" },
 } as const;

@@ -199,7 +199,7 @@ export const PUBLISH = {
         expected: "a time, or a length of time such as 10m",
         parse: (text) => parseDue(restorePlusSigns(text)),
       }),
-      "Publishes the event later: after a duration such as `10m`, or at a time such as `2026-12-01T08:00Z`.",
+      "Publishes the event later: after a duration such as `10m`, or at a time such as `2099-12-01T08:00Z`.",
     ),
     cron: describeOptional(v.string(), "Publishes the event at each time of a cron expression, such as `0 3 * * *`."),
     tz: describeOptional(WORD, "The IANA time zone of `cron`, such as `Europe/Berlin`."),

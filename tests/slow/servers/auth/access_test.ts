@@ -46,7 +46,7 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
         "a alice color",
         'line 1: "color" is not a permission; write pub=FILTER, sub=FILTER, schedule=FILTER, priority=N, work=GROUP or link',
       ],
-      ["a alice expires=soon", 'line 1: "soon" is not a time; write one such as 2027-12-24T18:00Z'],
+      ["a alice expires=soon", 'line 1: "soon" is not a time; write one such as 2099-12-24T18:00Z'],
       [
         "a alice expires=2027-01-01 expires=2028-01-01",
         "line 1: there are two times at which the token expires; remove one",
