@@ -1,6 +1,7 @@
 /** The rules by which the folders of lib import each other. */
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import project from "../deno.json" with { type: "json" };
 
 const ROOT = new URL("../", import.meta.url);
@@ -26,7 +27,7 @@ function findImports(path: string): string[] {
 }
 
 const IMPORTS: ReadonlyMap<string, readonly string[]> = new Map(
-  globSync(["*.ts", "lib/**/*.{js,ts,tsx}"], { cwd: ROOT.pathname }).map((path) => [path, findImports(path)]),
+  globSync(["*.ts", "lib/**/*.{js,ts,tsx}"], { cwd: fileURLToPath(ROOT) }).map((path) => [path, findImports(path)]),
 );
 
 /** Returns the imports of lib that a rule forbids. The rule gets both paths as their names below lib. */
@@ -38,7 +39,7 @@ function findViolations(isForbidden: (from: string[], to: string[]) => boolean):
 }
 
 Deno.test("the picture has the folders of lib, and only mod.ts and cli.ts are outside", () => {
-  assert.deepEqual(globSync("*", { cwd: `${ROOT.pathname}lib` }).sort(), LAYERS.flat().sort());
+  assert.deepEqual(globSync("*", { cwd: `${fileURLToPath(ROOT)}lib` }).sort(), LAYERS.flat().sort());
   assert.deepEqual([...IMPORTS.keys()].filter((path) => !path.startsWith("lib/")).sort(), ["cli.ts", "mod.ts"]);
 });
 

@@ -6,14 +6,14 @@ import { temporaryDirectory } from "../support/temporary.ts";
 Deno.test("three terminals receive red, blue, one, two and green", async () => {
   using directory = temporaryDirectory();
   const env = { BUS: `${directory.path}/a` };
-  await shell("echo red | ollie pub $BUS color; echo blue | ollie pub $BUS color", { env });
+  await shell(`echo red | ollie pub "$BUS" color; echo blue | ollie pub "$BUS" color`, { env });
   await using termB = new Running([...OLLIE, "sub", "-m", env.BUS]);
   assert.deepEqual(await termB.stdout.take(2), ["red", "blue"]);
-  await shell("echo one | ollie pub $BUS number", { env });
+  await shell(`echo one | ollie pub "$BUS" number`, { env });
   assert.equal(await termB.stdout.next(), "one");
   await using termC = new Running([...OLLIE, "sub", "-m", "-e", "color", env.BUS]);
   assert.deepEqual(await termC.stdout.take(2), ["red", "blue"]);
-  await shell("echo two | ollie pub $BUS number; echo green | ollie pub $BUS color", { env });
+  await shell(`echo two | ollie pub "$BUS" number; echo green | ollie pub "$BUS" color`, { env });
   assert.deepEqual(await termB.stdout.take(2), ["two", "green"]);
   assert.equal(await termC.stdout.next(), "green");
 });
@@ -29,18 +29,18 @@ const SCRIPT = `
 Deno.test("ollie sub prints stored and live events that a script publishes", async () => {
   using directory = temporaryDirectory();
   const env = { BUS: directory.path };
-  await shell(`${SCRIPT}; echo red | script_pub $BUS color; echo "a b" | script_pub $BUS "two words"`, { env });
+  await shell(`${SCRIPT}; echo red | script_pub "$BUS" color; echo "a b" | script_pub "$BUS" "two words"`, { env });
   await using sub = await Running.sub("-m", "-f", "text", directory.path);
   assert.deepEqual(await sub.stdout.take(2), ["color red", "two%20words a b"]);
-  await shell(`${SCRIPT}; for i in 1 2 3; do echo $i | script_pub $BUS n; done`, { env });
+  await shell(`${SCRIPT}; for i in 1 2 3; do echo $i | script_pub "$BUS" n; done`, { env });
   assert.deepEqual(await sub.stdout.take(3), ["n 1", "n 2", "n 3"]);
 });
 
 Deno.test("the events of ollie and of scripts have one order", async () => {
   using directory = temporaryDirectory();
   const { stdout } = await shell(
-    `${SCRIPT}; for i in 1 2 3; do echo s$i | script_pub $BUS n; echo o$i | ollie pub $BUS n; done
-     ollie sub -c 6 $BUS; ls $BUS/events | LC_ALL=C sort | while read -r name; do cat "$BUS/events/$name"; done`,
+    `${SCRIPT}; for i in 1 2 3; do echo s$i | script_pub "$BUS" n; echo o$i | ollie pub "$BUS" n; done
+     ollie sub -c 6 "$BUS"; ls "$BUS/events" | LC_ALL=C sort | while read -r name; do cat "$BUS/events/$name"; done`,
     { env: { BUS: directory.path } },
   );
   const order = "s1\no1\ns2\no2\ns3\no3\n";

@@ -115,11 +115,13 @@ export async function runPage(page: string, options: PageOptions = {}): Promise<
   writePythonFiles(page, home, free);
   const definition = options.definition ?? parseExamples(page).find(({ code }) => code.includes("ollie() {"))?.code;
   const setUp = definition === undefined ? "" : `cd "${fileURLToPath(ROOT)}"\n${definition}cd "${home}"\n`;
+  const homeInShell = home.replaceAll(" ", "\\ ");
   const adapted = (code: string) =>
     setUp + code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")
       .replace(/^python3(?= .*\.py$)/gm, PYTHON)
       // Another $HOME would be without Deno's cache.
-      .replaceAll("/tmp/", `${home}/tmp/`).replaceAll("~/", `${home}/`).replace(PORTS, (port) => `${free[port]}`);
+      .replaceAll("/tmp/", `${homeInShell}/tmp/`).replaceAll("~/", `${homeInShell}/`).replace(PORTS, (port) =>
+        `${free[port]}`);
 
   let running = new AsyncDisposableStack();
   await using _stop = { [Symbol.asyncDispose]: () => running.disposeAsync() };

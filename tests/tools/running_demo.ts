@@ -1,9 +1,10 @@
 /** `deno task demo` as a process, with the commands that it suggests. */
+import { fileURLToPath } from "node:url";
 import { until } from "../support/deadline.ts";
 import { Running } from "../support/ollie.ts";
 import { exists } from "../support/temporary.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const { tasks } = JSON.parse(Deno.readTextFileSync(`${ROOT}deno.json`));
 const [, ...words]: string[] = tasks.demo.command.split(" ");
 

@@ -2,6 +2,7 @@
  * Runs the benchmarks. `deno task bench hub redis` prints the tables of some parts, and `deno task bench` those of all.
  * `deno task bench --write` also writes them into docs/benchmarks.md.
  */
+import { fileURLToPath } from "node:url";
 import { interruptSignal, runInterruptibly, sleep } from "./interrupt.ts";
 import { createTemporaryDirectory, execute } from "./measure.ts";
 import { PARTS } from "./parts.ts";
@@ -11,7 +12,7 @@ import { describeSetup } from "./setup.ts";
 /** Time after which a part has failed, in minutes. A part that waits for a lost event would never exit. */
 const PART_TIMEOUT_MINUTES = 20;
 
-const PART_RUNNER = new URL("parts.ts", import.meta.url).pathname;
+const PART_RUNNER = fileURLToPath(new URL("parts.ts", import.meta.url));
 
 async function main(): Promise<number> {
   const all = Object.keys(PARTS);

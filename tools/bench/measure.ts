@@ -1,13 +1,14 @@
 /** Functions for all benchmarks: they run contenders in turn and summarise the results. */
+import { fileURLToPath } from "node:url";
 
 /** The source of the executable. */
-export const CLI = new URL("../../cli.ts", import.meta.url).pathname;
+export const CLI = fileURLToPath(new URL("../../cli.ts", import.meta.url));
 
 /** The command with which the tasks of deno.json run a program. */
 export const DENO_RUN = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-read", "--allow-write"];
 
 /** The command of a program that only starts Deno. */
-export const EMPTY_PROGRAM = [...DENO_RUN, "--no-config", new URL("empty.ts", import.meta.url).pathname];
+export const EMPTY_PROGRAM = [...DENO_RUN, "--no-config", fileURLToPath(new URL("empty.ts", import.meta.url))];
 
 /** Returns where benchmarks write. `/var/tmp` is on a disk, also where `/tmp` is in memory: see file-hierarchy(7). */
 export function getScratchRoot(): string {

@@ -1,4 +1,5 @@
 /** 9P: reads, compared with those of a server in Go, and the cost of events. The same program loads both servers. */
+import { fileURLToPath } from "node:url";
 import { NinepClient, type RemoteFile } from "../../lib/backends/ninep/client.ts";
 import { NinepBus } from "../../lib/backends/mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
@@ -7,8 +8,8 @@ import { requirePrograms } from "./peers.ts";
 import { readPeakMemoryMb } from "./process.ts";
 import { LOAD_CORE, pinToCore, Server, startOllie } from "./server.ts";
 
-const GO_SOURCE_DIRECTORY = new URL("go9p", import.meta.url).pathname;
-const ENDLESS_FILE_SERVER = new URL("endless.ts", import.meta.url).pathname;
+const GO_SOURCE_DIRECTORY = fileURLToPath(new URL("go9p", import.meta.url));
+const ENDLESS_FILE_SERVER = fileURLToPath(new URL("endless.ts", import.meta.url));
 
 /** The Go programs use one thread, as Ollie does. */
 const ONE_THREAD = { GOMAXPROCS: "1" };

@@ -1,11 +1,12 @@
 /** The other programs with which the benchmarks compare Ollie. All runs share their packages, since some are large. */
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
+import { fileURLToPath } from "node:url";
 import { execute } from "./measure.ts";
 import { hasProgram } from "./server.ts";
 
 /** The directory of the scripts that run these programs. */
-export const PEERS_DIRECTORY = new URL("peers", import.meta.url).pathname;
+export const PEERS_DIRECTORY = fileURLToPath(new URL("peers", import.meta.url));
 
 /** The peers from npm, and the clients of Redis that they use. */
 export const NPM_PACKAGES = [

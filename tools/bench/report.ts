@@ -2,10 +2,11 @@
  * The page of figures, docs/benchmarks.md. A run replaces its sections, each of which lies between two comments:
  * `<!-- NAME -->` and `<!-- end -->`.
  */
+import { fileURLToPath } from "node:url";
 import type { Row, Unit } from "./measure.ts";
 
 /** The path of the page. */
-export const PAGE = new URL("../../docs/benchmarks.md", import.meta.url).pathname;
+export const PAGE = fileURLToPath(new URL("../../docs/benchmarks.md", import.meta.url));
 
 /** The units of which more is better. */
 const HIGHER_IS_BETTER: readonly Unit[] = ["/s", "% of frames"];

@@ -1,4 +1,5 @@
 /** The time in which thousands of clients return to a restarted hub, against the time in which they first connected. */
+import { fileURLToPath } from "node:url";
 import { DirectoryPublisher } from "../../lib/backends/directory/publish/publisher.ts";
 import { DENO_RUN, formatThousands, median, type Row } from "./measure.ts";
 import { OldEvents } from "./old_events.ts";
@@ -101,7 +102,7 @@ class Clients implements AsyncDisposable {
 
   /** @param markerTopic the topic of an event that each client must receive after the restart */
   constructor(port: number, count: number, markerTopic?: string) {
-    const program = new URL("returning_clients.ts", import.meta.url).pathname;
+    const program = fileURLToPath(new URL("returning_clients.ts", import.meta.url));
     const operands = [`${port}`, `${count}`, ...markerTopic === undefined ? [] : [markerTopic]];
     const [command, ...args] = pinToCore(LOAD_CORE, [...DENO_RUN, "--allow-net", program, ...operands]);
     this.#child = new Deno.Command(command, { args, stdin: "null", stdout: "piped" }).spawn();

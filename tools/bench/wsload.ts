@@ -2,11 +2,12 @@
  * The load on a hub and its peers: `wsload`, a program in C that runs a thousand subscribers with little processor
  * time. It is compiled from its source, which needs a C compiler.
  */
+import { fileURLToPath } from "node:url";
 import { execute } from "./measure.ts";
 import { requirePrograms } from "./peers.ts";
 import { LOAD_CORE, pinToCore } from "./server.ts";
 
-const SOURCE = new URL("./wsload.c", import.meta.url).pathname;
+const SOURCE = fileURLToPath(new URL("./wsload.c", import.meta.url));
 
 /** The messages of the load to a hub. */
 export const HUB_LOAD = {

@@ -4,12 +4,13 @@
  * `deno run -A tools/docs/picture.ts [FILE]`. It runs the commands in the picture, in a temporary directory, and shows
  * their real output. What is kept as `picture.png` has been through `pngquant`.
  */
+import { fileURLToPath } from "node:url";
 import { connected, startBrowser } from "../../tests/integration/browser/browser.ts";
 import { until } from "../../tests/support/deadline.ts";
 import { ollie, OLLIE_IN_SHELL, Running, startListening } from "../../tests/support/ollie.ts";
 import { temporaryDirectory } from "../../tests/support/temporary.ts";
 
-const [file = new URL("../../docs/picture.png", import.meta.url).pathname] = Deno.args;
+const [file = fileURLToPath(new URL("../../docs/picture.png", import.meta.url))] = Deno.args;
 
 /** The published events, in order. The picture shows how the last one arrives. */
 const PUBLISHED = [["deploy.shop", "2.13.0 is live"], ["backup.db", "done in 41 s"], ["deploy.shop", "2.14.0 is live"]];

@@ -3,6 +3,7 @@
  * takes two minutes, so that the chart is full of recent events. What is kept as `dashboard.png` has been through
  * `pngquant`, which takes three quarters off it.
  */
+import { fileURLToPath } from "node:url";
 import { openBus } from "../../mod.ts";
 import { connected, startBrowser, startHub } from "../../tests/integration/browser/browser.ts";
 import { temporaryDirectory } from "../../tests/support/temporary.ts";
@@ -10,7 +11,7 @@ import { startInvoices } from "../demo/invoices.ts";
 import { runServices } from "../demo/services.ts";
 
 const [
-  file = new URL("../../docs/dashboard.png", import.meta.url).pathname,
+  file = fileURLToPath(new URL("../../docs/dashboard.png", import.meta.url)),
   colorScheme = "light",
   size = "1280x800",
   seconds = "125",

@@ -8,13 +8,14 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { PACKAGE_METADATA } from "./about.ts";
 import { generateLibraryNotices, NOTICES } from "./notices.ts";
 import { ROOT } from "./program.ts";
 import { getDirectoryName, TARGETS } from "./targets.ts";
 import { ARCHIVE_DIRECTORY, run, unpack } from "./unpack.ts";
 
-const CONTAINERFILE = new URL("tools/release/image/Containerfile", ROOT).pathname;
+const CONTAINERFILE = fileURLToPath(new URL("tools/release/image/Containerfile", ROOT));
 
 /**
  * Writes the image.

@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { PACKAGE_METADATA } from "./about.ts";
 import { NOTICES } from "./notices.ts";
 import { ROOT } from "./program.ts";
@@ -70,7 +71,7 @@ export async function buildLinuxPackage(
     const path = `${unpacked}/docs/systemd/${unit}`;
     await Deno.writeTextFile(path, (await Deno.readTextFile(path)).replaceAll("/usr/local/bin/", "/usr/bin/"));
   }
-  const scripts = new URL("tools/release/linux/", ROOT).pathname;
+  const scripts = fileURLToPath(new URL("tools/release/linux/", ROOT));
   const config = {
     name: "ollie",
     arch: GO_ARCHITECTURES[target.cpu],

@@ -1,5 +1,6 @@
 /** A process with too many open files, which the clients of a server can cause. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { captureConsole } from "../../support/console.ts";
 import { until, within } from "../../support/deadline.ts";
@@ -11,7 +12,7 @@ Deno.test("a subscriber and a worker wait for an event while their process has t
   using directory = temporaryDirectory();
   Deno.writeTextFileSync(`${directory.path}/event`, "red");
   Deno.writeTextFileSync(`${directory.path}/second`, "green");
-  const program = new URL("out_of_files_program.ts", import.meta.url).pathname;
+  const program = fileURLToPath(new URL("out_of_files_program.ts", import.meta.url));
   const { stdout, stderr } = await new Deno.Command("sh", {
     args: ["-c", 'ulimit -n 100; exec "$@"', "-", Deno.execPath(), "run", "--no-check", "-A", program, directory.path],
   }).output();

@@ -150,13 +150,13 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
     await publish(from);
     const onProgress: MoveOptions["onProgress"] = (phase) => assert.notEqual(phase, "copying");
     await assert.rejects(move(from, to, { onProgress }), assert.AssertionError);
-    const moved = { code: "conflict", message: /: it has moved to sqlite:\/\S+\/new\.db; use that address$/ };
+    const moved = { code: "conflict", message: /: it has moved to sqlite:\/.+\/new\.db; use that address$/ };
     await assert.rejects(publish(from), moved);
     await assert.rejects(use(from, (bus) => read(bus, ">", { from: "start" })), moved);
     await assert.rejects(use(from, async (bus) => await bus.prune?.({ keep: 0 })), moved);
     await assert.rejects(use(from, async (bus) => await bus.later?.list()), moved);
     await assert.rejects(publish(to), { code: "unavailable", message: /a move into it has not ended/ });
-    await assert.rejects(move(from, `${to}2`), /it has moved to \S+new\.db; name that/);
+    await assert.rejects(move(from, `${to}2`), /it has moved to .+new\.db; name that/);
     await assert.rejects(move(to, `${to}2`), /a move into it has not ended/);
 
     assert.equal(await move(from, to), 1);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { jobs, threeJobs } from "../../cli/commands/three_jobs.ts";
-import { OLLIE, ollie, Running } from "../../support/ollie.ts";
+import { ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
 import { takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../backends/nats/nats_server.ts";
@@ -12,7 +12,7 @@ Deno.test("ollie jobs --watch updates the table when jobs are added", async () =
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   const [id] = await threeJobs(bus);
-  await using terminal = new Running(["script", "-qec", `${OLLIE.join(" ")} jobs -w ${directory.path}`, "/dev/null"]);
+  await using terminal = new Running(["script", "-qec", `${OLLIE_IN_SHELL} jobs -w ${directory.path}`, "/dev/null"]);
   const deadJobs = async () => {
     for (let line; (line = await terminal.stdout.next()) !== undefined;) {
       if (/^g /.test(line)) return line.split(/\s+/)[5];
@@ -31,7 +31,7 @@ Deno.test("ollie jobs logs escapes control characters on a terminal, and only th
   job.log("\x1b[2Jclear\n");
   await job.ack();
   const logs = ["jobs", "logs", directory.path];
-  await using terminal = new Running(["script", "-qec", [...OLLIE, ...logs].join(" "), "/dev/null"]);
+  await using terminal = new Running(["script", "-qec", [OLLIE_IN_SHELL, ...logs].join(" "), "/dev/null"]);
   assert.equal((await terminal.stdout.take(2))[1], "\\x1b[2Jclear\r");
   assert.equal((await ollie(logs)).stdout, "\x1b[2Jclear\n");
 });

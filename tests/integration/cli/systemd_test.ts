@@ -1,11 +1,12 @@
 /** The units in docs/systemd: systemd accepts them, their exposure is low, and their command lines work. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
-const UNITS = new URL("../../../docs/systemd/", import.meta.url).pathname;
+const UNITS = fileURLToPath(new URL("../../../docs/systemd/", import.meta.url));
 
 /** Runs `systemd-analyze` and returns its output without colours, which some releases always print. */
 function analyze(...args: readonly string[]): { code: number; said: string } {

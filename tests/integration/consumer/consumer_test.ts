@@ -3,6 +3,7 @@
  * cannot reach this checkout. They run with only the permissions that they need.
  */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { findLinkedFiles } from "../../../tools/release/contents.ts";
 import { runEsbuild } from "../../../tools/release/browser_bundle.ts";
 import { type RunningHub, startHub } from "../../servers/hub/running_hub.ts";
@@ -160,7 +161,7 @@ Deno.test("a program in Node has recurring events", async () => {
 
 Deno.test("a new checkout downloads no package to publish, or to read a directory", async () => {
   using directory = temporaryDirectory();
-  const ollie = [Deno.execPath(), "run", "--allow-all", new URL("../../../cli.ts", import.meta.url).pathname];
+  const ollie = [Deno.execPath(), "run", "--allow-all", fileURLToPath(new URL("../../../cli.ts", import.meta.url))];
   for (const args of ["pub -d red sqlite:bus.db", "pub -d red ./bus", "pub --in 1h -d red ./bus", "sub ./bus"]) {
     const { code, errors } = await run([...ollie, ...args.split(" ")], directory.path);
     assert.deepEqual([code, errors], [0, []], args);

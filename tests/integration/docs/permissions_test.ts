@@ -1,6 +1,7 @@
 /** The table in docs/reference/permissions.md: its flags suffice, and each of their values is needed. */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import "../../../lib/servers/iroh/mod.ts";
 import { openRawBus } from "../../../lib/backends/mod.ts";
 import {
@@ -17,7 +18,7 @@ import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../backends/nats/nats_server.ts";
 import { TestRedis } from "../backends/redis/redis_server.ts";
 
-const ROOT = new URL("../../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 
 /** Files and servers that a command line needs, and the values of the table's placeholders. */
 interface Stage extends AsyncDisposable {

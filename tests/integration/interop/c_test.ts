@@ -1,5 +1,6 @@
 /** The client in c/worker.c, a worker in C that speaks 9P2000 without a library. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running, startServer } from "../../support/ollie.ts";
@@ -8,7 +9,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 Deno.test("a worker in C prints each job and acknowledges it", async () => {
   using directory = temporaryDirectory();
   const program = `${directory.path}/worker`;
-  const source = new URL("c/worker.c", import.meta.url).pathname;
+  const source = fileURLToPath(new URL("c/worker.c", import.meta.url));
   const args = ["-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror", "-o", program, source];
   const build = new Deno.Command("gcc", { args, stderr: "piped" });
   const { success, stderr } = await within(build.output(), "the end of gcc");

@@ -1,5 +1,6 @@
 /** The clients in go/, which use the files through two Go libraries for 9P. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { DirectoryBus, NinepBus } from "../../../lib/backends/mod.ts";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
@@ -10,7 +11,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 /** Builds a package of go/ into a directory. Returns the path of the program. */
 async function build(name: string, directory: string): Promise<string> {
   const program = `${directory}/program`;
-  const source = new URL("go", import.meta.url).pathname;
+  const source = fileURLToPath(new URL("go", import.meta.url));
   const command = new Deno.Command("go", { args: ["build", "-o", program, name], cwd: source, stderr: "piped" });
   const { success, stderr } = await within(command.output(), "the end of go build", 300_000);
   assert(success, new TextDecoder().decode(stderr));

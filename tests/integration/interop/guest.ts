@@ -2,10 +2,11 @@
  * Runs a shell script as root on a Linux kernel of its own, whose 9P client can mount a server of this machine at
  * 10.0.2.2.
  */
+import { fileURLToPath } from "node:url";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
-const GUEST = new URL("./linux_guest", import.meta.url).pathname;
+const GUEST = fileURLToPath(new URL("./linux_guest", import.meta.url));
 
 /** Debian's packages of kernels, which `.ci/install` also names. Linux rewrote its 9P client between these two. */
 export const KERNELS = { "6.1": "linux-image-amd64", "6.12": "linux-image-6.12-amd64" } as const;

@@ -1,5 +1,6 @@
 /** The client of a hub in Node and Bun, which run its source without a build. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { HubBus } from "../../../lib/backends/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
@@ -9,7 +10,7 @@ import { take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { bun, node } from "../runtimes.ts";
 
-const program = new URL("spoke/program.mjs", import.meta.url).pathname;
+const program = fileURLToPath(new URL("spoke/program.mjs", import.meta.url));
 
 const runtimes: [name: string, executable: string, args: readonly string[]][] = [
   ["Deno", Deno.execPath(), ["run", "--quiet", "--no-prompt", "--allow-net"]],

@@ -1,6 +1,7 @@
 /** Installs the npm package of the client as a new user does, then builds and runs a page and a service. */
 import assert from "node:assert/strict";
 import { extname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { CLIENT, packModules } from "../../../tools/release/npm_module.ts";
 import { ROOT } from "../../../tools/release/program.ts";
@@ -33,7 +34,7 @@ await pubSub.publish("paid", "bob", { euros: "120" }).catch((error) => console.l
 `;
 
 Deno.test("the package has no path of the machine that built it", () => {
-  assert(!gunzipSync(tarball).includes(ROOT.pathname));
+  assert(!gunzipSync(tarball).includes(fileURLToPath(ROOT)));
 });
 
 Deno.test("the program of the guide builds in Vite's template, and runs in an old browser", async () => {

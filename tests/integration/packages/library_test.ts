@@ -154,12 +154,12 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
       for (const specifier of ${specifiers}) require(specifier);
       console.log(JSON.stringify(Object.getOwnPropertyNames(globalThis).filter((name) => !before.has(name))));`;
     Deno.writeTextFileSync(`${project}/required.cjs`, program);
-    assert.equal(await succeed(project, `${executable} required.cjs 2>/dev/null`), "[]\n");
+    assert.equal(await succeed(project, `'${executable}' required.cjs 2>/dev/null`), "[]\n");
   });
 
   Deno.test(`${runtime} gets a sentence for a module that needs Deno`, async () => {
     Deno.writeTextFileSync(`${project}/redis.js`, 'import "@ollie/ollie/redis";');
-    const { output } = await run(project, `${executable} redis.js`);
+    const { output } = await run(project, `'${executable}' redis.js`);
     assert.match(output, /^error: cannot load @ollie\/ollie\/redis: it needs Deno; /im);
   });
 
@@ -173,7 +173,7 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
         }
       }`;
     Deno.writeTextFileSync(`${project}/backends.js`, program);
-    const output = await succeed(project, `${executable} backends.js 2>/dev/null`);
+    const output = await succeed(project, `'${executable}' backends.js 2>/dev/null`);
     assert.match(output, /^(unsupported cannot open "unix:bus": such a bus needs Deno; .*\n){2}$/);
   });
 

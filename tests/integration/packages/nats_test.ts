@@ -30,7 +30,7 @@ Deno.test("a program of the npm package uses NATS", async (t) => {
   /** Adds a step for each runtime. `run` takes the arguments and the variables of the service. */
   async function stepInEach(name: string, check: (run: (args: string, env?: string) => Promise<string>) => unknown) {
     for (const [runtime, executable] of Object.entries(RUNTIMES)) {
-      const run = (args: string, env = "") => succeed(project, `${env} ${executable} service.js ${args}`);
+      const run = (args: string, env = "") => succeed(project, `${env} '${executable}' service.js ${args}`);
       await t.step(`${runtime} ${name}`, async () => void await check(run));
     }
   }

@@ -1,5 +1,6 @@
 /** Builds the Nix flake of a release with Nix. A small flake stands in for Nixpkgs, which a test cannot download. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { PACKAGE_METADATA } from "../../../tools/release/about.ts";
 import { ROOT } from "../../../tools/release/program.ts";
 import { run } from "../../../tools/release/unpack.ts";
@@ -7,7 +8,7 @@ import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { writeRelease } from "./signed_release.ts";
 
-const NIXPKGS = new URL("tests/integration/packages/nixpkgs", ROOT).pathname;
+const NIXPKGS = fileURLToPath(new URL("tests/integration/packages/nixpkgs", ROOT));
 
 /** Runs a subcommand of Nix with a store in a directory, and returns its output. */
 async function nix(directory: string, subcommand: string, ...args: readonly string[]): Promise<string> {

@@ -62,7 +62,7 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
     await using suite = new Running([
       "sh",
       "-c",
-      `cd ${project} && exec ${executable} ${runner} ./conformance.test.js 2>&1`,
+      `cd ${project} && exec '${executable}' ${runner} ./conformance.test.js 2>&1`,
     ]);
     // Each of its tests has a deadline of its own.
     let output = "";

@@ -1,4 +1,5 @@
 /** An unpacked release for this machine, for tests of the packages that are built from it. */
+import { fileURLToPath } from "node:url";
 import { GENERATED_FILES, UNLINKED_FILES } from "../../../tools/release/contents.ts";
 import { generateNotices, NOTICES } from "../../../tools/release/notices.ts";
 import { ROOT } from "../../../tools/release/program.ts";
@@ -9,7 +10,7 @@ import { BUNDLE } from "../../support/bundle.ts";
 export const target = TARGETS.find(({ triple }) => triple === Deno.build.target);
 
 /** The executable of `deno task compile`. */
-export const executable = new URL("dist/ollie", ROOT).pathname;
+export const executable = fileURLToPath(new URL("dist/ollie", ROOT));
 
 /** Files of the project that the packages contain. */
 const COPIED = ["LICENSE", "README.md", ...UNLINKED_FILES];

@@ -1,10 +1,11 @@
 /** Archives, as the system's own tools read them. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { type ArchivedFile, pack } from "../../../tools/release/archive.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** The configuration of Deno that names the libraries. */
-const CONFIG = new URL("../../../deno.json", import.meta.url).pathname;
+const CONFIG = fileURLToPath(new URL("../../../deno.json", import.meta.url));
 
 const text = new TextEncoder();
 

@@ -1,5 +1,6 @@
 /** The workflows of the repository: each task, program and version that they name exists. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import project from "../../../deno.json" with { type: "json" };
 import { ROOT } from "../../../tools/release/program.ts";
 import { TARGETS } from "../../../tools/release/targets.ts";
@@ -23,7 +24,7 @@ Deno.test("the workflows name the project's own tasks, programs and version of D
     const text = read(`.github/workflows/${name}`);
     for (const task of find(text, /deno task (\S+)/g)) assert(Object.hasOwn(project.tasks, task), `${name}: ${task}`);
     for (const path of find(text, /(\S+\.ts|\.ci\/run|\.\/\S+\.yml)\b/g)) {
-      assert(exists(new URL(path, ROOT).pathname), `${name}: ${path}`);
+      assert(exists(fileURLToPath(new URL(path, ROOT))), `${name}: ${path}`);
     }
     for (const version of find(text, /deno-version: (\S+)/g)) assert.equal(version, newest, name);
   }

@@ -19,7 +19,7 @@ const PROGRESS_BAR = /^(?:\r\x1b\[K(?:listing|indexing) [^\r]*)+\r\x1b\[K/;
 
 /** Returns what a command prints on a terminal, on standard output and standard error. */
 async function onTerminal(command: string, env: Record<string, string>): Promise<string> {
-  const { stdout } = await shell(`script -qec '${OLLIE_IN_SHELL.replaceAll("'", "")} ${command}' /dev/null`, { env });
+  const { stdout } = await shell(`script -qec "${OLLIE_IN_SHELL} "'${command}' /dev/null`, { env });
   // The terminal itself adds a carriage return to each newline.
   return stdout.replaceAll("\r\n", "\n").replace(PROGRESS_BAR, "");
 }
@@ -64,7 +64,7 @@ Deno.test("ollie sub says on a terminal that it waits, and that -m follows", asy
   await using terminal = new Running([
     "script",
     "-qec",
-    `${OLLIE.join(" ")} sub -t size ${directory.path}`,
+    `${OLLIE_IN_SHELL} sub -t size ${directory.path}`,
     "/dev/null",
   ]);
   assert.equal(
@@ -86,7 +86,7 @@ Deno.test("ollie sub names -m after a stored event, unless its output goes to a 
 
 Deno.test("ollie request says on a terminal how long it waits", async () => {
   using directory = temporaryDirectory();
-  const command = `${OLLIE.join(" ")} request -d x ${directory.path} size`;
+  const command = `${OLLIE_IN_SHELL} request -d x ${directory.path} size`;
   await using terminal = new Running(["script", "-qec", command, "/dev/null"]);
   assert.equal(await terminal.stdout.next(), "ollie request: waiting for an answer, for at most 30s\r");
 });
@@ -102,7 +102,7 @@ Deno.test("ollie topics --watch updates its table when events are published", as
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("color", "red");
-  await using terminal = new Running(["script", "-qec", `${OLLIE.join(" ")} topics -w ${directory.path}`, "/dev/null"]);
+  await using terminal = new Running(["script", "-qec", `${OLLIE_IN_SHELL} topics -w ${directory.path}`, "/dev/null"]);
   const findLine = async (begin: RegExp) => {
     for (let line; (line = await terminal.stdout.next()) !== undefined;) if (begin.test(line)) return line.split(/\s+/);
   };
@@ -138,7 +138,7 @@ Deno.test("ollie 9p shows files escaped on a terminal", async () => {
     await using terminal = new Running([
       "script",
       "-qec",
-      `${OLLIE.join(" ")} 9p -a ${address} rdwrs ${file}`,
+      `${OLLIE_IN_SHELL} 9p -a ${address} rdwrs ${file}`,
       "/dev/null",
     ]);
     // A line and the end of the input, as a user types them.

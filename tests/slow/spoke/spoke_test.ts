@@ -1,5 +1,6 @@
 /** Spokes in two processes. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { createPubSub } from "@graphql-yoga/subscription";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { LocalHub } from "../../servers/hub/local_hub.ts";
@@ -10,7 +11,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 Deno.test("two processes talk over a hub with GraphQL Yoga's createPubSub", async () => {
   await using hub = await LocalHub.start();
   using directory = temporaryDirectory();
-  const config = new URL("../../../deno.json", import.meta.url).pathname;
+  const config = fileURLToPath(new URL("../../../deno.json", import.meta.url));
   const program = `${directory.path}/other.ts`;
   Deno.writeTextFileSync(
     program,

@@ -1,4 +1,5 @@
 /** The time that a user of a hub waits for live events and for pages of history, while other names flood the hub. */
+import { fileURLToPath } from "node:url";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { OLLIE } from "../../../tests/support/ollie.ts";
 import { freePort } from "../../../tests/support/ports.ts";
@@ -132,7 +133,7 @@ async function measureUntil(getEnd: () => number, pauseMs: number, request: () =
 }
 
 function startLoad(...operands: readonly string[]): AsyncDisposable & { readonly connected: Promise<unknown> } {
-  const program = new URL("loads.ts", import.meta.url).pathname;
+  const program = fileURLToPath(new URL("loads.ts", import.meta.url));
   const command = [...DENO_RUN, "--allow-net", "--allow-env", program, ...operands];
   const [executable, ...args] = pinToCore(LOAD_CORE, command);
   const child = new Deno.Command(executable, { args, stdin: "null", stdout: "piped" }).spawn();

@@ -1,4 +1,5 @@
 /** The processes of a soak on one directory: servers, publishers and subscribers. */
+import { fileURLToPath } from "node:url";
 import { OLLIE } from "../../../tests/support/ollie.ts";
 import { interruptSignal } from "../interrupt.ts";
 import { Ledger } from "./ledger.ts";
@@ -11,7 +12,7 @@ const TOPIC_PREFIX = "soak";
 
 /** Returns the command for a program of the benchmark. */
 function buildScriptCommand(name: string, ...args: readonly string[]): string[] {
-  const path = new URL(name, import.meta.url).pathname;
+  const path = fileURLToPath(new URL(name, import.meta.url));
   return [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-all", "--unstable-net", path, ...args];
 }
 

@@ -1,6 +1,7 @@
 /**
  * Workers that are killed and stopped while they share jobs.
  */
+import { fileURLToPath } from "node:url";
 import { openRawBus } from "../../../../lib/backends/mod.ts";
 import { BusError, type GroupStatus } from "../../../../mod.ts";
 import { readLines } from "../../../../tools/bench/lines.ts";
@@ -64,7 +65,14 @@ export async function killWorkers(
   const running = new Set<Deno.ChildProcess>();
   const ends: Promise<unknown>[] = [];
   const start = () => {
-    const args = ["run", "--quiet", "--no-check", "--no-prompt", "-A", new URL("handler.ts", import.meta.url).pathname];
+    const args = [
+      "run",
+      "--quiet",
+      "--no-check",
+      "--no-prompt",
+      "-A",
+      fileURLToPath(new URL("handler.ts", import.meta.url)),
+    ];
     const child = new Deno.Command(Deno.execPath(), {
       args: [...args, address, "g", locks, `${longestMs}`],
       stdout: "piped",

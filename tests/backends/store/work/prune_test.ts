@@ -50,7 +50,7 @@ Deno.test("prune removes nothing if it cannot read which events a work group has
   const database = databasePath(path);
   Deno.renameSync(database, `${path}/moved`);
   Deno.symlinkSync(`${path}/moved`, database);
-  await assert.rejects(pruneDirectory(path, { keep: 0 }), /cannot read its work groups: \S+groups\.db is a link/);
+  await assert.rejects(pruneDirectory(path, { keep: 0 }), /cannot read its work groups: .+groups\.db is a link/);
   assert.equal((await pruneDirectory(path, { keep: 0, force: true })).events, 1);
 });
 

@@ -3,6 +3,7 @@
  * Node behind `ws`, and in Bun.
  */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { AGREEMENT, OFFER } from "../../../../lib/protocols/hub/agreement.ts";
 import { DirectoryBus, HubBus } from "../../../../lib/backends/mod.ts";
 import { BareServer } from "../../../servers/hub/bare_server.ts";
@@ -16,7 +17,7 @@ import { bun, modules, node } from "../../runtimes.ts";
 
 /** Starts one of the programs in `clients/`. */
 function start(runtime: string, program: string, ...args: readonly string[]): Running {
-  const path = new URL(`clients/${program}`, import.meta.url).pathname;
+  const path = fileURLToPath(new URL(`clients/${program}`, import.meta.url));
   return new Running(["env", `NODE_PATH=${modules}`, runtime, path, ...args]);
 }
 

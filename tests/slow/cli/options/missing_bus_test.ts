@@ -1,5 +1,6 @@
 /** A bus that does not exist yet: a publisher creates it, and a reader waits for it. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { OLLIE, ollie, Running, startListening } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
@@ -83,7 +84,7 @@ for (const subcommand of ["hub", "serve9p"] as const) {
 Deno.test("ollie sub needs no permission to write if the directory does not exist", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/missing`;
-  const source = new URL("../../../../", import.meta.url).pathname;
+  const source = fileURLToPath(new URL("../../../../", import.meta.url));
   await using sub = new Running([
     ...[Deno.execPath(), "run", "--quiet", "--no-prompt", "--no-check", `--allow-read=${source}lib,${bus}`],
     ...[`${source}cli.ts`, "sub", bus],

@@ -1,9 +1,10 @@
 /** Missing permissions of Deno: ollie reports which one it lacks, and for what. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { explainPermissionError } from "../../../../lib/platform/runtime/errors.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
-const SOURCE = new URL("../../../../", import.meta.url).pathname;
+const SOURCE = fileURLToPath(new URL("../../../../", import.meta.url));
 
 /** Runs ollie from its source with only these permissions. Returns its standard error. */
 async function refused(permissions: readonly string[], args: readonly string[]): Promise<string> {
@@ -117,7 +118,8 @@ Deno.test("ollie names a file of its own that it may not read, and shows its hel
     assert.equal(
       await refused([], args),
       `ollie ${args[0]}: cannot load a part of ollie: Deno does not let this program read ${SOURCE}${module}: ` +
-        `start it with --allow-read=${SOURCE}`,
+        // The remedy omits a path that a shell would split.
+        `start it with --allow-read${SOURCE.includes(" ") ? "" : `=${SOURCE}`}`,
     );
   }
   const help = await new Deno.Command(Deno.execPath(), {

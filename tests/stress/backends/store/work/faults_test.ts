@@ -1,5 +1,6 @@
 /** Work groups in a directory, after a worker was stopped or killed, or files were removed or damaged. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { EventIndex } from "../../../../../lib/backends/directory/index/event_index.ts";
 import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
 import { CorruptDatabaseError, DISK_ERROR_REMEDY } from "../../../../../lib/platform/sqlite/sqlite.ts";
@@ -14,7 +15,7 @@ Deno.test("a stopped worker keeps its job, and another worker adds the next even
   const path = `${directory.path}/bus`;
   await using bus = new DirectoryBus(path);
   await bus.publish("job.x", "first");
-  const handler = new URL("../../../../backends/store/work/handler.ts", import.meta.url).pathname;
+  const handler = fileURLToPath(new URL("../../../../backends/store/work/handler.ts", import.meta.url));
   const args = ["run", "--quiet", "--no-check", "--no-prompt", "-A", handler, path, "g", directory.path, "600000"];
   const child = new Deno.Command(Deno.execPath(), { args, stdout: "piped" }).spawn();
   try {

@@ -1,5 +1,6 @@
 /** Workers of several users. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { DirectoryBus } from "../../../../../lib/backends/mod.ts";
 import { databasePath } from "../../../../backends/store/work/database.ts";
 import { within } from "../../../../support/deadline.ts";
@@ -22,7 +23,7 @@ Deno.test("a worker shares a group whose files belong to another user", async ()
     if (isFile) Deno.chownSync(`${path}/work/${name}`, 65_533, 65_533);
   }
   await bus.publish("job.x", "1");
-  const handler = new URL("../../../../backends/store/work/handler.ts", import.meta.url).pathname;
+  const handler = fileURLToPath(new URL("../../../../backends/store/work/handler.ts", import.meta.url));
   const args = ["run", "--quiet", "--no-check", "--no-prompt", "-A", handler, path, "g", directory.path, "0"];
   const child = new Deno.Command("setpriv", { args: [...AS_GUEST, Deno.execPath(), ...args], stdout: "piped" })
     .spawn();
