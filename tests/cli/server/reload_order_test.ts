@@ -1,6 +1,7 @@
 /** `reloadOnChange`: when files are read again, and in which order. */
 import assert from "node:assert/strict";
 import { reloadOnChange } from "../../../lib/cli/server/server_files.ts";
+import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a slow read ends before the next one begins, so that the newest stays in force", async () => {
@@ -35,8 +36,8 @@ Deno.test("a file whose permissions change is read again", async () => {
   Deno.writeTextFileSync(file, "a ann\n");
   const read = Promise.withResolvers<void>();
   using _ = reloadOnChange("test", [file], () => Promise.resolve(read.resolve()));
-  Deno.chmodSync(file, 0o600);
-  await read.promise;
+  Deno.chmodSync(file, 0o400);
+  await within(read.promise, "the reload");
 });
 
 Deno.test("a file that changes twice in a second is read again", async () => {
@@ -49,5 +50,5 @@ Deno.test("a file that changes twice in a second is read again", async () => {
   const first = getTime();
   // The clock of the file system advances by some milliseconds at a time.
   do Deno.writeTextFileSync(file, "b bob\n"); while (getTime() === first);
-  await read.promise;
+  await within(read.promise, "the reload");
 });
