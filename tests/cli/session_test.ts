@@ -1,5 +1,6 @@
 /** Ollie together with the shell pair `inotify-pub` and `inotify-sub`, whose events it shares. */
 import assert from "node:assert/strict";
+import { needsLinux } from "../support/linux.ts";
 import { OLLIE, Running, shell } from "../support/ollie.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
@@ -26,17 +27,20 @@ const SCRIPT = `
     cat > "$1/tmp/$name" && mv --no-clobber "$1/tmp/$name" "$1/events"
   }`;
 
-Deno.test("ollie sub prints stored and live events that a script publishes", async () => {
-  using directory = temporaryDirectory();
-  const env = { BUS: directory.path };
-  await shell(`${SCRIPT}; echo red | script_pub "$BUS" color; echo "a b" | script_pub "$BUS" "two words"`, { env });
-  await using sub = await Running.sub("-m", "-f", "text", directory.path);
-  assert.deepEqual(await sub.stdout.take(2), ["color red", "two%20words a b"]);
-  await shell(`${SCRIPT}; for i in 1 2 3; do echo $i | script_pub "$BUS" n; done`, { env });
-  assert.deepEqual(await sub.stdout.take(3), ["n 1", "n 2", "n 3"]);
-});
+Deno.test(
+  needsLinux("GNU date and mv", "ollie sub prints stored and live events that a script publishes"),
+  async () => {
+    using directory = temporaryDirectory();
+    const env = { BUS: directory.path };
+    await shell(`${SCRIPT}; echo red | script_pub "$BUS" color; echo "a b" | script_pub "$BUS" "two words"`, { env });
+    await using sub = await Running.sub("-m", "-f", "text", directory.path);
+    assert.deepEqual(await sub.stdout.take(2), ["color red", "two%20words a b"]);
+    await shell(`${SCRIPT}; for i in 1 2 3; do echo $i | script_pub "$BUS" n; done`, { env });
+    assert.deepEqual(await sub.stdout.take(3), ["n 1", "n 2", "n 3"]);
+  },
+);
 
-Deno.test("the events of ollie and of scripts have one order", async () => {
+Deno.test(needsLinux("GNU date and mv", "the events of ollie and of scripts have one order"), async () => {
   using directory = temporaryDirectory();
   const { stdout } = await shell(
     `${SCRIPT}; for i in 1 2 3; do echo s$i | script_pub "$BUS" n; echo o$i | ollie pub "$BUS" n; done

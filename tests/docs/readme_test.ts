@@ -2,6 +2,7 @@
  * The shell examples of the README, on the bundle and without other programs. `--doc` runs its TypeScript.
  * `tests/integration/docs` runs the same examples with npx and curl, and the one that mounts.
  */
+import { needsLinux } from "../support/linux.ts";
 import { runPage } from "../support/page.ts";
 
 /** Stands in for `curl -d DATA URL`. */
@@ -12,4 +13,7 @@ const CURL = `curl() {
 }
 `;
 
-Deno.test("the shell examples of the README print what it says", () => runPage("README.md", { definition: CURL }));
+Deno.test(
+  needsLinux("GNU timeout and env", "the shell examples of the README print what it says"),
+  () => runPage("README.md", { definition: CURL }),
+);

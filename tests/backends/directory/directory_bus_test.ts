@@ -159,7 +159,7 @@ Deno.test("an unreadable event is reported, and the next one is delivered", asyn
   await using bus = new DirectoryBus(directory.path);
   const at = "2026-05-03T03:09:37,123456789+00:00";
   Deno.mkdirSync(`${directory.path}/events`);
-  Deno.symlinkSync("/proc/self/mem", `${directory.path}/events/${at}_a`);
+  Deno.symlinkSync("/nowhere", `${directory.path}/events/${at}_a`);
   moveEvent(directory.path, `${at}_b`, "readable");
   const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await assert.rejects(

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { DirectoryWatcher } from "../../../lib/backends/directory/watcher.ts";
 import { until, within } from "../../support/deadline.ts";
+import { needsLinux } from "../../support/linux.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "./bus_files.ts";
 import { ScriptedWatch, turn } from "./scripted_watch.ts";
@@ -83,22 +84,25 @@ Deno.test("a watcher has reported all earlier files when its barrier has passed"
   }
 });
 
-Deno.test("a watcher does not wait for a named pipe that another user has put into its directory", async () => {
-  using directory = temporaryDirectory();
-  Deno.chmodSync(directory.path, 0o1777);
-  const pipe = `${directory.path}/pipe`;
-  await using scene = startWatcher(directory.path);
-  try {
-    assert((await new Deno.Command("mkfifo", { args: [pipe] }).output()).success);
-    Deno.writeTextFileSync(`${directory.path}/${NAME}`, "");
-    await until("the file", () => scene.added.includes(NAME));
-  } finally {
-    // If Deno waits for the pipe, this ends the wait. Otherwise the test would never end.
-    Deno.openSync(pipe, { read: true, write: true }).close();
-  }
-});
+Deno.test(
+  needsLinux("inotify", "a watcher does not wait for a named pipe that another user has put into its directory"),
+  async () => {
+    using directory = temporaryDirectory();
+    Deno.chmodSync(directory.path, 0o1777);
+    const pipe = `${directory.path}/pipe`;
+    await using scene = startWatcher(directory.path);
+    try {
+      assert((await new Deno.Command("mkfifo", { args: [pipe] }).output()).success);
+      Deno.writeTextFileSync(`${directory.path}/${NAME}`, "");
+      await until("the file", () => scene.added.includes(NAME));
+    } finally {
+      // If Deno waits for the pipe, this ends the wait. Otherwise the test would never end.
+      Deno.openSync(pipe, { read: true, write: true }).close();
+    }
+  },
+);
 
-Deno.test("each barrier passes in a directory of a group, and leaves no file", async () => {
+Deno.test(needsLinux("inotify", "each barrier passes in a directory of a group, and leaves no file"), async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   Deno.chmodSync(path, 0o2770);

@@ -1,6 +1,7 @@
 /** Databases for tests. */
 import { DatabaseSync } from "node:sqlite";
 import { type RawBus, type RawSubscribeOptions, SqliteBus } from "../../../lib/backends/mod.ts";
+import type { TestOptions } from "../../support/linux.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Returns the place of a missing database, which is removed at the end of the block. */
@@ -16,8 +17,8 @@ export function temporaryDatabase(): Disposable & Readonly<Record<"directory" | 
 }
 
 /** Registers a test with a new database. */
-export function testOnDatabase(name: string, run: (bus: SqliteBus, path: string) => Promise<void>): void {
-  Deno.test(name, async () => {
+export function testOnDatabase(test: string | TestOptions, run: (bus: SqliteBus, path: string) => Promise<void>): void {
+  Deno.test(typeof test === "string" ? { name: test } : test, async () => {
     using database = temporaryDatabase();
     await using bus = new SqliteBus(database.path);
     await run(bus, database.path);

@@ -5,6 +5,7 @@ import { Worker } from "node:worker_threads";
 import { DirectoryBus, SqliteBus } from "../../../lib/backends/mod.ts";
 import { tryOrUndefined } from "../../../lib/platform/runtime/errors.ts";
 import { DISK_ERROR_REMEDY } from "../../../lib/platform/sqlite/sqlite.ts";
+import { needsLinux } from "../../support/linux.ts";
 import { takeJob } from "../../support/reading.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -140,14 +141,14 @@ for (const [state, damage] of [["empty", Deno.truncateSync], ["missing", Deno.re
   });
 }
 
-test("a bus that closes leaves the lock of the program's own connection", async (bus, path) => {
+test(needsLinux("/proc", "a bus that closes leaves the lock of the program's own connection"), async (bus, path) => {
   await bus.publish("a", "1");
   using _own = runSql(path, "SELECT * FROM events");
   await bus.close();
   assert(isLockedByThisProcess(path));
 });
 
-test("a bus in a thread leaves the lock of the program's own connection", async (bus, path) => {
+test(needsLinux("/proc", "a bus in a thread leaves the lock of the program's own connection"), async (bus, path) => {
   await bus.publish("a", "1");
   await bus.close();
   using _own = runSql(path, "CREATE VIEW own AS SELECT * FROM events");
@@ -156,22 +157,25 @@ test("a bus in a thread leaves the lock of the program's own connection", async 
   assert.deepEqual(await readTexts(bus), ["1", "thread"]);
 });
 
-test("a bus that refuses the database of the program leaves its lock", async (bus, path) => {
+test(needsLinux("/proc", "a bus that refuses the database of the program leaves its lock"), async (bus, path) => {
   using _own = runSql(path, "CREATE TABLE own (id); BEGIN; SELECT * FROM own");
   await assert.rejects(bus.publish("a", "1"), /another program/);
   assert(isLockedByThisProcess(path));
 });
 
-test("the last bus to close leaves no descriptor open, and the side files in place", async (bus, path) => {
-  await bus.publish("a", "1");
-  await bus.close();
-  const files = Array.from(Deno.readDirSync("/proc/self/fd"), ({ name }) => {
-    try {
-      return Deno.readLinkSync(`/proc/self/fd/${name}`);
-    } catch {
-      return "";
-    }
-  });
-  assert.deepEqual(files.filter((file) => file.startsWith(path)), []);
-  assert.deepEqual(["-wal", "-shm"].map((suffix) => Deno.statSync(path + suffix).isFile), [true, true]);
-});
+test(
+  needsLinux("/proc", "the last bus to close leaves no descriptor open, and the side files in place"),
+  async (bus, path) => {
+    await bus.publish("a", "1");
+    await bus.close();
+    const files = Array.from(Deno.readDirSync("/proc/self/fd"), ({ name }) => {
+      try {
+        return Deno.readLinkSync(`/proc/self/fd/${name}`);
+      } catch {
+        return "";
+      }
+    });
+    assert.deepEqual(files.filter((file) => file.startsWith(path)), []);
+    assert.deepEqual(["-wal", "-shm"].map((suffix) => Deno.statSync(path + suffix).isFile), [true, true]);
+  },
+);

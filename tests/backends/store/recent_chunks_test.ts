@@ -7,6 +7,7 @@ import { DatabaseTable } from "../../../lib/backends/sqlite/schema.ts";
 import { formatName } from "../../../lib/backends/store/event_name.ts";
 import { EventTable, LOG_SCHEMA } from "../../../lib/backends/store/event_table.ts";
 import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
+import { needsLinux } from "../../support/linux.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Returns the topics of events for other users. */
@@ -56,13 +57,13 @@ async function checkResumeCost(bus: RawBus, count: number, addEvents: (topics: s
   assert(afterFew > 0 && afterMany < 4 * afterFew, `a resume read ${afterFew} bytes, and then ${afterMany}`);
 }
 
-Deno.test("a database: a resume does not read the events of other topics", async () => {
+Deno.test(needsLinux("/proc", "a database: a resume does not read the events of other topics"), async () => {
   using directory = temporaryDirectory();
   await using bus = new SqliteBus(`${directory.path}/bus.db`);
   await checkResumeCost(bus, 12_000, (topics) => bus.publishBatch(topics.map((topic) => ({ topic, payload: "news" }))));
 });
 
-Deno.test("a directory: a resume does not read the events of other topics", async () => {
+Deno.test(needsLinux("/proc", "a directory: a resume does not read the events of other topics"), async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   let timeNs = BigInt(Date.now() + 1000) * 1_000_000n;

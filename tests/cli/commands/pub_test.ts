@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { readEvents } from "../../backends/directory/bus_files.ts";
+import { needsLinux } from "../../support/linux.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell } from "../../support/ollie.ts";
 import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -106,7 +107,7 @@ Deno.test("ollie pub reports an input that it cannot read, and publishes nothing
   assert.deepEqual([...Deno.readDirSync(directory.path)], []);
 });
 
-Deno.test("ollie pub uses little memory for input that arrives in many small pieces", async () => {
+Deno.test(needsLinux("/proc", "ollie pub uses little memory for input that arrives in many small pieces"), async () => {
   using directory = temporaryDirectory();
   await using pub = new Running([...OLLIE, "pub", directory.path]);
   for (let i = 0; i < 3000; i++) await pub.write(`piece ${i}\n`);
@@ -115,19 +116,22 @@ Deno.test("ollie pub uses little memory for input that arrives in many small pie
   assert.equal((await pub.status).code, 0);
 });
 
-Deno.test("if ollie pub cannot print the id of an event, it reports that the event is published", async () => {
-  using directory = temporaryDirectory();
-  const env = { BUS: directory.path };
-  const full = await shell(`ollie pub -v -d x "$BUS" > /dev/full`, { env });
-  assert.equal(full.code, 1);
-  assert.match(
-    full.stderr,
-    /^ollie pub: published \S+_event, but cannot write to standard output: no space left on device\n$/,
-  );
-  const closed = await shell(`seq 100 | ollie pub -v -l "$BUS" | head -0; exit "\${PIPESTATUS[1]}"`, { env });
-  assert.deepEqual([closed.code, closed.stderr], [0, ""]);
-  assert.equal(readEvents(directory.path).length, 101);
-});
+Deno.test(
+  needsLinux("/dev/full", "if ollie pub cannot print the id of an event, it reports that the event is published"),
+  async () => {
+    using directory = temporaryDirectory();
+    const env = { BUS: directory.path };
+    const full = await shell(`ollie pub -v -d x "$BUS" > /dev/full`, { env });
+    assert.equal(full.code, 1);
+    assert.match(
+      full.stderr,
+      /^ollie pub: published \S+_event, but cannot write to standard output: no space left on device\n$/,
+    );
+    const closed = await shell(`seq 100 | ollie pub -v -l "$BUS" | head -0; exit "\${PIPESTATUS[1]}"`, { env });
+    assert.deepEqual([closed.code, closed.stderr], [0, ""]);
+    assert.equal(readEvents(directory.path).length, 101);
+  },
+);
 
 Deno.test("ollie pub reports a broken symbolic link", async () => {
   using directory = temporaryDirectory();

@@ -1,5 +1,6 @@
 /** `ollie sub`: which events it prints, in which format, and its exit status. */
 import assert from "node:assert/strict";
+import { needsLinux } from "../../support/linux.ts";
 import { ollie, Running, shell } from "../../support/ollie.ts";
 import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -76,16 +77,19 @@ Deno.test("ollie sub prints each live event at once", async () => {
   }
 });
 
-Deno.test("ollie sub exits when its reader leaves while it waits for an event", async () => {
-  using directory = temporaryDirectory();
-  await createBus(directory.path, [["n", "1\n"]]);
-  const { stdout, stderr } = await shell(`ollie sub -m "$BUS" | head -1; echo "\${PIPESTATUS[0]}"`, {
-    env: { BUS: directory.path },
-  });
-  assert.deepEqual([stdout, stderr], ["1\n0\n", ""]);
-});
+Deno.test(
+  needsLinux("noticing a closed pipe", "ollie sub exits when its reader leaves while it waits for an event"),
+  async () => {
+    using directory = temporaryDirectory();
+    await createBus(directory.path, [["n", "1\n"]]);
+    const { stdout, stderr } = await shell(`ollie sub -m "$BUS" | head -1; echo "\${PIPESTATUS[0]}"`, {
+      env: { BUS: directory.path },
+    });
+    assert.deepEqual([stdout, stderr], ["1\n0\n", ""]);
+  },
+);
 
-Deno.test("ollie sub reports that its output is full", async () => {
+Deno.test(needsLinux("/dev/full", "ollie sub reports that its output is full"), async () => {
   using directory = temporaryDirectory();
   await createBus(directory.path, COLORS);
   const { code, stderr } = await shell(`ollie sub -c 2 "$BUS" > /dev/full`, { env: { BUS: directory.path } });
@@ -95,7 +99,7 @@ Deno.test("ollie sub reports that its output is full", async () => {
 Deno.test("ollie sub reports an unreadable event, prints the next one, and exits with status 1", async () => {
   using directory = temporaryDirectory();
   await createBus(directory.path, COLORS.slice(0, 1));
-  Deno.symlinkSync("/proc/self/mem", `${directory.path}/events/2001-01-01T00:00:00,000000000+00:00_n`);
+  Deno.symlinkSync("/nowhere", `${directory.path}/events/2001-01-01T00:00:00,000000000+00:00_n`);
   const { code, stdout, stderr } = await ollie(["sub", directory.path]);
   assert.deepEqual([code, stdout], [1, "red\n"]);
   assert.match(stderr, /^ollie sub: cannot read the event "2001-.*_n" in .*\n$/);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { concatBytes } from "../../../lib/platform/encoding/bytes.ts";
 import { until } from "../../support/deadline.ts";
+import { needsLinux } from "../../support/linux.ts";
 import { writeAll } from "./bytes_reader.ts";
 import { HubProcess } from "./hub_process.ts";
 import { LocalHub } from "./local_hub.ts";
@@ -257,7 +258,7 @@ Deno.test("a client that resets its connection while it receives events does not
   }
 });
 
-Deno.test("partial and slow handshakes do not delay other clients", async () => {
+Deno.test(needsLinux("/proc", "partial and slow handshakes do not delay other clients"), async () => {
   const hub = await HubProcess.start();
   await using scene = await Scene.join(hub);
   const handshake = utf8.encode(handshakeText(hub.port));

@@ -4,6 +4,7 @@ import { MAX_PAYLOAD_BYTES } from "../../../../lib/core/event/limits.ts";
 import { Errno } from "../../../../lib/protocols/ninep/error.ts";
 import { MemoryBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import { BusError } from "../../../../mod.ts";
+import { needsLinux } from "../../../support/linux.ts";
 import { Conversation, parseMessage, serve } from "../transcript.ts";
 
 /** Connects to a new server, and opens `pub.json` as fid 1. */
@@ -63,7 +64,7 @@ Deno.test("a write gets EFBIG when its payload is too long", async () => {
   assert.deepEqual(await client.write('"}\n'), { type: "Rlerror", tag: 1, ecode: Errno.EFBIG });
 });
 
-Deno.test("a write gets ENOSPC when the disk of the bus is full", { ignore: Deno.build.os !== "linux" }, async () => {
+Deno.test(needsLinux("/dev/full", "a write gets ENOSPC when the disk of the bus is full"), async () => {
   const cause = await Deno.writeTextFile("/dev/full", "x").catch((error) => error);
   const bus = new MemoryBus();
   bus.publish = () => Promise.reject(new BusError("failed", "cannot publish", { cause }));
