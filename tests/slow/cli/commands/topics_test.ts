@@ -66,7 +66,8 @@ Deno.test("stat describes a directory and does not change it", async () => {
   const identity = await bus.identity();
   await pruneDirectory(directory.path, { keep: 1 });
   assert.equal((await describe()).identity, identity);
-  assert.match((await describe()).pruned, /^2026-/);
+  const { pruned } = await describe();
+  assert(FIRST < pruned && pruned <= last, pruned);
 });
 
 Deno.test("stat prints a line for each member", async () => {
