@@ -1,5 +1,6 @@
 /** The demo in a terminal. */
 import assert from "node:assert/strict";
+import { quoteShellWord } from "../../../tools/demo/servers.ts";
 import type { Running } from "../../support/ollie.ts";
 import { startDemo, TASK } from "../../tools/running_demo.ts";
 
@@ -12,7 +13,7 @@ for (
   Deno.test(`${what} ends the demo in a terminal without a message`, async () => {
     // If the tests run under `nohup`, they and all programs that they start ignore SIGHUP. So restore its default.
     const terminal = ["env", "--default-signal=HUP", "script", "--quiet", "--return"];
-    await using demo = await startDemo([...terminal, "--command", TASK.join(" "), "/dev/null"]);
+    await using demo = await startDemo([...terminal, "--command", TASK.map(quoteShellWord).join(" "), "/dev/null"]);
     await end(demo.running);
     const { code } = await demo.running.status;
     await demo.gone();
