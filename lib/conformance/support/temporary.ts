@@ -9,7 +9,8 @@ export interface TemporaryDirectory extends Disposable {
 
 /** Creates a directory. */
 export function temporaryDirectory(): TemporaryDirectory {
-  const path = isDeno ? Deno.makeTempDirSync({ prefix: "ollie-" }) : createWithNode();
+  // A bus resolves symbolic links, and the temporary directory of macOS is behind one.
+  const path = system.realPathSync(isDeno ? Deno.makeTempDirSync({ prefix: "ollie-" }) : createWithNode());
   return { path, [Symbol.dispose]: () => system.removeSync(path, { recursive: true }) };
 }
 
