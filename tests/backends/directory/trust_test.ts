@@ -9,6 +9,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { changeUmask } from "../../support/umask.ts";
 import { listNames, make, nameAt, useCursor } from "./bus_files.ts";
 import assert from "node:assert/strict";
+import { needsLinux } from "../../support/linux.ts";
 import { pruneDirectory } from "../../support/prune.ts";
 
 const names = Array.from({ length: 5 }, (_, i) => nameAt(i));
@@ -135,7 +136,9 @@ Deno.test("an event file that is a link, a pipe or a socket is reported, and the
   Deno.symlinkSync("/nowhere", at(1));
   Deno.symlinkSync(path, at(2));
   run("mkfifo", at(3));
-  using _socket = Deno.listen({ transport: "unix", path: at(4) });
+  // The address of a socket has at most 104 bytes on macOS, which an event's path may exceed.
+  using _socket = Deno.listen({ transport: "unix", path: `${path}/socket` });
+  Deno.renameSync(`${path}/socket`, at(4));
   await using bus = new DirectoryBus(path);
   await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   for (
@@ -179,22 +182,25 @@ Deno.test("a file that replaces an event between the check and the opening is no
   }
 });
 
-Deno.test("a pipe that replaces an event between the check and the opening does not block", async () => {
-  using _confinement = assumeConfinement();
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  make(path, names);
-  Deno.chmodSync(`${path}/events`, 0o1777);
-  await using bus = new DirectoryBus(path);
-  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
-  await events.ready;
-  const event = `${path}/events/${names[0]}`;
-  using _swap = swapAfterLook(event, () => {
-    Deno.removeSync(event);
-    run("mkfifo", event);
-  });
-  await assert.rejects(events.next(), /it is a named pipe, not a file/);
-});
+Deno.test(
+  needsLinux("O_NONBLOCK", "a pipe that replaces an event between the check and the opening does not block"),
+  async () => {
+    using _confinement = assumeConfinement();
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    make(path, names);
+    Deno.chmodSync(`${path}/events`, 0o1777);
+    await using bus = new DirectoryBus(path);
+    await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
+    await events.ready;
+    const event = `${path}/events/${names[0]}`;
+    using _swap = swapAfterLook(event, () => {
+      Deno.removeSync(event);
+      run("mkfifo", event);
+    });
+    await assert.rejects(events.next(), /it is a named pipe, not a file/);
+  },
+);
 
 Deno.test("no file is read for a name that leads out of the directory", async () => {
   using directory = temporaryDirectory();
