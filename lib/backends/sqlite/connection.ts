@@ -20,9 +20,9 @@ import {
   tryOrUndefined,
   warn,
 } from "../../platform/runtime/errors.ts";
-import { isLastingThread, onExit, type OpenFile, system } from "../../platform/runtime/system.ts";
+import { isLastingThread, onExit, onUncaughtError, type OpenFile, system } from "../../platform/runtime/system.ts";
 import { DurableSqlite, MAX_KEPT_WAL_BYTES, resizeReserve } from "../../platform/sqlite/durable_sqlite.ts";
-import { FAILED_SYNC_REMEDY, recoverFromFailedSync } from "../../platform/sqlite/failed_sync.ts";
+import { FAILED_SYNC_REMEDY, FailedSyncError } from "../../platform/sqlite/failed_sync.ts";
 import { FileLock } from "../../platform/sqlite/file_lock.ts";
 import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import {
@@ -53,7 +53,14 @@ import { addExpiredJobs } from "../store/work/group_position.ts";
 import { releaseForgotten } from "../store/work/job_store.ts";
 import { type AppendedEvents, Appender } from "./appender.ts";
 import { CommitSignal, type SignalFiles } from "./commit_signal.ts";
-import { checkFinished, checkFormat, prepareFiles, prepareRunDirectory } from "./files.ts";
+import {
+  checkFinished,
+  checkFormat,
+  getFailureMarker,
+  hasFailedSync,
+  prepareFiles,
+  prepareRunDirectory,
+} from "./files.ts";
 import { checkCopyUnchanged, isReadOnlyCopy, openReadOnlyCopy } from "./read_only_copy.ts";
 import { DatabaseTable, hasCurrentSchema, PAGE_BYTES } from "./schema.ts";
 import { identifyFiles, type Inodes, StampChecker, verifyIfUnused, writeStamp } from "./stamp.ts";
@@ -175,7 +182,6 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     this.path = path;
     this.#purpose = purpose;
     this.#checkFence();
-    recoverFromFailedSync(path, getFailureMarker(path));
     const files = isReadOnlyCopy(path) ? undefined : openFiles(path, resources);
     this.#files = files ?? { file: system.lstatSync(path) };
     this.#stamps = files && verifyStamps(path);
@@ -205,6 +211,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     this.#appender = new Appender(table);
     // A program may exit without closing its bus.
     resources.use(onExit(() => this.#release()));
+    resources.use(onUncaughtError(() => hasFailedSync(path) && this.#release()));
     this.#resources = resources.move();
   }
 
@@ -291,6 +298,7 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
 
   checkSyncs(): void {
     if (!isError(this.#writeAccess)) this.#writeAccess.sql.checkSyncs();
+    else if ("wal" in this.#files && hasFailedSync(this.path)) throw new FailedSyncError();
   }
 
   /** Returns the size of the WAL. */
@@ -473,10 +481,6 @@ export class DatabaseConnection implements GroupDatabase, AsyncDisposable {
     if (files?.walBytes) tryOrUndefined(() => emptyWal(access, "publish"));
     return files !== undefined;
   }
-}
-
-function getFailureMarker(path: string): string {
-  return `${path}-run/failed`;
 }
 
 function openFiles(path: string, resources: DisposableStack): DatabaseFiles {

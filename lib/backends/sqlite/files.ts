@@ -45,8 +45,15 @@ import {
   syncParent,
   tryLinkFile,
 } from "../../platform/files/writer.ts";
-import { createSystemError, errorMessage, errorReason, isSystemError } from "../../platform/runtime/errors.ts";
+import {
+  createSystemError,
+  errorMessage,
+  errorReason,
+  isSystemError,
+  tryOrUndefined,
+} from "../../platform/runtime/errors.ts";
 import { type FileInfo, hasPermission, system } from "../../platform/runtime/system.ts";
+import { recoverFromFailedSync } from "../../platform/sqlite/failed_sync.ts";
 import {
   CorruptDatabaseError,
   DISK_ERROR_REMEDY,
@@ -65,7 +72,7 @@ import { APPLICATION_ID, DATABASE_SCHEMA, hasCurrentSchema, PAGE_BYTES, UNFINISH
 const TEMPORARY_LINK_MS = 3000;
 
 /**
- * Checks a database, and creates its side files unless its disk is read-only.
+ * Checks a database, and creates its side files unless its disk is read-only. It recovers from a failed sync.
  *
  * @param permissions those of a new database, in place of the ones that its directory suggests
  * @returns the path of the database, without symbolic links
@@ -96,7 +103,21 @@ export function prepareFiles(requestedPath: string, create: boolean, permissions
     createLockFile(path + suffix, copyPermissions(file));
     checkSideFile(path + suffix, file, "isFile");
   }
+  if (hasFailedSync(path)) {
+    checkSideFile(`${path}-run`, file, "isDirectory");
+    recoverFromFailedSync(path, getFailureMarker(path));
+  }
   return path;
+}
+
+/** Returns the path of the file that records a failed sync. */
+export function getFailureMarker(path: string): string {
+  return `${path}-run/failed`;
+}
+
+/** Whether a database awaits its recovery, as far as this user can see. */
+export function hasFailedSync(path: string): boolean {
+  return Boolean(tryOrUndefined(() => lstatIfExists(getFailureMarker(path))?.size));
 }
 
 /**

@@ -75,9 +75,14 @@ async function prepareFile({ kind, path, creates = false, permissions, busPath }
       if (creates) tryOrUndefined(() => createDirectories(path));
       return [path];
     case "database": {
-      const { prepareFiles, createRunDirectory } = await import("../../backends/sqlite/files.ts");
+      const { prepareFiles, createRunDirectory, toBusError } = await import("../../backends/sqlite/files.ts");
       const { retryWhileLocked } = await import("../../platform/sqlite/sqlite.ts");
-      await retryWhileLocked(() => createRunDirectory(prepareFiles(path, creates, permissions))).catch(() => {});
+      const { retryWhileInUse, UnusableDatabaseError } = await import("../../platform/sqlite/unusable_database.ts");
+      const prepare = () => createRunDirectory(prepareFiles(path, creates, permissions));
+      await retryWhileInUse(() => retryWhileLocked(prepare)).catch((error) => {
+        // After the second step, a recovery would only report that it may not replace the files.
+        if (error instanceof UnusableDatabaseError) throw toBusError(`open sqlite:${path}`, error);
+      });
       return ["", "-wal", "-shm", "-run"].map((suffix) => path + suffix);
     }
     case "cursor": {

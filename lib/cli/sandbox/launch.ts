@@ -69,7 +69,9 @@ async function prepareWork(path: string, log: Log): Promise<void> {
     await database.create();
   } catch (error) {
     // After another failure, the server still serves the events, and reports that it is not ready.
-    if (error instanceof UnusableDatabaseError) throw database.toBusError(`open ${path}`, error);
+    if (error instanceof UnusableDatabaseError && error.code !== "unavailable") {
+      throw database.toBusError(`open ${path}`, error);
+    }
   }
 }
 

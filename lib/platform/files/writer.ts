@@ -86,6 +86,11 @@ export function hasModeBit({ mode }: FileInfo, bits: number): boolean {
   return system.build.os !== "windows" && ((mode ?? 0) & bits) !== 0;
 }
 
+/** Whether a mode gives the group other rights than all other users. */
+export function distinguishesGroup(mode: number): boolean {
+  return (mode & GROUP_BITS) >> 3 !== (mode & 0o007);
+}
+
 /** Returns the permissions of a file, for another one that replaces or copies it. */
 export function copyPermissions({ uid, gid, mode }: FileInfo): Permissions {
   return { uid, gid, mode: (mode ?? 0o600) & 0o666 };
@@ -102,7 +107,7 @@ function applyPermissions(path: string, created: FileInfo, permissions: Permissi
   const { uid, gid, mode, isRequired } = permissions;
   const createdMode = created.mode & 0o7777;
   const needsOwner = created.uid === 0 && uid !== null && uid !== 0;
-  const groupMatters = needsOwner || isRequired || (mode & GROUP_BITS) >> 3 !== (mode & 0o007);
+  const groupMatters = needsOwner || isRequired || distinguishesGroup(mode);
   const needsGroup = gid !== null && created.gid !== gid && groupMatters;
   if (!needsOwner && !needsGroup && createdMode === mode) return false;
   return useDescriptor(path, created, (fs, descriptor) => {

@@ -126,6 +126,16 @@ export function onExit(listener: () => void): Disposable {
   return { [Symbol.dispose]: () => void exitListeners?.delete(listener) };
 }
 
+/**
+ * Calls a function at an uncaught error in Deno, which then exits without {@linkcode onExit}, unless the program
+ * handles the error.
+ */
+export function onUncaughtError(listener: () => void): Disposable {
+  const types = isDeno ? ["error", "unhandledrejection"] : [];
+  for (const type of types) globalThis.addEventListener(type, listener);
+  return { [Symbol.dispose]: () => types.forEach((type) => globalThis.removeEventListener(type, listener)) };
+}
+
 // Node and Bun.
 
 function createNodeSystem(): System {

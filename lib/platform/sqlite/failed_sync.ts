@@ -8,14 +8,24 @@
  * As long as nothing is written, the file and its WAL still hold each synced commit, in the cache and on the disk. So a
  * marker stops all processes, and the recovery copies both into new files, whose syncs can be trusted.
  *
+ * SQLite runs a checkpoint when its last connection closes, unless that can only read. So the owner of a stopped
+ * connection must close it before a reading one, also at exit, where the runtime would close them in any order.
+ *
  * @see https://wiki.postgresql.org/wiki/Fsync_Errors
  * @module
  */
 import { writeAllSync } from "../encoding/bytes.ts";
 import { ignoreNotFound, lstatIfExists } from "../files/paths.ts";
 import { isSameInode, openRegularFile } from "../files/regular_file.ts";
-import { copyPermissions, createFile, createLockFile, removeQuietly, syncParent } from "../files/writer.ts";
-import { errorReason, isWriteRefused, tryOrUndefined } from "../runtime/errors.ts";
+import {
+  copyPermissions,
+  createFile,
+  createLockFile,
+  distinguishesGroup,
+  removeQuietly,
+  syncParent,
+} from "../files/writer.ts";
+import { createSystemError, errorReason, isWriteRefused, tryOrUndefined } from "../runtime/errors.ts";
 import { type OpenFile, SEEK, system } from "../runtime/system.ts";
 import { realTime } from "../time/clock.ts";
 import { isCorrupt, runIfUnused } from "./sqlite.ts";
@@ -101,7 +111,7 @@ export function recoverFromFailedSync(path: string, markerPath: string): void {
       // The lock is on the old file if another process has recovered it meanwhile.
       if (!isSameInode(file, system.lstatSync(path))) return false;
       // Windows cannot replace an open file. The database comes last, since its lock does not cover its copy.
-      if (system.build.os !== "windows") [`${path}-wal`, path].forEach(replaceWithCopy);
+      if (system.build.os !== "windows") [`${path}-wal`, path].filter(lstatIfExists).forEach(replaceWithCopy);
       resizeMarker(markerPath, 0);
       return true;
     });
@@ -109,7 +119,7 @@ export function recoverFromFailedSync(path: string, markerPath: string): void {
   } catch (error) {
     if (isCorrupt(error)) throw error;
     const remedy = isWriteRefused(error)
-      ? "let its owner run ollie doctor on the bus, with write access to the directory"
+      ? "run ollie doctor on the bus as its owner, or else as root"
       : `check the disk and make room for a copy of ${path}, or restart the machine and only then remove ${markerPath}`;
     throw new UnusableDatabaseError("unavailable", `${failure} (${errorReason(error)}); ${remedy}`);
   }
@@ -131,14 +141,18 @@ function replaceWithCopy(path: string): void {
   removeTemporary();
   using original = openRegularFile(path);
   try {
-    using copy = createFile(temporary, "", copyPermissions(original.statSync()));
+    const permissions = copyPermissions(original.statSync());
+    using copy = createFile(temporary, "", permissions);
+    if (distinguishesGroup(permissions.mode) && copy.statSync().gid !== permissions.gid) {
+      throw createSystemError("PermissionDenied", `it must keep the group ${permissions.gid}`);
+    }
     const buffer = new Uint8Array(COPY_CHUNK_BYTES);
     for (let bytes; (bytes = original.readSync(buffer));) writeAllSync(copy, buffer.subarray(0, bytes));
     copy.syncSync();
+    system.renameSync(temporary, path);
   } catch (error) {
     removeTemporary();
     throw error;
   }
-  system.renameSync(temporary, path);
   syncParent(path);
 }

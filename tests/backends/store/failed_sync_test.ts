@@ -10,6 +10,8 @@ const STORES = {
   "a directory's work/": { scheme: "dir", file: "bus/work/groups.db", marker: "bus/work/failed" },
 };
 
+const ENDINGS = { ends: "", rejects: "throw 1", "throws in a timer": "setTimeout(() => { throw 1; })" };
+
 const STOPPED = { code: "unavailable", message: /the disk has failed to sync/ };
 
 function schedule(bus: RawBus, topic: string): Promise<unknown> {
@@ -29,7 +31,13 @@ for (const [name, { scheme, file, marker }] of Object.entries(STORES)) {
     const bus = resources.use(await openRawBus(address));
     await schedule(bus, "before");
     const recordFailure = () => Deno.writeTextFileSync(`${path}/${marker}`, "x");
-    return Object.assign(resources, { address, bus, recordFailure, files: [`${path}/${file}`, `${path}/${file}-wal`] });
+    return Object.assign(resources, {
+      address,
+      bus,
+      path,
+      recordFailure,
+      files: [`${path}/${file}`, `${path}/${file}-wal`],
+    });
   };
 
   Deno.test(`after a failed sync, ${name} stays unchanged while another program has it open`, async () => {
@@ -66,6 +74,22 @@ for (const [name, { scheme, file, marker }] of Object.entries(STORES)) {
     await Promise.all([..."wxyz"].map((topic) => succeed("pub", "--in", "1h", "-d", "", store.address, topic)));
     assert.deepEqual(await listSchedules(store.bus), ["before", ..."wxyz"]);
   });
+
+  for (const [how, code] of Object.entries(ENDINGS)) {
+    Deno.test(`after a failed sync, ${name} keeps its log when a program ${how} with an open bus`, async () => {
+      await using store = await openStore();
+      await store.bus.close();
+      const source = `import { openRawBus } from "@ollie/ollie/unstable/backend";
+        const bus = await openRawBus(Deno.args[0]);
+        await bus.publish("later", "", { due: new Date(Date.now() + 3_600_000).toISOString() });
+        Deno.writeTextFileSync(Deno.args[1], "x");
+        ${code}`;
+      const args = ["eval", source, store.address, `${store.path}/${marker}`];
+      await new Deno.Command(Deno.execPath(), { args }).output();
+      assert(Deno.statSync(store.files[1]).size > 0);
+      assert.deepEqual(await listSchedules(store.bus), ["before", "later"]);
+    });
+  }
 
   Deno.test(`an idle worker of ${name} reports a failed sync`, async () => {
     await using store = await openStore();

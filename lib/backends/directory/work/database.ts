@@ -21,7 +21,7 @@ import {
 } from "../../../platform/files/writer.ts";
 import { type Log, logToConsole } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage, errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
-import type { FileInfo, OpenFile } from "../../../platform/runtime/system.ts";
+import { type FileInfo, onExit, onUncaughtError, type OpenFile } from "../../../platform/runtime/system.ts";
 import { DurableSqlite, resizeReserve } from "../../../platform/sqlite/durable_sqlite.ts";
 import { FailedSyncError, recoverFromFailedSync } from "../../../platform/sqlite/failed_sync.ts";
 import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
@@ -199,7 +199,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   /** The error that has shown the file to be damaged. */
   #damage: unknown;
   #isWritable = false;
-  #isClosed = false;
+  readonly #resources = new DisposableStack();
 
   private constructor(bus: PinnedPath, path: string, file: FileInfo) {
     const busPath = bus.path;
@@ -212,6 +212,9 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     } catch (error) {
       throw explainOpenError(error, bus, path, file);
     }
+    // A program may exit without closing its bus.
+    this.#resources.use(onExit(() => this[Symbol.dispose]()));
+    this.#resources.use(onUncaughtError(() => tryOrUndefined(() => this.sql.isStopped) && this[Symbol.dispose]()));
   }
 
   /**
@@ -235,7 +238,10 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
           `and run this in ${bus.name}: cp -a work work.new && rm -r work && mv work.new work`,
       );
     }
-    recoverFromFailedSync(path, getFailureMarker(busPath));
+    const marker = getFailureMarker(busPath);
+    // When a sync fails, the disk may have no inode left.
+    tryOrUndefined(() => createLockFile(marker));
+    recoverFromFailedSync(path, marker);
     const database = new DirectoryDatabase(bus, path, Deno.lstatSync(path));
     try {
       await database.#retry(() => database.#prepare(log), true);
@@ -257,7 +263,8 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     if (!hasCurrentSchema(sql)) {
       throw new CorruptDatabaseError("the database in work/ has other tables than Ollie writes");
     }
-    this.#files = new WriterFiles(this.#path, { file: this.#file, wal: Deno.lstatSync(`${this.#path}-wal`) });
+    const files = { file: this.#file, wal: Deno.lstatSync(`${this.#path}-wal`) };
+    this.#files = this.#resources.use(new WriterFiles(this.#path, files));
   }
 
   /** Whether the database's file or its WAL has been removed or replaced. */
@@ -309,7 +316,9 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     for (let isFull = false;; isFull = true) {
       try {
         return await retryWhileLocked(() => {
-          if (this.#isClosed) throw this.sql.isStopped ? new FailedSyncError() : new Error("the bus was closed");
+          if (this.#resources.disposed) {
+            throw this.sql.isStopped ? new FailedSyncError() : new Error("the bus was closed");
+          }
           // Otherwise the WAL would consume the whole reserve.
           if (isFull && !this.sql.checkpoint("RESTART")) throw new Deno.errors.Busy();
           return operation();
@@ -323,9 +332,8 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
 
   /** Closes the database. Its side files stay, since a full or read-only disk could not have new ones. */
   [Symbol.dispose](): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    this.#files?.[Symbol.dispose]();
+    if (this.#resources.disposed) return;
+    this.#resources.dispose();
     let readOnlyConnection: Sqlite | undefined;
     try {
       // The last connection removes these files, unless it can only read.

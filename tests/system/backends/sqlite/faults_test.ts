@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { SqliteBus } from "../../../../lib/backends/mod.ts";
 import { publishMany, readTexts, temporaryDatabase } from "../../../backends/sqlite/database.ts";
 import { until } from "../../../support/deadline.ts";
-import { Machine } from "../../../support/machine.ts";
+import { Machine, USERS } from "../../../support/machine.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startListening, succeed } from "../../../support/ollie.ts";
 import { CuttableDisk } from "../../../support/power_cut.ts";
 import { pruneDatabase } from "../../../support/prune.ts";
@@ -196,6 +196,30 @@ Deno.test("a user who may only read follows a database, and cannot publish", asy
     assert.equal(await subscriber.stdout.next(), `a ${n}`);
   }
   assert.match((await machine.run("reader", `ollie pub -d 4 ${bus} a`)).stderr, /permission denied/);
+});
+
+Deno.test("root, the owner and a member of the group each recover a shared database for the others", async () => {
+  using machine = new Machine(0o2770);
+  const bus = "sqlite:$bus/bus.db";
+  for (const user of ["owner", "root", "member", "owner"] as const) {
+    await machine.succeed(user, `ollie pub -d $user ${bus} a; echo >$bus/bus.db-run/failed`);
+  }
+  assert.equal(await machine.succeed("member", `ollie events ${bus} | xargs`), "owner root member owner\n");
+});
+
+Deno.test("a failed sync ends a subscriber that may only read, and the recovery keeps its group", async () => {
+  using machine = new Machine(0o755);
+  const bus = "sqlite:$bus/bus.db";
+  await machine.succeed("owner", `ollie pub -d 1 ${bus} a`);
+  await machine.succeed("root", `chgrp -R ${USERS.reader.uid} $bus/bus.db*; chmod -R g+rX $bus/bus.db*`);
+  await using subscriber = machine.start("reader", `sub -m -f text ${bus}`);
+  assert.equal(await subscriber.stdout.next(), "a 1");
+  await machine.succeed("owner", "echo >$bus/bus.db-run/failed");
+  assert.match((await subscriber.stderr.rest()).join(), /the disk has failed to sync/);
+  assert.match((await machine.run("owner", `ollie pub -d 2 ${bus} a`)).stderr, /must keep the group.* as root/);
+  await machine.run("root", `ollie doctor ${bus}`);
+  await machine.succeed("owner", `ollie pub -d 3 ${bus} a`);
+  assert.equal(await machine.succeed("reader", `ollie events ${bus}`), "1\n3\n");
 });
 
 Deno.test("a log that another user has planted in a public directory is refused", async () => {
