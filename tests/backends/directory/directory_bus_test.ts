@@ -4,6 +4,7 @@ import { BusError, FilterError, TopicError, UnreadableEventError } from "../../.
 import { within } from "../../support/deadline.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { nameAt, readStored } from "./bus_files.ts";
 import { moveEvent } from "./move_event.ts";
 import { blockListings } from "./scripted_watch.ts";
 
@@ -39,6 +40,13 @@ Deno.test("an event is a file named by its time and topic, with the payload as i
     payload: Uint8Array.of(0, 255, 10),
   });
   assert.deepEqual(decodePayloads(events.slice(1)), ["réd", ""]);
+});
+
+Deno.test("a filter matches the decoded topic after the first underscore of a file's name", async () => {
+  using directory = temporaryDirectory();
+  const name = nameAt(1, "a%2Fb_c");
+  moveEvent(directory.path, name);
+  assert.deepEqual(await readStored(directory.path, { from: "start" }, "a/b_c"), [name]);
 });
 
 Deno.test("a subscription delivers stored events in order, then live ones, from where it asks", async () => {

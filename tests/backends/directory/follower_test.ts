@@ -1,14 +1,27 @@
-/** The order of live events when watch events come late, come twice or are dropped. */
+/** The order of live events when watch events come late, come twice or are dropped, and the cost of listings. */
 import assert from "node:assert/strict";
+import { EventFiles } from "../../../lib/backends/directory/event_files.ts";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { formatName } from "../../../lib/backends/store/event_name.ts";
-import { systemClock } from "../../../lib/platform/time/clock.ts";
+import { realTime, systemClock } from "../../../lib/platform/time/clock.ts";
 import { until, within } from "../../support/deadline.ts";
+import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { nameAt } from "./bus_files.ts";
+import { countListings, nameAt, readStored } from "./bus_files.ts";
 import { blockListings, FollowerScene, replace, turn } from "./scripted_watch.ts";
 
 const [A, B, C, D] = [1, 2, 3, 4].map((time) => nameAt(time));
+
+/** Records the delay of each timer that lib starts, until it is disposed. */
+function recordTimers(): Disposable & { readonly delaysMs: readonly number[] } {
+  const { setTimeout } = realTime;
+  const delaysMs: number[] = [];
+  const replaced = replaceMethod(realTime, "setTimeout", (callback, delayMs = 0) => {
+    delaysMs.push(delayMs);
+    return setTimeout(callback, delayMs);
+  });
+  return { delaysMs, ...replaced };
+}
 
 Deno.test("a follower of a missing directory reports all events in it once it exists", async () => {
   await using scene = new FollowerScene(false);
@@ -97,10 +110,11 @@ Deno.test("a follower keeps the order when a listing shows an event and misses t
     await turn();
     for await (const entry of readDir(path)) if (entry.name !== names[0]) yield entry;
   });
-  scene.write(A);
+  // An older event would cause a second pass, which finds the missed event anyway.
+  scene.write("README");
   scene.watch.dropped();
   await until("the listing", () => names.length > 0);
-  await scene.expect(A, ...names);
+  await scene.expect(...names);
 });
 
 Deno.test("a follower watches its directory before it lists it", async () => {
@@ -142,6 +156,26 @@ Deno.test("an event that was reported and removed is not reported again by a lat
   await scene.expect(A, B);
 });
 
+Deno.test("a follower reports an event once when another reader numbers it first", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  scene.write(A);
+  scene.watch.appeared(A);
+  await scene.expect(A);
+  // The follower syncs the directory after it has found a new file, and before it numbers the file.
+  const overtaken = Promise.withResolvers<string[]>();
+  using sync = replaceMethod(EventFiles.prototype, "syncNames", async () => {
+    sync[Symbol.dispose]();
+    overtaken.resolve(await readStored(scene.path, { from: "start" }));
+  });
+  scene.write(B);
+  scene.watch.appeared(B);
+  assert.deepEqual(await within(overtaken.promise, "the other reader"), [A, B]);
+  scene.write(C);
+  scene.watch.appeared(C);
+  await scene.expect(A, B, C);
+});
+
 Deno.test("a follower continues when the system ends its watch", async () => {
   await using scene = new FollowerScene();
   await scene.start();
@@ -159,4 +193,32 @@ Deno.test("a file that was copied in place arrives when its writer closes it, wi
   using _listing = blockListings();
   Deno.writeTextFileSync(`${directory.path}/events/${A}`, "whole");
   assert.equal((await within(events.next(), "the event")).value?.text(), "whole");
+});
+
+Deno.test("a follower does not list a directory that has not changed", async () => {
+  await using scene = new FollowerScene();
+  // The time stamp is then old enough to be trusted.
+  Deno.utimeSync(`${scene.path}/events`, 1, 1);
+  await scene.start();
+  using listings = countListings(`${scene.path}/events`);
+  using timers = recordTimers();
+  await until("several rounds of the follower", () => timers.delaysMs.length >= 6);
+  assert.equal(listings.count, 0);
+});
+
+Deno.test("a follower pauses at least twenty times as long as its listing took", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  const listingMs = 150;
+  const { readDir } = Deno;
+  using _slowDisk = replace("readDir", async function* (path) {
+    await new Promise((resolve) => setTimeout(resolve, listingMs));
+    yield* readDir(path);
+  });
+  using timers = recordTimers();
+  let modified = 0;
+  await until("a long pause", () => {
+    Deno.utimeSync(`${scene.path}/events`, ++modified, modified);
+    return timers.delaysMs.some((delayMs) => delayMs >= 20 * listingMs);
+  });
 });

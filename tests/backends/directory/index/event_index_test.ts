@@ -1,6 +1,6 @@
 /** The files are the truth. The index only numbers them, and no event is lost with it. */
 import assert from "node:assert/strict";
-import { cpSync } from "node:fs";
+import fs, { cpSync } from "node:fs";
 import { EventIndex } from "../../../../lib/backends/directory/index/event_index.ts";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { realTime } from "../../../../lib/platform/time/clock.ts";
@@ -138,14 +138,16 @@ Deno.test("a locked index delays the subscribers, but neither a publisher nor th
   using _warnings = captureConsole("warn");
   const holder = runSql(`${path}/${INDEX}`, "BEGIN IMMEDIATE");
   const { add } = EventIndex.prototype;
-  let tries = 0;
+  const busyTimeouts: (number | undefined)[] = [];
   using _add = replaceMethod(EventIndex.prototype, "add", function (this: EventIndex, ...args) {
-    tries++;
+    busyTimeouts.push(this.database.get<{ timeout: number }>("PRAGMA busy_timeout")?.timeout);
     add.apply(this, args);
   });
   await bus.publish("n", "1");
-  await until("a second try for the lock", () => tries > 1);
+  await until("a second try for the lock", () => busyTimeouts.length > 1);
   holder.close();
+  // With a timeout, SQLite itself would wait, and block the event loop.
+  assert.deepEqual(new Set(busyTimeouts), new Set([0]));
   assert.deepEqual(await takeTexts(events, 1), ["1"]);
 });
 
@@ -174,4 +176,17 @@ Deno.test("a subscriber that may not write the bus has its index beside its curs
   const { stdout, stderr } = await ollie(["events", "--cursor", cursor, path], { under: AS_OTHERS });
   Deno.chmodSync(path, 0o755);
   assert.deepEqual([stdout, stderr, exists(`${path}/index`), exists(`${cursor}.index`)], ["x\nx\n", "", false, true]);
+});
+
+Deno.test("a subscriber on a network file system of Linux receives the events without a shared index", {
+  ignore: Deno.build.os !== "linux",
+}, async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, [A, B]);
+  // NFS has no major device number, and this magic number.
+  const { lstatSync } = Deno;
+  using _device = replace("lstatSync", (file) => ({ ...lstatSync(file), ...file === `${path}/events` && { dev: 1 } }));
+  using _type = replaceMethod(fs, "statfsSync", new Proxy(fs.statfsSync, { apply: () => ({ type: 0x6969 }) }));
+  assert.deepEqual([await readStored(path, { from: "start" }), exists(`${path}/index`)], [[A, B], false]);
 });
