@@ -91,6 +91,20 @@ Deno.test("by default, the hub closes a client for which more than 1 MiB is queu
   assert.equal(socket.ended?.[0], 1013);
 });
 
+Deno.test("the hub frees the queue of a slow client as soon as it closes the connection", async () => {
+  const queues: { before: number; after: number }[] = [];
+  await using scene = await memoryHub({
+    maxQueueBytes: 10_000,
+    log() {},
+    onBackpressure: ({ queuedBytes: after }, before) => queues.push({ before, after }),
+  });
+  const socket = new HeldSocket();
+  scene.hub.addConnection(socket);
+  socket.subscribe("n");
+  while (socket.ended === undefined) await scene.hub.publish("n", "x".repeat(5000));
+  assert.deepEqual(queues.map(({ before, after }) => [before > 5000, after]), [[true, 0]]);
+});
+
 Deno.test("a hub without a log reports the errors of its callbacks on the console, and continues", async () => {
   using errors = captureConsole("error");
   await using scene = await memoryHub({

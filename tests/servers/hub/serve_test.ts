@@ -92,6 +92,8 @@ Deno.test("a hub takes only its own and the allowed origins and hosts, for HTTP 
       [{ Host: host, Origin: `http://${host}` }, true],
       [{ Host: host, Origin: "https://app.example" }, true],
       [{ Host: host, Origin: "https://evil.example" }, false],
+      [{ Host: host, Origin: "http://127.0.0.1:1" }, false],
+      [{ Host: "192.0.2.1" }, false],
       [{ Host: "app.example" }, true],
       [{ Host: "evil.example", Origin: "http://evil.example" }, false],
     ] as const
