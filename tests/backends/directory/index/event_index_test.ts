@@ -6,6 +6,7 @@ import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { captureConsole } from "../../../support/console.ts";
 import { until, within } from "../../../support/deadline.ts";
+import { needsLinux } from "../../../support/linux.ts";
 import { AS_OTHERS, ollie } from "../../../support/ollie.ts";
 import { awaitReady, take, takeJob, takeTexts } from "../../../support/reading.ts";
 import { replaceMethod } from "../../../support/replace.ts";
@@ -178,15 +179,19 @@ Deno.test("a subscriber that may not write the bus has its index beside its curs
   assert.deepEqual([stdout, stderr, exists(`${path}/index`), exists(`${cursor}.index`)], ["x\nx\n", "", false, true]);
 });
 
-Deno.test("a subscriber on a network file system of Linux receives the events without a shared index", {
-  ignore: Deno.build.os !== "linux",
-}, async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  make(path, [A, B]);
-  // NFS has no major device number, and this magic number.
-  const { lstatSync } = Deno;
-  using _device = replace("lstatSync", (file) => ({ ...lstatSync(file), ...file === `${path}/events` && { dev: 1 } }));
-  using _type = replaceMethod(fs, "statfsSync", new Proxy(fs.statfsSync, { apply: () => ({ type: 0x6969 }) }));
-  assert.deepEqual([await readStored(path, { from: "start" }), exists(`${path}/index`)], [[A, B], false]);
-});
+Deno.test(
+  needsLinux("statfs", "a subscriber on a network file system of Linux receives the events without a shared index"),
+  async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    make(path, [A, B]);
+    // NFS has no major device number, and this magic number.
+    const { lstatSync } = Deno;
+    using _device = replace(
+      "lstatSync",
+      (file) => ({ ...lstatSync(file), ...file === `${path}/events` && { dev: 1 } }),
+    );
+    using _type = replaceMethod(fs, "statfsSync", new Proxy(fs.statfsSync, { apply: () => ({ type: 0x6969 }) }));
+    assert.deepEqual([await readStored(path, { from: "start" }), exists(`${path}/index`)], [[A, B], false]);
+  },
+);
