@@ -10,6 +10,7 @@
  * FILE-run/leader     is locked by the connection that signals through `followers/`
  * FILE-run/lock       has a shared lock from each connection that may write
  * FILE-run/moved-to   names the bus that this one has moved to
+ * FILE-run/recovery   is locked during a recovery
  * FILE-run/reserve    reserved disk space
  * FILE-run/all/       has a file that changes after a commit of events, to wake the subscribers of other connections
  * FILE-run/followers/ has such a file, too: see `commit_signal.ts`

@@ -88,6 +88,8 @@ export class StampChecker {
     this.#path = path;
     this.#inodes = identifyFiles(path);
     this.#descriptorKey = `${this.#inodes.file} ${path}`;
+    // A file that a recovery has replaced would keep its disk space.
+    for (const [key, file] of descriptors) if (tryOrUndefined(() => file.statSync().nlink) === 0) closeDescriptor(key);
   }
 
   /** Whether the file belongs to its WAL. It reads the WAL only if the file has changed. */
@@ -156,9 +158,13 @@ export class StampChecker {
 
   /** Closes the file. Call it only in {@linkcode runIfUnused}. */
   closeFile(): void {
-    descriptors.get(this.#descriptorKey)?.close();
-    descriptors.delete(this.#descriptorKey);
+    closeDescriptor(this.#descriptorKey);
   }
+}
+
+function closeDescriptor(key: string): void {
+  descriptors.get(key)?.close();
+  descriptors.delete(key);
 }
 
 function isSameState(state: FileState, other: FileState | undefined): boolean {

@@ -125,7 +125,7 @@ export class DurableSqlite extends Sqlite {
   }
 
   #write<Result>(write: () => Result): Result {
-    // If another sync fails after this check, Linux reports that to each open descriptor. So this one fails, too.
+    // If another sync fails after this check, Linux reports that also to this connection's next sync of that file.
     this.checkSyncs();
     try {
       return write();

@@ -15,8 +15,8 @@
  * @module
  */
 import { writeAllSync } from "../encoding/bytes.ts";
-import { ignoreNotFound, lstatIfExists } from "../files/paths.ts";
-import { isSameInode, openRegularFile } from "../files/regular_file.ts";
+import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../files/paths.ts";
+import { openRegularFile } from "../files/regular_file.ts";
 import {
   copyPermissions,
   createFile,
@@ -28,6 +28,7 @@ import {
 import { createSystemError, errorReason, isWriteRefused, tryOrUndefined } from "../runtime/errors.ts";
 import { type OpenFile, SEEK, system } from "../runtime/system.ts";
 import { realTime } from "../time/clock.ts";
+import { FileLock } from "./file_lock.ts";
 import { isCorrupt, runIfUnused } from "./sqlite.ts";
 import { DatabaseInUseError, UnusableDatabaseError } from "./unusable_database.ts";
 
@@ -65,19 +66,25 @@ export class FailureMarker {
 
   set(): void {
     this.#wasSet = true;
+    // The process may have no other descriptor left.
+    this.#closeFile();
     // A disk that refuses this has usually become read-only, and so needs a new mount.
     tryOrUndefined(() => resizeMarker(this.#getPath(), 1));
   }
 
   close(): void {
     this.#isClosed = true;
+    this.#closeFile();
+  }
+
+  #closeFile(): void {
     this.#opened?.file.close();
+    this.#opened = undefined;
   }
 
   #readSize(): number {
     if (this.#opened && realTime.now() < this.#opened.expiresAt) return this.#opened.file.seekSync(0, SEEK.end);
-    this.#opened?.file.close();
-    this.#opened = undefined;
+    this.#closeFile();
     const info = ignoreNotFound(() => system.lstatSync(this.#getPath()));
     // A process that fails replaces a marker which has a second name.
     const file = info?.nlink === 1 ? tryOrUndefined(() => openRegularFile(this.#getPath())) : undefined;
@@ -106,16 +113,7 @@ export function recoverFromFailedSync(path: string, markerPath: string): void {
   if (!needsRecovery(markerPath)) return;
   const failure = "the disk has failed to sync, and the database cannot be recovered";
   try {
-    const file = system.lstatSync(path);
-    const isRecovered = runIfUnused(path, () => {
-      // The lock is on the old file if another process has recovered it meanwhile.
-      if (!isSameInode(file, system.lstatSync(path))) return false;
-      // Windows cannot replace an open file. The database comes last, since its lock does not cover its copy.
-      if (system.build.os !== "windows") [`${path}-wal`, path].filter(lstatIfExists).forEach(replaceWithCopy);
-      resizeMarker(markerPath, 0);
-      return true;
-    });
-    if (isRecovered) return;
+    if (tryRecover(path, markerPath)) return;
   } catch (error) {
     if (isCorrupt(error)) throw error;
     const remedy = isWriteRefused(error)
@@ -124,6 +122,24 @@ export function recoverFromFailedSync(path: string, markerPath: string): void {
     throw new UnusableDatabaseError("unavailable", `${failure} (${errorReason(error)}); ${remedy}`);
   }
   throw new DatabaseInUseError("unavailable", `${failure} while a program has it open`, path);
+}
+
+/** Returns `false` if the database is in use, or another process is recovering it. */
+function tryRecover(path: string, markerPath: string): boolean {
+  // The lock on the database does not cover its copy, which a second recovery could otherwise replace again.
+  const lockPath = `${getParentDirectory(markerPath)}/recovery`;
+  createLockFile(lockPath);
+  using lock = new FileLock(lockPath);
+  if (!lock.tryLock("exclusive")) return false;
+  if (!needsRecovery(markerPath)) return true;
+  const isCopied = runIfUnused(path, () => {
+    // Windows cannot replace an open file. The database comes last, since closing it releases its lock.
+    if (system.build.os !== "windows") [`${path}-wal`, path].filter(lstatIfExists).forEach(replaceWithCopy);
+    return true;
+  });
+  if (!isCopied) return false;
+  resizeMarker(markerPath, 0);
+  return true;
 }
 
 function needsRecovery(markerPath: string): boolean {

@@ -14,7 +14,7 @@ import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
 /** Whether this process has a lock on a file. Without one, the next `sqlite3` to exit removes the log. */
 function isLockedByThisProcess(path: string): boolean {
   const lock = new RegExp(`POSIX .* ${Deno.pid} \\w+:\\w+:${Deno.statSync(path).ino} `);
-  // A read of /proc/locks skips lines while other locks are released. Other tests close their descriptors meanwhile.
+  // A read of /proc/locks skips lines while other locks are released. The listing's own descriptor is gone.
   const readInfo = (descriptor: string) =>
     tryOrUndefined(() => Deno.readTextFileSync(`/proc/self/fdinfo/${descriptor}`));
   return [...Deno.readDirSync("/proc/self/fdinfo")].some(({ name }) => lock.test(readInfo(name) ?? ""));

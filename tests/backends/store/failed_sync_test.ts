@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { within } from "../../support/deadline.ts";
 import { succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -96,6 +97,6 @@ for (const [name, { scheme, file, marker }] of Object.entries(STORES)) {
     const jobs = store.bus.work("g");
     await jobs.ready;
     store.recordFailure();
-    await assert.rejects(jobs.next(), STOPPED);
+    await assert.rejects(within(jobs.next(), "the error"), STOPPED);
   });
 }

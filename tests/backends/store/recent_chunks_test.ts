@@ -15,7 +15,7 @@ function listOtherTopics(count: number): string[] {
   return Array.from({ length: count }, (_, at) => `other:${at % 2000}`);
 }
 
-/** Returns the bytes that this thread has read. Other test files run in other threads. */
+/** Returns the bytes that this thread has read. */
 function countReadBytes(): number {
   return Number(/rchar: (\d+)/.exec(Deno.readTextFileSync("/proc/thread-self/io"))?.[1]);
 }

@@ -187,6 +187,8 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   readonly #file: FileInfo;
   /** The files, once the tables exist. */
   #files: WriterFiles | undefined;
+  /** Closes last. The last connection runs a checkpoint and removes the side files, unless it can only read. */
+  #readOnlySql: Sqlite | undefined;
   readonly #reserve: DiskReserve;
   readonly #queue = new CommitQueue<"publish" | "work">(async (changes) => {
     const sync = changes.some(({ sync }) => sync);
@@ -265,6 +267,15 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
     }
     const files = { file: this.#file, wal: Deno.lstatSync(`${this.#path}-wal`) };
     this.#files = this.#resources.use(new WriterFiles(this.#path, files));
+    // At the end, the process may have no descriptor left.
+    this.#openReadOnly();
+  }
+
+  #openReadOnly(): void {
+    tryOrUndefined(() => {
+      if (!isSameInode(Deno.lstatSync(this.#path), this.#file)) return;
+      (this.#readOnlySql ??= new Sqlite(this.#path, { readOnly: true })).readPragma("schema_version");
+    });
   }
 
   /** Whether the database's file or its WAL has been removed or replaced. */
@@ -334,16 +345,9 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
   [Symbol.dispose](): void {
     if (this.#resources.disposed) return;
     this.#resources.dispose();
-    let readOnlyConnection: Sqlite | undefined;
-    try {
-      // The last connection removes these files, unless it can only read.
-      const isInPlace = isSameInode(Deno.lstatSync(this.#path), this.#file);
-      if (isInPlace) (readOnlyConnection = new Sqlite(this.#path, { readOnly: true })).readSchema();
-    } catch {
-      // The next process creates them again.
-    }
+    this.#openReadOnly();
     this.sql.close();
-    readOnlyConnection?.close();
+    this.#readOnlySql?.close();
   }
 }
 

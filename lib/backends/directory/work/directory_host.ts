@@ -4,8 +4,9 @@
  * ```
  * DIR/work/groups.db      the groups, their jobs and the history, and the ledger
  * DIR/work/workers/       a locked file for each process with workers
- * DIR/work/failed         exists from an I/O error until the next checkpoint
+ * DIR/work/failed         has a byte from a failed sync until the recovery
  * DIR/work/lock           is locked while the database is created
+ * DIR/work/recovery       is locked during a recovery
  * DIR/work/reserve        reserved disk space for the database
  * DIR/work/spare          an empty file, which becomes a worker's if the disk has no inode left
  * ```
