@@ -12,7 +12,7 @@ import { explainPermissionError } from "../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
 
 /** The directory of the program, which loads its modules on request. */
-const INSTALL_DIRECTORY = new URL("../../..", import.meta.url).pathname;
+const INSTALL_DIRECTORY = decodeURIComponent(new URL("../../..", import.meta.url).pathname);
 
 /** Exit status of a wrong command line. */
 const EXIT_USAGE = 2;
