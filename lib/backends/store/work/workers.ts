@@ -119,7 +119,12 @@ export class Workers {
   async #join(worker: Worker, filters: readonly string[] | undefined, options: RawWorkOptions): Promise<void> {
     const { group } = worker;
     try {
-      const { client, lock } = await (this.#resources ??= this.#acquireResources());
+      const acquiring = this.#resources ??= this.#acquireResources();
+      const { client, lock } = await acquiring.catch((error) => {
+        // The next worker may join before this one has left, and must not inherit its failure.
+        if (this.#resources === acquiring) this.#resources = undefined;
+        throw error;
+      });
       // A new group and a new filter begin at a position in the host's events.
       const existing = findGroup(client.sql, group.name)?.filters;
       if (!existing || selectUncovered(filters ?? [], existing).length > 0) await this.#host.update(group.ended.signal);
