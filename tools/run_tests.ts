@@ -82,10 +82,16 @@ async function runSuite({ name, args }: Suite, signal: AbortSignal): Promise<Cou
   const [, passed = 0, failed = 0] = [...output.matchAll(TOTALS_LINE)].at(-1)?.map(Number) ?? [];
   const ignoredLines = output.match(IGNORED_LINE) ?? [];
   const hasPassed = success && passed + ignoredLines.length > 0;
-  console.log(`${hasPassed ? "ok" : "FAILED"} ${name}: ${passed} passed (${formatElapsed(startedAt)})`);
+  console.log(`${formatVerdict(hasPassed, signal)} ${name}: ${passed} passed (${formatElapsed(startedAt)})`);
   if (hasPassed) ignoredLines.forEach((line) => console.log(`  ${line}`));
+  else if (success) console.log("  it has no tests");
   else console.log(output.replace(PASSED_LINE, "").replace(/^(?=.)/gm, "  "));
-  return { passed, failed: hasPassed ? 0 : Math.max(failed, 1) };
+  return { passed, failed: hasPassed || signal.aborted ? failed : Math.max(failed, 1) };
+}
+
+function formatVerdict(hasPassed: boolean, signal: AbortSignal): string {
+  if (hasPassed) return "ok";
+  return signal.aborted ? "interrupted" : "FAILED";
 }
 
 function formatElapsed(startedAt: number): string {
@@ -110,7 +116,7 @@ const paths = Deno.args.map((path) => relative(".", path));
 const missing = paths.findIndex((path) => !existsSync(path) || planSuites([path]).length === 0);
 if (missing >= 0) {
   console.error(
-    `cannot find tests in ${Deno.args[missing]}; name a file or a folder, such as tests/cli; ` +
+    `cannot find tests in ${Deno.args[missing]}; name a path within the project, such as tests/cli; ` +
       "for options such as --filter, run deno test -A",
   );
   Deno.exit(2);
@@ -127,5 +133,7 @@ console.log(`running the tests in up to ${CONCURRENCY} processes at a time`);
 await import("../tests/support/bundle.ts");
 const { passed, failed } = await runSuites(suites, interrupt.signal);
 const hasPassed = failed === 0 && !interrupt.signal.aborted;
-console.log(`${hasPassed ? "ok" : "FAILED"} | ${passed} passed | ${failed} failed (${formatElapsed(startedAt)})`);
+console.log(
+  `${formatVerdict(hasPassed, interrupt.signal)} | ${passed} passed | ${failed} failed (${formatElapsed(startedAt)})`,
+);
 Deno.exit(hasPassed ? 0 : 1);

@@ -19,7 +19,7 @@ function describeFile(path: string): string {
 function describeSources(): string {
   const listFolder = (folder: string) =>
     readdirSync(root + folder, { recursive: true }).map((path) => `${folder}/${path}`);
-  const paths = [ENTRY, "deno.lock", ...listFolder("lib"), ...listFolder("tools/release")];
+  const paths = [ENTRY, "deno.json", "deno.lock", ...listFolder("lib"), ...listFolder("tools/release")];
   return paths.map((path) => describeFile(root + path)).join("");
 }
 
