@@ -5,7 +5,7 @@
  */
 import type { Position } from "../../../core/bus/position/position.ts";
 import { decodeValue } from "../../../core/typed/values.ts";
-import { needsTextMark, type RawEvent, removeTextMark, TEXT_MARK } from "../../../core/event/event.ts";
+import { needsTextMark, type RawEvent, readText, removeTextMark, TEXT_MARK } from "../../../core/event/event.ts";
 import { computeRemainingMs, findExpiry, hasPassed, isRetained, RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
@@ -154,7 +154,10 @@ class EncodedEvent {
     if (type ? type !== TEXT_MARK : payload[0] !== QUOTE) return undefined;
     const value = decodeValue(this.event);
     if (!needsTextMark(value)) return undefined;
-    const envelope = formatJsonEnvelope(sanitizeTopic(topic), JSON.stringify(value), removeTextMark(headers));
+    const json = JSON.stringify(value);
+    // White space and other escapes survive only in `payload_base64`.
+    if (!type && readText(payload) !== json) return undefined;
+    const envelope = formatJsonEnvelope(sanitizeTopic(topic), json, removeTextMark(headers));
     return addRefresh(createFrame(envelope, this.#time), this.#expires, this.event);
   }
 }

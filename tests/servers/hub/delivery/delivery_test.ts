@@ -221,3 +221,13 @@ Deno.test("an event of a script, with spaces in its topic, is delivered with `%2
   });
   assert.equal(at, name);
 });
+
+Deno.test("a basic client receives each byte of a quoted number with white space or an escape", async () => {
+  await using hub = await LocalHub.start();
+  using peer = await RawWebSocket.connect(hub.port);
+  await peer.subscribe("a");
+  for (const payload_base64 of ['"4"\n', '"\\u0034"'].map(btoa)) {
+    await peer.say({ type: "a", payload_base64 });
+    assert.deepEqual(await peer.hear(), { type: "a", id: "", payload: "4", payload_base64 });
+  }
+});
