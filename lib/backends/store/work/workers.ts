@@ -14,8 +14,7 @@ import { runForAll } from "../../../platform/async/fair_share.ts";
 import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
-import { errorMessage, isOutOfDescriptors, warn } from "../../../platform/runtime/errors.ts";
-import { FailedSyncError } from "../../../platform/sqlite/failed_sync.ts";
+import { errorMessage, hasCode, isOutOfDescriptors, warn } from "../../../platform/runtime/errors.ts";
 import { isLocked } from "../../../platform/sqlite/sqlite.ts";
 import { programTime } from "../../../platform/time/clock.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
@@ -202,8 +201,8 @@ export class Workers {
     try {
       await resources.client.change((store) => store.leave(name, member, release), syncs);
     } catch (error) {
-      // Groups that were removed have no job to release. After a recovery, the jobs count as those of a dead process.
-      if (error instanceof FailedSyncError || !resources.lock.renew()) return;
+      // Groups that were removed have no job to release. After a failed sync, the jobs count as those of a dead process.
+      if (hasCode(error, "unavailable") || !resources.lock.renew()) return;
       throw toGroupError(this.#host, error);
     }
     await this.#announce(resources.client);
