@@ -185,7 +185,7 @@ export class DirectoryBus extends AbstractBus {
       publish: (topic, payload, options) => this.publish(topic, payload, options),
       subscribe: (filters, options) => this.#subscribe(filters, options, ({ id }) => this.#files.readHead(id)),
     });
-    this.#workers = new Workers(this.#host);
+    this.#workers = new Workers(this.#host, this.#log);
     this.groups = new StoredGroups(this.#host);
     this.#upkeep = new StoreUpkeep({
       schedules: this.#publisher.schedules,

@@ -9,6 +9,7 @@ import { type JobAction, type JobAnswer, JobCancelledError, type JobOutput, RawJ
 import type { Jobs, WorkRequest } from "../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
+import { toSingleLine } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { splitText } from "../../protocols/hub/framing.ts";
@@ -119,7 +120,8 @@ export class HubWorker implements ClientObserver {
     this.#fail(error);
   }
 
-  #handleJoin({ max_message_bytes: bytes }: HubPayload<"__working">): void {
+  #handleJoin({ max_message_bytes: bytes, notice }: HubPayload<"__working">): void {
+    this.jobs.reportNotice(notice && toSingleLine(notice));
     this.#maxTextLength = Math.max(2, Math.floor((bytes - ACTION_OVERHEAD_BYTES) / MAX_JSON_BYTES_PER_CHARACTER));
     this.#joined.resolve();
   }

@@ -33,6 +33,23 @@ export const MISSING_FEATURES = {
     usage: "work --limit",
     reason: "JetStream's max_ack_pending also counts retrying and dead jobs, which would stop the group",
   },
+  limitPerId: {
+    name: "concurrency limits per id",
+    usage: "work --limit-per-id",
+    reason: "JetStream hands jobs out without regard to their ids",
+  },
+  poisonJobs: {
+    name: "isolating a job that kills its worker",
+    reason: "JetStream redelivers the jobs of a lost worker together, so all of them may end as dead",
+  },
+  newFilters: {
+    name: "a new filter that misses no event",
+    reason: "it may begin when its worker joins, not when the last one left; deploy the worker first",
+  },
+  droppedFilters: {
+    name: "keeping a filter that has no worker",
+    reason: "its jobs hold up the others; remove it with ollie jobs remove-filter",
+  },
   announce: { name: "announcements", usage: "work --announce", reason: "NATS does not publish the end of a job" },
   history: {
     name: "job history, attempts and output",

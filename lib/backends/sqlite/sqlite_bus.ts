@@ -117,7 +117,7 @@ export class SqliteBus extends AbstractBus {
       toBusError,
     });
     const host = new DatabaseHost(name, connect, this);
-    this.#workers = new Workers(host);
+    this.#workers = new Workers(host, this.#log);
     this.groups = new StoredGroups(host);
     this.#upkeep = new StoreUpkeep({
       schedules: this.#schedules,

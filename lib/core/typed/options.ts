@@ -83,6 +83,7 @@ export const WORK_RULES: OptionRules<WorkOptions> = {
     accepts: (value) => hasMembers(value, { jobs: acceptIntegers(1), periodMs: MILLISECONDS }),
   }, acceptWords(null)),
   limit: acceptAny(acceptIntegers(1), acceptWords(null)),
+  limitPerId: acceptAny(acceptIntegers(1), acceptWords(null)),
   announce: BOOLEAN,
   history: acceptIntegers(0),
   worker: TEXT,

@@ -10,7 +10,7 @@ import type { Published, RawBus, RawPublishOptions, RawSubscribeOptions, Request
 import type { DelayedEvents } from "../bus/delayed.ts";
 import { reply, request } from "../bus/request.ts";
 import { normalizeHeaders } from "../event/headers.ts";
-import { isDrained, listMatchingJobs } from "../work/group_filters.ts";
+import { isDrained, listMatchingJobs, quoteFilters } from "../work/group_filters.ts";
 import { topicToTypeAndId } from "../event/topic.ts";
 import type { RawJob } from "../work/job.ts";
 import { JobWorker } from "../work/job_worker.ts";
@@ -38,7 +38,7 @@ export class TypedBus implements Record<keyof Bus, unknown> {
   readonly later: Later;
   readonly jobs: WorkGroups;
   readonly #source: Source;
-  readonly #workers = new Set<JobWorker>();
+  readonly #workers = new Map<JobWorker, { readonly group: string; readonly filters: readonly string[] }>();
 
   constructor(source: Source) {
     this.#source = source;
@@ -89,6 +89,7 @@ export class TypedBus implements Record<keyof Bus, unknown> {
     if (filters.length === 0) {
       throw new BusError("invalid", `cannot ${action}: it has no filter; name one, such as ">"`);
     }
+    this.#checkSameFilters(group, filters);
     const worker = new JobWorker(this.#source.work(group, filters, settings), {
       retries: settings.retries,
       concurrency,
@@ -96,7 +97,7 @@ export class TypedBus implements Record<keyof Bus, unknown> {
       handle: (job, closing) => runHandler(job, handler, options, closing),
       sendReply: replies ? sendReply : undefined,
     });
-    this.#workers.add(worker);
+    this.#workers.set(worker, { group, filters });
     worker.left.then(() => this.#workers.delete(worker));
     return {
       get ready() {
@@ -117,9 +118,22 @@ export class TypedBus implements Record<keyof Bus, unknown> {
     } satisfies Worker;
   }
 
+  /** Refuses a second handler with other filters. They would begin after the events that the first one has passed. */
+  #checkSameFilters(group: string, filters: readonly string[]): void {
+    const format = (filters: readonly string[]) => quoteFilters([...new Set(filters)].sort());
+    for (const [worker, other] of this.#workers) {
+      if (worker.isClosing || other.group !== group || format(other.filters) === format(filters)) continue;
+      throw new BusError(
+        "conflict",
+        `cannot work on the group ${group} with ${format(filters)}: this bus has a handler of that group for ` +
+          `${format(other.filters)}; pass all filters to one call of work, and choose by job.name.type`,
+      );
+    }
+  }
+
   async close(): Promise<void> {
     // Running jobs still need the source. Without workers, it begins to close before this method returns.
-    const closing = Array.from(this.#workers, (worker) => worker.close());
+    const closing = Array.from(this.#workers.keys(), (worker) => worker.close());
     if (closing.length > 0) await Promise.allSettled(closing);
     await this.#source.close();
     await Promise.all(closing);

@@ -119,6 +119,7 @@ export const OPTION_FIELDS: FieldTable<Required<Omit<RawWorkOptions, "signal" | 
   proxy: ["proxy", BOOLEAN],
   rate: ["rate", allowNone(RATE)],
   limit: ["limit", allowNone(createIntegerSyntax(1))],
+  limitPerId: ["limit-per-id", allowNone(createIntegerSyntax(1))],
   announce: ["announce", BOOLEAN],
   history: ["history", createIntegerSyntax(0)],
 };

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { toSingleLine } from "../../platform/encoding/printable.ts";
+import { quoteFilters } from "./group_filters.ts";
 import { type Attempt, type GroupStatus, JOB_STATES, type JobDetails, type JobState, type Rate } from "./work.ts";
 
 /** The states in which an operator looks for the latest jobs. A backlog of waiting ones would hide these. */
@@ -23,10 +23,15 @@ export function lacksAttempts({ attempts, failures, state }: JobDetails): boolea
 }
 
 /** Names the limits of a group, such as `paused, 10/m, 4 at once, no worker for "b"`. The text is empty without any. */
-export function formatGroupLimits({ paused, rate, limit, unserved }: GroupStatus): string {
-  // A client can choose a filter, and must not add columns or lines.
-  const lack = unserved && `no worker for ${unserved.map((filter) => toSingleLine(JSON.stringify(filter))).join(" ")}`;
-  return [paused && "paused", rate && formatRate(rate), limit && `${limit} at once`, lack].filter(Boolean).join(", ");
+export function formatGroupLimits({ paused, rate, limit, limitPerId, order, unserved }: GroupStatus): string {
+  return [
+    paused && "paused",
+    rate && formatRate(rate),
+    limit && `${limit} at once`,
+    limitPerId && `${limitPerId} at once per id`,
+    order !== "none" && `in order per ${order}`,
+    unserved && `no worker for ${quoteFilters(unserved)}`,
+  ].filter(Boolean).join(", ");
 }
 
 function formatRate({ jobs, periodMs }: Rate): string {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { toSingleLine } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { filterCovers } from "../filter/filter.ts";
 import { asksForAnnouncements, compileSelector } from "./announcements.ts";
@@ -37,8 +38,19 @@ export function widenFilters({ name, filters }: NamedFilters, requested: readonl
   );
 }
 
+/** Returns the message of a worker that has widened its group. `start` names the first event of the new filters. */
+export function formatNewFilters(group: string, added: readonly string[], start: string): string {
+  return `the group ${group} now also handles ${quoteFilters(added)}, beginning with ${start}`;
+}
+
+/** Quotes filters for an operator. A client can choose a filter, and must not add columns or lines. */
+export function quoteFilters(filters: readonly string[]): string {
+  return filters.map((filter) => toSingleLine(JSON.stringify(filter))).join(" ");
+}
+
 /**
- * Returns the filters of a group without one of them.
+ * Returns the filters of a group without one of them. The narrower filters of its workers take that one's place, so
+ * that their jobs stay.
  *
  * @throws {BusError} If the group lacks the filter or has no other one, or a worker still takes the filter's jobs.
  */
@@ -51,13 +63,18 @@ export function narrowFilters(
   if (!filters.includes(filter)) {
     throw new BusError("not-found", `${action}: the group has ${filters.join(" ")}; name one of these`);
   }
-  const remaining = filters.filter((other) => other !== filter);
-  if (remaining.length === 0) throw new BusError("conflict", `${action}: it is the only one; delete the group instead`);
+  const others = filters.filter((other) => other !== filter);
+  const findLost = (worker: Pick<WorkerStatus, "filters">) => selectUncovered(worker.filters ?? filters, others);
   // Such a worker would add the filter again when it reconnects.
-  const worker = workers.find((worker) => selectUncovered(worker.filters ?? filters, remaining).length > 0);
-  if (worker === undefined) return remaining;
-  const subject = worker.name === "" ? "a worker" : `the worker ${JSON.stringify(worker.name)}`;
-  throw new BusError("conflict", `${action}: ${subject} takes its jobs; stop each such worker first`);
+  const worker = workers.find((worker) => selectUncovered([filter], findLost(worker)).length === 0);
+  if (worker !== undefined) {
+    const subject = worker.name === "" ? "a worker" : `the worker ${JSON.stringify(worker.name)}`;
+    throw new BusError("conflict", `${action}: ${subject} takes its jobs; stop each such worker first`);
+  }
+  const remaining = widenFilters({ name, filters: others }, workers.flatMap(findLost));
+  if (remaining.length > 0) return remaining;
+  const remedy = "first start a worker with the filters to keep, or delete the group if no worker will use it again";
+  throw new BusError("conflict", `${action}: it is the only one; ${remedy}`);
 }
 
 /** Returns {@linkcode GroupStatus.unserved}, as a part of a status. */

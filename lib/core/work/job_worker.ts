@@ -3,10 +3,12 @@
  *
  * @module
  */
+import { waitForOwnMacrotask } from "../../platform/async/event_loop.ts";
 import { sleep, waitForAbort } from "../../platform/async/timers.ts";
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { REPLY_TO } from "../bus/request.ts";
+import { isExpired } from "../event/headers.ts";
 import { isLost, type JobAnswer, type RawJob } from "./job.ts";
 import { computeJobBackoffMs, type Jobs, type WorkerSettings } from "./work.ts";
 
@@ -72,6 +74,11 @@ export class JobWorker {
     });
   }
 
+  /** Whether the worker takes no more jobs. */
+  get isClosing(): boolean {
+    return this.#closing.signal.aborted;
+  }
+
   /** Takes no more jobs, and waits for the running ones. A failure from before the call is not one of closing. */
   close(): Promise<void> {
     this.#stop();
@@ -125,16 +132,20 @@ export class JobWorker {
   }
 
   async #answerJob(job: RawJob): Promise<void> {
-    const { signal: closing } = this.#closing;
-    // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
-    const result = closing.aborted || job.signal.aborted
-      ? { answer: RELEASE }
-      : await this.#options.handle(job, closing);
+    // A callback has an async context of its own. After an `await`, the next job would inherit the handler's changes.
+    const result = await waitForOwnMacrotask().then(() => this.#handleJob(job));
     const answer = REPLY_TO in (job.headers ?? {}) ? await this.#answerRequest(job, result) : result.answer;
     // Ask before answering: the claim of the next job then shares the answer's commit, or its message to a hub.
     this.#takeJob();
     // The group gives a lost job to another worker.
     if (!isLost(job)) await job.perform(job.answer ?? answer).catch((error) => job.signal.aborted || this.#fail(error));
+  }
+
+  #handleJob(job: RawJob): JobResult | Promise<JobResult> {
+    const { signal: closing } = this.#closing;
+    // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
+    if (closing.aborted || job.signal.aborted || isExpired(job)) return { answer: RELEASE };
+    return this.#options.handle(job, closing);
   }
 
   /**

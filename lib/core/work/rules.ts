@@ -6,14 +6,27 @@
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../platform/time/clock.ts";
 import type { JobOutcome } from "./job.ts";
-import { computeJobBackoffMs, type RawWorkOptions, type WorkerStatus } from "./work.ts";
+import {
+  computeJobBackoffMs,
+  type GroupSettings,
+  type RawWorkOptions,
+  type WorkerStatus,
+  type WorkOrder,
+} from "./work.ts";
 
 /** The reason that is recorded for an attempt whose worker has vanished. */
 export const WORKER_LOST_REASON = "the worker vanished";
 
+const EXPIRED_LEASE_REASON = "the worker did not answer within";
+
+/** Whether an attempt has failed without an answer of its worker, which the job may have killed. */
+export function isWorkerLoss(reason: string): boolean {
+  return reason === WORKER_LOST_REASON || reason.startsWith(EXPIRED_LEASE_REASON);
+}
+
 /** Returns the outcome of an attempt whose lease has expired. */
 export function toExpiredLeaseOutcome(leaseMs: number): JobOutcome & { readonly type: "abandon" } {
-  return { type: "abandon", reason: `the worker did not answer within ${leaseMs / 1000} s` };
+  return { type: "abandon", reason: `${EXPIRED_LEASE_REASON} ${leaseMs / 1000} s` };
 }
 
 /**
@@ -43,16 +56,30 @@ export function toLeaseStatus(since: number, expires: number, leaseMs: number): 
   return { renewed: formatEpochMs(Math.max(since, expires - leaseMs)), expires: formatEpochMs(expires) };
 }
 
-// Refusals.
-
-/** @throws {BusError} If a worker names another order than its group has. */
-export function checkGroupOrder(group: string, requested: string | undefined, existing: string): void {
-  if (requested === undefined || requested === existing) return;
+/**
+ * Returns the order and the settings of a group once a worker has joined. An order replaces a limit per id, so that a
+ * rollback needs no change of the older program. A limit never ends an order by itself.
+ *
+ * @throws {BusError} If the worker names a limit per id, and the group would have an order.
+ */
+export function mergeGroupSettings(
+  name: string,
+  stored: { readonly order: WorkOrder; readonly settings: GroupSettings },
+  requested: { readonly order: WorkOrder | undefined; readonly settings: GroupSettings },
+): { order: WorkOrder; settings: GroupSettings } {
+  const order = requested.order ?? stored.order;
+  const overrides = Object.entries(requested.settings).filter(([, value]) => value !== undefined);
+  const settings = { ...stored.settings, ...Object.fromEntries(overrides) };
+  if (order === "none") return { order, settings };
+  if (!requested.settings.limitPerId) return { order, settings: { ...settings, limitPerId: undefined } };
   throw new BusError(
     "conflict",
-    `cannot work on the group ${group} with the order "${requested}": the group has "${existing}"; use another group`,
+    `cannot work on the group ${name} with a limit per id: the order "${order}" runs one job at a time for each ` +
+      `${order}; leave the limit out, or set the order to "none" if these jobs may overtake each other`,
   );
 }
+
+// Refusals.
 
 /** Returns the error for a group that a bus does not have. */
 export function createMissingGroupError(group: string): BusError {

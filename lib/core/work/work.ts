@@ -35,6 +35,14 @@ export interface GroupSettings {
    */
   readonly limit?: number | null;
   /**
+   * Concurrency limit for each id of `type:id`, such as a customer: the maximum number of its jobs that all workers
+   * together run at once. The jobs of other ids pass its backlog. A topic without an id has a limit of its own. `null`
+   * removes the limit, and so does an `order`. A group with an order refuses it, unless the worker sets `order: "none"`.
+   *
+   * @default {null}
+   */
+  readonly limitPerId?: number | null | undefined;
+  /**
    * Whether the end of each job is an event. Its topic is `ollie.job.GROUP.STATE`, where the state is `done`, `dead`,
    * `cancelled` or `expired`. Its payload is the job's {@linkcode JobStatus} with its `group`, as JSON. For an event of
    * `direct:NAME`, it has only the state. Such an event is a job only for other groups, and only if their filter begins
@@ -72,7 +80,8 @@ export interface WorkerSettings extends GroupSettings {
   readonly backoffMs?: readonly [first: number, longest: number];
   /**
    * `"topic"`: the events of one topic are handled in their order, one at a time. `"id"`: so are all events
-   * that share the id of `type:id`. Order goes before priority. This option is the same for all workers of a group.
+   * that share the id of `type:id`. Order goes before priority. A worker that names an order changes it for the whole
+   * group.
    *
    * @default {"none"}
    */
@@ -111,8 +120,9 @@ export interface RawWorkOptions extends WorkerSettings {
 }
 
 /**
- * The events of a worker: one filter or several. Those that its group lacks widen the group, from its position on. The
- * worker receives only the jobs that its own filters match. With `undefined`, it receives all jobs of the group.
+ * The events of a worker: one filter or several. Those that its group lacks widen the group, and begin after the
+ * events that earlier workers have passed. The worker receives only the jobs that its own filters match. With
+ * `undefined`, it receives all jobs of the group.
  */
 export type GroupFilter = string | readonly string[] | undefined;
 
@@ -343,14 +353,16 @@ export interface WorkGroups {
   drop(group: string, ids?: readonly string[]): Promise<number>;
   /**
    * Removes a filter from a group, and drops the unfinished jobs that no other filter matches, also the dead ones. The
-   * events stay on the bus. A worker that joins with the filter adds it again.
+   * events stay on the bus. The narrower filters of running workers take its place, and keep their jobs. A worker that
+   * joins with the filter adds it again.
    *
    * @param filter one of {@linkcode GroupStatus.filters}
    * @throws {BusError} If there is no such group or filter, it is the only filter, or a worker still takes its jobs.
    */
   removeFilter(group: string, filter: string): Promise<void>;
   /**
-   * Deletes a group with all its jobs. The events stay on the bus.
+   * Deletes a group with all its jobs. The events stay on the bus, so a worker that creates the group again repeats
+   * their jobs, unless it has `from: "now"`.
    *
    * @throws {BusError} If there is no such group, or it has workers.
    */
@@ -410,10 +422,10 @@ export function checkGroupName(name: string): void {
  *
  * @throws {BusError} If the name is invalid, or a number is out of its range.
  */
-export function checkGroupSettings(group: string, { rate, limit, history }: GroupSettings): void {
+export function checkGroupSettings(group: string, { rate, limit, limitPerId, history }: GroupSettings): void {
   checkGroupName(group);
   const createError = (reason: string) => new BusError("invalid", `cannot work on the group ${group}: ${reason}`);
-  for (const [name, value] of Object.entries({ "rate.jobs": rate?.jobs, limit, history })) {
+  for (const [name, value] of Object.entries({ "rate.jobs": rate?.jobs, limit, limitPerId, history })) {
     const min = name === "history" ? 0 : 1;
     if (value === undefined || value === null || (Number.isSafeInteger(value) && value >= min)) continue;
     throw createError(`${name} takes a whole number from ${min} on, not ${value}`);
@@ -422,7 +434,7 @@ export function checkGroupSettings(group: string, { rate, limit, history }: Grou
 }
 
 /** Default number of further attempts. */
-const DEFAULT_RETRIES = 5;
+export const DEFAULT_RETRIES = 5;
 /** Default first and longest time between two attempts, in milliseconds. */
 const DEFAULT_BACKOFF_MS = [1000, 300_000] as const;
 /**

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { type Log, logToConsole } from "../../platform/runtime/callbacks.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { isExpired } from "../event/headers.ts";
 import { isLost, type RawJob } from "./job.ts";
@@ -40,6 +41,8 @@ export class WorkerJobs implements Jobs {
    * that a group can claim them together. Unlike more calls of `next()`, this demand can fall again.
    */
   countSpareCapacity: (() => number) | undefined;
+  /** Says where the filters begin that the worker has added to its group. A hub passes it on to its client. */
+  notice: string | undefined;
   readonly #source: JobSource;
   /** The jobs that the caller has received, unless it is a proxy. Each new one removes those that have ended. */
   #handedOut: RawJob[] | undefined;
@@ -74,6 +77,12 @@ export class WorkerJobs implements Jobs {
   /** Whether jobs wait for `next()`. The caller must take them, since no other worker can. */
   get hasPrefetched(): boolean {
     return this.#prefetched.length > 0;
+  }
+
+  /** Logs and keeps the {@linkcode notice} of a join, if there is one. */
+  reportNotice(notice: string | undefined, log: Log = logToConsole): void {
+    this.notice = notice;
+    if (notice !== undefined) log(notice);
   }
 
   /** Keeps a job for a later `next()`. Call it in the same task as the `deliver` that has met the demand. */

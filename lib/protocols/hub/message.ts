@@ -96,7 +96,7 @@ const HUB_MESSAGES = {
   __presence: { topic: "text", members: "members?", joined: "members?", left: "members?" },
 
   // Jobs.
-  __working: { ref: "any", group: "text", max_message_bytes: "number" },
+  __working: { ref: "any", group: "text", max_message_bytes: "number", notice: "text?" },
   __job: { group: "text", job: "text", attempt: "number", event: "any" },
   __answered: { ref: "any", job: "text" },
   __cancelled: { job: "text" },

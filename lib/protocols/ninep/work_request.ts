@@ -17,7 +17,7 @@ export interface WorkFileRequest extends Omit<WorkRequest, "group"> {
 }
 
 /** A word, or an option. Its text is a JSON string if it has white space, or would have another meaning. */
-const WORD_PATTERN = /(?:([a-z]+)=)?("(?:[^"\\]|\\.)*"(?!\S)|\S+)/gs;
+const WORD_PATTERN = /(?:([a-z-]+)=)?("(?:[^"\\]|\\.)*"(?!\S)|\S+)/gs;
 
 /**
  * Parses a request: `[FILTER...] [OPTION=VALUE...]`.
@@ -30,7 +30,7 @@ export function parseWorkRequest(line: string): WorkFileRequest {
   const filters: string[] = [];
   const options: Record<string, string> = {};
   for (const [word, name, value] of line.matchAll(WORD_PATTERN)) {
-    if (name === undefined && !/^[a-z]+=$/.test(word)) {
+    if (name === undefined && !/^[a-z-]+=$/.test(word)) {
       filters.push(unquote(value));
     } else if (OPTION_NAMES.includes(name) || word === "payload=base64") {
       options[name] = unquote(value);

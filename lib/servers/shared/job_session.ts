@@ -78,6 +78,11 @@ export class JobSession {
     return this.#jobs.ready;
   }
 
+  /** Says where the filters begin that the client has added to its group, once it has joined. */
+  get notice(): string | undefined {
+    return this.#jobs instanceof WorkerJobs ? this.#jobs.notice : undefined;
+  }
+
   /** Number of unanswered jobs. */
   get size(): number {
     return this.#activeJobs.size - this.#answeredNames.size;

@@ -161,7 +161,8 @@ export class SharedDatabase implements AsyncDisposable {
     if (isOutOfSpaceError(error)) return `${reason}; check the disk, and if it is full, make room with ollie prune`;
     if (!isCorrupt(error)) return reason;
     return `${reason}; ${DISK_ERROR_REMEDY}; ` +
-      `otherwise restore ${this.bus.name}/work from a backup, or remove it with all groups, keys and schedules`;
+      `otherwise restore ${this.bus.name}/work from a backup, or remove it with all groups, keys and schedules, ` +
+      "and start each worker with --new, so that no finished job runs again";
   }
 
   /** Returns the error for a caller. `action` completes "cannot". */

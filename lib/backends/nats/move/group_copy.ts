@@ -7,6 +7,7 @@
  */
 import { hasPassed } from "../../../core/event/headers.ts";
 import { compileFilters } from "../../../core/filter/filter.ts";
+import { OPTION_FIELDS } from "../../../core/work/fields.ts";
 import { WORKER_LOST_REASON } from "../../../core/work/rules.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
@@ -93,9 +94,10 @@ export class GroupCopy {
       source.reportLoss(`the group ${name}: its filters are too long for the description of a consumer`);
       return undefined;
     }
-    for (const option of ["order", "rate", "limit", "announce"] as const) {
+    for (const option of ["order", "rate", "limit", "limitPerId", "announce"] as const) {
       if (option === "order" ? order === "none" : !settings[option]) continue;
-      source.reportLoss(`the option --${option} of the group ${name}: ${MISSING_FEATURES[option].reason}`);
+      const [flag] = OPTION_FIELDS[option];
+      source.reportLoss(`the option --${flag} of the group ${name}: ${MISSING_FEATURES[option].reason}`);
     }
     const canPause = minorVersion >= PAUSE_MINOR_VERSION;
     if (paused && !canPause) {

@@ -5,7 +5,7 @@
  * @module
  */
 import { compileFilters } from "../../../core/filter/filter.ts";
-import { selectUncovered, widenFilters } from "../../../core/work/group_filters.ts";
+import { formatNewFilters, selectUncovered, widenFilters } from "../../../core/work/group_filters.ts";
 import { createMissingGroupError } from "../../../core/work/rules.ts";
 import type { RawWorkOptions } from "../../../core/work/work.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
@@ -119,6 +119,7 @@ export class GroupConsumer {
    * @param filters the worker's events; `undefined` stands for the filters of an existing group, and for all events in
    *   a new one
    * @param options the events that a new group begins with, and the worker's time to stop
+   * @param onNotice receives the message that says where new filters begin
    * @throws {BusError} If the group would have too many filters, or JetStream refuses it.
    */
   static async join(
@@ -127,6 +128,7 @@ export class GroupConsumer {
     group: string,
     filters: readonly string[] | undefined,
     { from = "start", graceMs = 0 }: Pick<RawWorkOptions, "from" | "graceMs">,
+    onNotice?: (notice: string) => void,
   ): Promise<GroupConsumer> {
     const info = await fetchConsumerInfo(stream, group) ?? await createConsumer(stream, group, filters ?? [">"], from);
     const consumer = GroupConsumer.from(stream, info);
@@ -139,12 +141,14 @@ export class GroupConsumer {
     }
     // The ack-wait must cover the grace period and an equal renewal window, which is capped at the default ack-wait.
     const minAckWaitMs = Math.ceil(graceMs + Math.min(graceMs, ACK_WAIT_MS));
-    const isCovered = selectUncovered(filters ?? [], consumer.filters).length === 0;
-    if (isCovered && consumer.ackWaitMs >= minAckWaitMs) return consumer;
-    return await consumer.update(lock, (current) => ({
+    const added = selectUncovered(filters ?? [], consumer.filters);
+    if (added.length === 0 && consumer.ackWaitMs >= minAckWaitMs) return consumer;
+    const updated = await consumer.update(lock, (current) => ({
       filters: widenFilters({ name: group, filters: current.filters }, filters),
       ackWaitMs: Math.max(current.ackWaitMs, minAckWaitMs),
     }));
+    if (added.length > 0) onNotice?.(formatNewFilters(group, added, "the first event that NATS has not passed for it"));
+    return updated;
   }
 
   /**
@@ -170,7 +174,7 @@ export class GroupConsumer {
     return lock.withLock(group, async () => {
       const current = await this.reload();
       const { filters, ackWaitMs } = change(current);
-      const changesFilters = filters.length !== current.filters.length;
+      const changesFilters = filters.join(" ") !== current.filters.join(" ");
       // NATS 2.9 accepts another subject, but then wakes no worker for the events that it adds.
       if (changesFilters && !stream.hasMinorVersion(10)) {
         throw new BusError(

@@ -6,6 +6,7 @@
  */
 import { compareByTime, type RawEvent } from "../../../core/event/event.ts";
 import { hasPassed, isExpired, readTtlMs } from "../../../core/event/headers.ts";
+import { compileFilters } from "../../../core/filter/filter.ts";
 import { RECENT_STATES } from "../../../core/work/format.ts";
 import { findUnserved, narrowFilters } from "../../../core/work/group_filters.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../../core/work/job.ts";
@@ -191,10 +192,10 @@ export class NatsGroups implements RawWorkGroups {
   async removeFilter(name: string, filter: string): Promise<void> {
     const group = await this.#findGroup(name);
     const { workers } = await readDeliveredJobs(group);
-    // A lease has no filters, but only one job.
-    const takers = workers.map((worker) =>
-      worker.lease ? { ...worker, filters: worker.jobs.map(({ topic }) => topic) } : worker
-    );
+    // A lease has no filters, but only one job. It keeps the filter that this job needs.
+    const isKept = compileFilters(group.consumer.filters.filter((other) => other !== filter));
+    const takers = workers.filter(({ lease, jobs }) => !lease || !jobs.every(({ topic }) => isKept(topic)))
+      .map((worker) => worker.lease ? { ...worker, filters: [filter] } : worker);
     const { matches } = await group.consumer.update(group.records, ({ filters, ackWaitMs }) => ({
       filters: narrowFilters({ name, filters }, filter, takers),
       ackWaitMs,

@@ -61,7 +61,8 @@ export function startNatsWorker(connect: () => Promise<GroupSource>, request: Wo
       if (jobs.signal.aborted) return;
       const { stream, records } = await connect();
       const joinGroup = async () => {
-        const consumer = await GroupConsumer.join(stream, records, group, filters, options);
+        const onNotice = (notice: string) => jobs.reportNotice(notice);
+        const consumer = await GroupConsumer.join(stream, records, group, filters, options, onNotice);
         if (jobs.signal.aborted) return;
         if (stream.isReplicated) await records.create();
         const recordedSequences = await records.listSequences(group);
@@ -86,7 +87,7 @@ export function startNatsWorker(connect: () => Promise<GroupSource>, request: Wo
  * @throws {BusError} If NATS cannot honour one of them.
  */
 function checkOptions(group: string, options: RawWorkOptions): void {
-  for (const option of ["rate", "announce", "history", "sync", "limit"] as const) {
+  for (const option of ["rate", "announce", "history", "sync", "limit", "limitPerId"] as const) {
     if (!options[option]) continue;
     throw new BusError(
       "unsupported",

@@ -112,11 +112,16 @@ export function formatRefusal({ limit }: FullQuota): string {
 
 /** Returns the warning for the operator, with the commands that make room. */
 export function formatWarning({ rule, topic, limit, hold: { group, state } }: FullQuota, busName: string): string {
-  const command = (action: string) => `"ollie jobs ${action} -g ${group} ${quoteShellWord(busName)}"`;
+  const bus = quoteShellWord(busName);
+  const command = (action: string) => `"ollie jobs ${action} -g ${group} ${bus}"`;
   const [jobs, remedy] = {
     dead: ["dead jobs of the group", `run ${command("retry")} or ${command("drop")}`],
     paused: ["waiting jobs of the paused group", `run ${command("resume")}`],
-    waiting: ["waiting jobs of the group", `start more workers, or run ${command("delete")} if it is unused`],
+    waiting: [
+      "waiting jobs of the group",
+      `start more workers; if "ollie jobs ${bus}" shows no worker for a filter whose jobs you do not need, ` +
+      `run ${command("remove-filter -e FILTER")}`,
+    ],
   }[state];
   const ruleName = [...rule.filters.map((filter) => `topic=${filter}`), limit].join();
   const topics = topic === undefined ? "its topics" : JSON.stringify(topic);

@@ -4,7 +4,7 @@
  * Before a job begins, a search looks ahead for events with a higher priority, and makes jobs of these alone. Each
  * search remembers how far it has come, so it reads no part of the log twice.
  *
- * The events of a lane must become jobs in their order. So in a group with lanes, a search only marks the lane of such
+ * The events of a lane must become jobs in their order. So in a group with an order, a search only marks the lane of such
  * an event. The lane is then read ahead, a page whenever it has no job left.
  *
  * While jobs of other filters wait, a worker with a subset of the group searches for its own events in the same way.
@@ -13,15 +13,13 @@
  * @module
  */
 import { MAX_PRIORITY } from "../../../core/event/headers.ts";
-import { decodeTopic, encodeTopic, topicToTypeAndId } from "../../../core/event/topic.ts";
+import { decodeTopic, encodeTopic } from "../../../core/event/topic.ts";
 import { compileSelector } from "../../../core/work/announcements.ts";
 import type { WorkOrder } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_host.ts";
-import { type Bookmarks, IS_BOOKMARK, type Subset } from "./subsets.ts";
-
-/** The prefix of the lane of an id. No encoded topic has a slash, so an id never shares the lane of a topic. */
-const ID_LANE_PREFIX = "/";
+import { chooseQueueState, ID_LANE_PREFIX, toLane } from "./lanes.ts";
+import { type Bookmarks, IS_BOOKMARK, IS_PROGRESS, type Subset } from "./subsets.ts";
 
 /** A group, with its rule for lanes. */
 type OrderedGroup = GroupCursor & { readonly order: WorkOrder };
@@ -61,10 +59,45 @@ export class JobBacklog {
     return page?.isLast === false;
   }
 
-  /** Starts each search again at the group's position, since it has skipped the events of a new filter. */
+  /**
+   * Records that workers have passed the events of other topics, if none of their own is left. A claim does so only
+   * after thousands of them, but a new filter begins where the workers have come.
+   */
+  recordProgress(group: GroupCursor, subset: Subset | undefined): void {
+    const { name } = group;
+    const position = this.#host.skipOtherEvents?.(group);
+    if (position !== undefined) this.#sql.run("UPDATE groups SET position = ? WHERE name = ?", position, name);
+    else if (subset !== undefined) {
+      const after = this.#bookmarks.readLogPosition(name, subset, -Infinity);
+      const reached = this.#host.skipOtherEvents?.({ ...group, filters: subset.filters }, { after });
+      if (reached !== undefined) this.#bookmarks.writeLogPosition(name, subset, -Infinity, reached);
+    }
+  }
+
+  /**
+   * Lets new filters begin after the events that the group's workers have passed. While the jobs of one filter wait,
+   * the position stays, and the other workers may be weeks ahead of it. The group forgets the events in between.
+   *
+   * @param group the group without the new filters
+   * @returns the first stored event to which the filters apply
+   */
+  beginFilters(group: GroupCursor, filters: readonly string[]): BacklogEvent | undefined {
+    const cursor = { ...group, filters };
+    const wasSelected = compileSelector(group);
+    const until = this.#bookmarks.listProgress(group.name);
+    let after: string | undefined;
+    for (let page; until.length > 0 && (page = this.#host.readNextPage(cursor, { after, until }));) {
+      const ids = page.events.filter(({ topic }) => !wasSelected(topic)).map(({ id }) => id);
+      addForgotten(this.#sql, group.name, ids);
+      after = page.position;
+    }
+    return this.#host.readNextPage(cursor, { after })?.events.at(0);
+  }
+
+  /** Starts each search for priorities again at the group's position, after its filters or its lanes have changed. */
   restartSearches({ name, position }: GroupCursor): void {
     this.#sql.run("UPDATE searches SET position = ? WHERE name = ?", position, name);
-    this.#sql.run("DELETE FROM lanes WHERE name = ?", name);
+    this.#sql.run(`DELETE FROM lanes WHERE name = ? AND NOT ${IS_PROGRESS}`, name);
   }
 
   /** Takes one step of the search for priorities above a floor. Returns `false` if the search was complete. */
@@ -140,18 +173,9 @@ export function addJobs(sql: Sqlite, group: OrderedGroup, events: readonly Backl
   }
 }
 
-/** Returns the state and the lane with which the job of a topic enters the queue. */
-export function chooseQueueState(sql: Sqlite, { name, order }: OrderedGroup, topic: string) {
-  const lane = toLane(order, topic);
-  const isBusy = lane !== null && sql.get("SELECT 1 FROM jobs WHERE name = ? AND lane = ?", name, lane);
-  return { state: isBusy ? "blocked" : "waiting", lane } as const;
-}
-
-function toLane(order: WorkOrder, decodedTopic: string): string | null {
-  if (order === "none") return null;
-  const topic = encodeTopic(decodedTopic);
-  const parts = order === "id" ? topicToTypeAndId(topic) : undefined;
-  return parts?.id ? ID_LANE_PREFIX + topic.slice(parts.type.length) : topic;
+/** Keeps a group from making jobs of some events that it may still read. */
+export function addForgotten(sql: Sqlite, name: string, ids: readonly string[]): void {
+  sql.run("INSERT OR IGNORE INTO forgotten SELECT value, ? FROM json_each(?)", name, JSON.stringify(ids));
 }
 
 /** Returns the column `at` of a waiting job. So the index `by_state` has the highest priority first. */

@@ -66,6 +66,8 @@ export interface Search {
    * The position after the search's last page. The search continues there, or at the group's position if that is later.
    */
   readonly after: string | undefined;
+  /** Ends the search at the latest of these positions. A host that keeps only the group's own events ignores it. */
+  readonly until?: readonly string[];
   /** Selects the events with a priority above this. */
   readonly floor?: number;
   /** Asks for the events of one topic. */
@@ -116,6 +118,8 @@ export interface GroupHost {
   onFiltersChanged?(group: GroupCursor): void;
   /** Returns the next events of a group; `undefined` if there are none. */
   readNextPage(group: GroupCursor, search?: Search): EventPage | undefined;
+  /** Returns the position after the next events, if there are some and the group's filters match none of them. */
+  skipOtherEvents?(group: GroupCursor, search?: Search): string | undefined;
   /** Returns the events that a later page of a group may have, among those whose jobs it forgets. */
   selectRepeatable(group: GroupCursor, ids: readonly string[]): string[];
   /** Called when a group no longer needs an event. Without an id, the group has been deleted. */

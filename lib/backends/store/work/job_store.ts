@@ -21,7 +21,7 @@ import { hasPassed, MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic } from "../../../core/event/topic.ts";
 import { compileSelector, createAnnouncement } from "../../../core/work/announcements.ts";
 import { hasEnded } from "../../../core/work/format.ts";
-import { narrowFilters, selectUncovered, widenFilters } from "../../../core/work/group_filters.ts";
+import { formatNewFilters, narrowFilters, selectUncovered, widenFilters } from "../../../core/work/group_filters.ts";
 import {
   isAnswer,
   type JobAnswer,
@@ -34,17 +34,19 @@ import {
   type SettleResult,
 } from "../../../core/work/job.ts";
 import {
-  checkGroupOrder,
   computeNextAttemptDelay,
   createGroupInUseError,
   createMissingGroupError,
   formatFiniteJson,
+  isWorkerLoss,
+  mergeGroupSettings,
   toExpiredLeaseOutcome,
   WORKER_LOST_REASON,
 } from "../../../core/work/rules.ts";
 import {
   type Attempt,
   DEFAULT_JOB_HISTORY,
+  DEFAULT_RETRIES,
   FINISHED_JOB_STATES,
   type GroupSettings,
   type JobState,
@@ -57,9 +59,10 @@ import {
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
-import { addJobs, chooseQueueState, JobBacklog, toQueueRank } from "./backlog.ts";
+import { addForgotten, addJobs, JobBacklog, toQueueRank } from "./backlog.ts";
 import type { BacklogEvent, GroupCursor, GroupDatabase, GroupHost } from "./group_host.ts";
-import { Bookmarks, type QueueState, type Subset } from "./subsets.ts";
+import { chooseQueueState, findNextInLane, reassignLanes, tryEnterLane } from "./lanes.ts";
+import { Bookmarks, type QueueState, type Subset, toSubset } from "./subsets.ts";
 
 const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
 
@@ -82,7 +85,7 @@ export const JOB_SCHEMA: readonly string[] = [
   "CREATE INDEX by_expiry ON leases (expires)",
   // `at` is when a retrying job is due, and since when another one has had its state. For a waiting or blocked
   // job, it is the result of `toQueueRank`.
-  // In a group that keeps the order, `lane` is the topic or the id of a job that has not ended.
+  // `lanes.ts` explains `lane`.
   // A done job has the start of its last attempt, and the name of that worker. So most jobs write no attempt.
   `CREATE TABLE jobs (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, id TEXT NOT NULL, time TEXT NOT NULL,
     topic TEXT NOT NULL, state TEXT NOT NULL, lane TEXT, at INTEGER NOT NULL DEFAULT 0, worker INTEGER,
@@ -98,7 +101,8 @@ export const JOB_SCHEMA: readonly string[] = [
   `CREATE TABLE attempts (job INTEGER REFERENCES jobs ON DELETE CASCADE, number INTEGER, worker TEXT NOT NULL,
     started INTEGER NOT NULL, ended INTEGER, status TEXT NOT NULL, reason TEXT NOT NULL,
     text TEXT NOT NULL DEFAULT '', skipped INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (job, number)) STRICT, WITHOUT ROWID`,
-  // The stored events whose jobs have left the history, and that the group may meet again. Prune deletes the rows.
+  // The stored events that the group may read, but must skip: their jobs have left the history, or they are older than
+  // their filter. Prune deletes the rows.
   `CREATE TABLE forgotten (id TEXT, ${GROUP_COLUMN}, PRIMARY KEY (id, name)) STRICT, WITHOUT ROWID`,
   // A search has found all events up to `position` whose priority is above `floor`. `backlog.ts` explains both tables.
   `CREATE TABLE searches (${GROUP_COLUMN}, floor INTEGER, position TEXT NOT NULL, PRIMARY KEY (name, floor))
@@ -135,6 +139,18 @@ const FULL_DISK_TRIM_SIZE = 16;
 
 /** Maximum steps of a search in one claim. Each takes a few milliseconds at most, and blocks the event loop. */
 const MAX_SEARCH_STEPS = 8;
+
+/** Maximum number of jobs that one claim blocks or postpones. */
+const MAX_DEFERRED_JOBS = 256;
+
+/** Maximum time for which a suspect is postponed, in milliseconds. With jitter, the next of many is due soon. */
+const SUSPECT_DELAY_MS = 1000;
+
+/** Lists the reasons of the jobs with `?2` failures or more that run in the group or the process of the worker `?1`. */
+const LIST_RUNNING_FAILURES = `SELECT reason FROM jobs
+  WHERE state IN ('running', 'cancelling') AND failures >= ?2 AND name IN (
+    SELECT other.name FROM workers AS own, workers AS other WHERE own.number = ?1 AND (other.number = ?1 OR (
+      other.process = own.process AND own.options ->> 'proxy' IS NOT TRUE AND other.options ->> 'proxy' IS NOT TRUE)))`;
 
 /** Number of expired leases or jobs that one command ends. */
 const EXPIRY_BATCH_SIZE = 256;
@@ -212,6 +228,7 @@ interface ClaimState {
   /** The lowest floor for which the claim has completed a search. */
   searchedFloor: number;
   searchSteps: number;
+  deferredJobs: number;
   /** The last event that was removed before it could become a job. */
   missedId?: string;
 }
@@ -235,6 +252,7 @@ export interface Demand {
   readonly worker: number;
   /** The worker's filters; `undefined` stands for those of the group. */
   readonly filters: readonly string[] | undefined;
+  readonly retries: number | undefined;
   readonly jobs: number;
   /** Number of further jobs that the worker takes while their payloads are small. */
   readonly prefetch: number;
@@ -339,16 +357,21 @@ export class JobStore {
     this.#setGroupColumn(name, "definition", formatFiniteJson({ filters, starts, order, settings }));
   }
 
-  /** Gives a group other filters. The new ones apply from its position on. */
-  #setFilters(group: Group, filters: readonly string[]): void {
+  /** Adds filters to a group. Returns a message that says where they begin. */
+  #addFilters(name: string, added: readonly string[]): string {
+    this.recordProgress(name, listWorkerFilters(this.#sql, name));
+    const group = this.getGroup(name);
+    const first = this.#backlog.beginFilters(group, added);
     const key = this.#host.findLastPassedKey?.(group);
-    const starts = filters.flatMap((filter) => {
-      if (group.filters.includes(filter)) return group.starts?.find((start) => start.filter === filter) ?? [];
-      return key === undefined ? [] : { filter, key, added: this.#now };
-    });
-    this.#writeDefinition({ ...group, filters, starts });
+    const starts = key === undefined ? [] : added.map((filter) => ({ filter, key, added: this.#now }));
+    this.#setFilters({ ...group, filters: [...group.filters, ...added], starts: [...group.starts ?? [], ...starts] });
+    return formatNewFilters(name, added, first ? `the stored event of ${first.time}` : "the next event");
+  }
+
+  #setFilters(group: Group): void {
+    this.#writeDefinition(group);
     this.#backlog.restartSearches(group);
-    this.#host.onFiltersChanged?.(this.getGroup(group.name));
+    this.#host.onFiltersChanged?.(group);
   }
 
   /**
@@ -359,7 +382,12 @@ export class JobStore {
   removeFilter(name: string, filter: string): void {
     const group = this.getGroup(name);
     const filters = narrowFilters(group, filter, listWorkerFilters(this.#sql, name));
-    this.#setFilters(group, filters);
+    // A narrower filter that takes the place of the removed one has its start.
+    const starts = filters.flatMap((kept) => {
+      const start = group.starts?.find((start) => start.filter === (group.filters.includes(kept) ? kept : filter));
+      return start ? { ...start, filter: kept } : [];
+    });
+    this.#setFilters({ ...group, filters, starts });
     const isSelected = compileSelector({ name, filters });
     const sql = "SELECT number, topic FROM jobs WHERE name = ? AND state = ? || ''";
     // Blocked jobs come first, since the end of another job would change their state.
@@ -389,19 +417,33 @@ export class JobStore {
   /**
    * Adds a worker to a group, which is created if it is missing, and widened if it lacks a filter.
    *
-   * @throws {BusError} If the group has another order, or would have too many filters. Then nothing has changed.
+   * @returns the worker, and where the filters begin that it has added
+   * @throws {BusError} If the settings conflict, or the group would have too many filters. Then nothing has changed.
    */
-  join(name: string, request: JoinRequest): GroupMember {
-    const { filters, order, position, options, process } = request;
-    const group = this.#findGroup(name) ?? this.#createGroup(name, filters ?? [">"], order ?? "none", position);
-    checkGroupOrder(name, order, group.order);
-    const widened = widenFilters(group, filters);
-    if (widened.length > group.filters.length) this.#setFilters(group, widened);
-    const overrides = Object.entries(request.settings).filter(([, value]) => value !== undefined);
-    const settings = { ...group.settings, ...Object.fromEntries(overrides) };
-    this.#writeDefinition({ ...this.getGroup(name), settings });
+  join(name: string, request: JoinRequest): { member: GroupMember; notice: string | undefined } {
+    const { filters, position, options, process } = request;
+    const existing = this.#findGroup(name);
+    const { order, settings } = mergeGroupSettings(name, existing ?? { order: "none", settings: {} }, request);
+    const group = existing ?? this.#createGroup(name, filters ?? [">"], order, position);
+    const added = widenFilters(group, filters).slice(group.filters.length);
+    const notice = added.length > 0 ? this.#addFilters(name, added) : undefined;
+    this.#writeDefinition({ ...this.getGroup(name), order, settings });
+    if (order !== group.order || (settings.limitPerId ?? null) !== (group.settings.limitPerId ?? null)) {
+      reassignLanes(this.#sql, this.getGroup(name));
+      this.#backlog.restartSearches(this.getGroup(name));
+    }
     const worker = replaceNuls(options.worker?.slice(0, MAX_WORKER_NAME_LENGTH) ?? "");
-    return this.#addWorker(name, process, { ...options, worker, filters });
+    return { member: this.#addWorker(name, process, { ...options, worker, filters }), notice };
+  }
+
+  /** Records how far some live workers have come. It writes nothing unless events have been published. */
+  recordProgress(name: string, workers: readonly Pick<WorkerStatus, "filters">[]): void {
+    const group = findGroup(this.#sql, name);
+    if (group === undefined) return;
+    for (const [{ filters }] of Map.groupBy(workers, ({ filters }) => filters?.join(" ")).values()) {
+      this.#backlog.recordProgress(group, toSubset(group, filters));
+    }
+    this.#groupCache.delete(name);
   }
 
   #addWorker(name: string, process: string | null, options: StoredWorkerOptions): GroupMember {
@@ -491,11 +533,10 @@ export class JobStore {
     const group = this.getGroup(name);
     const formatSubsetKey = ({ filters = group.filters }: Demand) =>
       selectUncovered(group.filters, filters).length === 0 ? "" : JSON.stringify(filters);
-    const claims = Array.from(Map.groupBy(demands, formatSubsetKey), ([key, demands]) => {
-      const { filters = [] } = demands[0];
-      const subset = key === "" ? undefined : { filters, isSelected: compileSelector({ name, filters }) };
-      return this.#claimSubset(name, subset, demands);
-    });
+    const claims = Array.from(
+      Map.groupBy(demands, formatSubsetKey).values(),
+      (demands) => this.#claimSubset(name, toSubset(group, demands[0].filters), demands),
+    );
     const untils = claims.flatMap(({ until }) => until ?? []);
     return {
       jobs: claims.flatMap(({ jobs }) => jobs),
@@ -508,12 +549,12 @@ export class JobStore {
   /** Claims jobs for workers that may take the same ones. They prefetch in turn, once all other demand is met. */
   #claimSubset(name: string, subset: Subset | undefined, demands: readonly Demand[]): Claim {
     const pageSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
-    const state: ClaimState = { subset, pageSize, searchedFloor: Infinity, searchSteps: 0 };
+    const state: ClaimState = { subset, pageSize, searchedFloor: Infinity, searchSteps: 0, deferredJobs: 0 };
     const jobs: JobRow[] = [];
     const turns = demands.map((demand) => ({ ...demand, bytes: 0 }));
     for (const turn of turns) {
       for (let count = 0; count < turn.jobs; count++) {
-        const next = this.#claimNextJob(name, turn.worker, state);
+        const next = this.#claimNextJob(name, turn, state);
         if (typeof next !== "object") return { ...state, jobs, until: next };
         jobs.push(next);
         turn.bytes += next.bytes ?? Infinity;
@@ -526,7 +567,7 @@ export class JobStore {
   }
 
   /** Claims the next job. Returns the job, or {@linkcode Claim.until} if all must wait. */
-  #claimNextJob(name: string, worker: number, state: ClaimState): JobRow | number | undefined {
+  #claimNextJob(name: string, demand: Demand, state: ClaimState): JobRow | number | undefined {
     const group = this.getGroup(name);
     const { limit, rate } = group.settings;
     const countRunningSql = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
@@ -539,14 +580,13 @@ export class JobStore {
         rate.periodMs;
       if (nextAllowedAt > this.#now) return nextAllowedAt;
     }
-    const job = this.#chooseNextJob(group, state);
+    const job = this.#takeRunnableJob(group, demand, state);
     if (typeof job !== "object") return job;
-    const list = job.state === "waiting" ? "waiting" : "dueRetries";
-    state[list] = state[list]?.length === 1 ? undefined : state[list]?.slice(1);
     if (rate) {
       this.#sql.run("INSERT INTO starts VALUES (?, ?, ?)", name, lastStartNumber + 1, this.#now);
       this.#sql.run("DELETE FROM starts WHERE name = ? AND number <= ?", name, lastStartNumber + 1 - rate.jobs);
     }
+    const { worker } = demand;
     const attempts = job.attempts + 1;
     const update = "UPDATE jobs SET state = 'running', at = ?, worker = ?, attempts = ? WHERE number = ?";
     this.#sql.run(update, this.#now, worker, attempts, job.number);
@@ -554,6 +594,32 @@ export class JobStore {
       this.#sql.run("DELETE FROM attempts WHERE job = ? AND number <= ?", job.number, attempts - MAX_STORED_ATTEMPTS);
     }
     return { ...job, state: "running", at: this.#now, worker, attempts };
+  }
+
+  /** Takes the next job off the lists of a claim, and defers those before it that must wait for a running one. */
+  #takeRunnableJob(group: Group, demand: Demand, state: ClaimState): JobRow | number | undefined {
+    const { limitPerId } = group.settings;
+    for (; state.deferredJobs < MAX_DEFERRED_JOBS; state.deferredJobs++) {
+      const job = this.#chooseNextJob(group, state);
+      if (typeof job !== "object") return job;
+      const list = job.state === "waiting" ? "waiting" : "dueRetries";
+      state[list] = state[list]?.length === 1 ? undefined : state[list]?.slice(1);
+      if (this.#isSecondSuspect(job, demand)) {
+        this.#updateJob({ ...job, state: "retrying", at: this.#computeDeadline(Math.random() * SUSPECT_DELAY_MS) });
+      } else if (!limitPerId || tryEnterLane(this.#sql, job, limitPerId)) return job;
+    }
+    return this.#now;
+  }
+
+  /**
+   * Whether a job is suspected of killing its worker, and another suspect runs. A crash fails all jobs of a process.
+   * So the jobs that keep losing their worker run one at a time, and only the poison job dies.
+   */
+  #isSecondSuspect({ failures, reason }: JobRow, { worker, retries = DEFAULT_RETRIES }: Demand): boolean {
+    // One loss may be a deployment. It makes a suspect only of a job that would not survive another.
+    const minFailures = Math.min(2, retries);
+    if (failures < minFailures || !isWorkerLoss(reason)) return false;
+    return this.#sql.allArrays<[string]>(LIST_RUNNING_FAILURES, worker, minFailures).flat().some(isWorkerLoss);
   }
 
   /** Chooses the next job. Within a priority, new jobs and retries alternate, so that neither starves the others. */
@@ -636,7 +702,7 @@ export class JobStore {
 
   /** Adds output to an attempt, as {@linkcode claim} has returned it. */
   log(claimed: JobRow, output: JobOutput, options: StoredWorkerOptions): void {
-    if (this.#database.isLowOnSpace || this.#readOwnedState(claimed) === undefined) return;
+    if (this.#database.isLowOnSpace || this.#readOwnedJob(claimed) === undefined) return;
     const { number, attempts } = claimed;
     const before = this.#sql.get<JobOutput>("SELECT * FROM attempts WHERE job = ? AND number = ?", number, attempts);
     const { text, skipped } = joinOutput(before ?? NO_OUTPUT, output);
@@ -644,9 +710,11 @@ export class JobStore {
     this.#sql.run(sql, number, attempts, options.worker ?? "", claimed.at, replaceNuls(text), skipped);
   }
 
-  /** Returns the state of a job, if the worker that has taken it still has it. */
-  #readOwnedState({ number, worker }: JobRow): StoredState | undefined {
-    return this.#sql.get<JobRow>("SELECT state FROM jobs WHERE number = ? AND worker = ?", number, worker)?.state;
+  /** Returns a claimed job as it is now, if the worker that has taken it still has it. */
+  #readOwnedJob(claimed: JobRow): JobRow | undefined {
+    const sql = "SELECT state, lane FROM jobs WHERE number = ? AND worker = ?";
+    const row = this.#sql.get<JobRow>(sql, claimed.number, claimed.worker);
+    return row && { ...claimed, state: row.state, lane: row.lane };
   }
 
   /**
@@ -655,16 +723,16 @@ export class JobStore {
    * @throws {BusError} If the job is not the worker's any more. Then nothing has changed.
    */
   answer(claimed: JobRow, answer: JobAnswer, options: StoredWorkerOptions, answeredAt = this.#now): void {
-    const state = this.#readOwnedState(claimed);
-    if (state === undefined) {
+    const job = this.#readOwnedJob(claimed);
+    if (job === undefined) {
       throw new BusError(
         "conflict",
         `cannot answer a job of the group ${claimed.name} with "${answer.type}": the job is not this worker's any more`,
       );
     }
     if (answer.type === "lease") this.#lease(claimed, answer.secret, answer.leaseMs, options);
-    else if (answer.type === "abandon") this.#endAttempt({ ...claimed, state }, answer, options, options.graceMs);
-    else this.#endAttempt({ ...claimed, state }, answer, options, 0, Math.max(0, this.#now - answeredAt));
+    else if (answer.type === "abandon") this.#endAttempt(job, answer, options, options.graceMs);
+    else this.#endAttempt(job, answer, options, 0, Math.max(0, this.#now - answeredAt));
   }
 
   /** Records that the event of a job has expired, so that the job ends once it is released. */
@@ -691,10 +759,12 @@ export class JobStore {
     const delayMs = computeNextAttemptDelay(outcome, ended.failures, options);
     if (delayMs === undefined) return this.#endJob(ended, "dead", graceMs);
     // Reading the group corrects the other due times first, if the clock has been set back.
-    this.getGroup(job.name);
+    const { limitPerId } = this.getGroup(job.name).settings;
     const remainingTtlMs = (job.expires ?? Infinity) - this.#now;
     const at = this.#computeDeadline(Math.max(Math.min((delayMs || 0) - elapsedMs, remainingTtlMs), graceMs));
-    this.#updateJob({ ...ended, state: "retrying", at });
+    const leavesLane = Boolean(limitPerId) && graceMs === 0;
+    this.#updateJob({ ...ended, state: "retrying", at, lane: leavesLane ? null : job.lane });
+    if (leavesLane) this.#unblockLane(job);
     // An immediate retry must not starve new jobs.
     if (at === this.#now) this.#groupsPreferringRetry.delete(job.name);
   }
@@ -736,10 +806,8 @@ export class JobStore {
   }
 
   /** Lets the next job of a lane begin, once one that has left its lane has had the time to stop. */
-  #unblockLane({ name, lane, state }: JobRow, graceMs = 0): void {
-    if (lane === null || state === "blocked") return;
-    const sql = "SELECT * FROM jobs WHERE name = ? AND lane = ? ORDER BY number LIMIT 1";
-    const next = this.#sql.get<JobRow>(sql, name, lane);
+  #unblockLane(job: JobRow, graceMs = 0): void {
+    const next = job.state === "blocked" ? undefined : findNextInLane(this.#sql, this.getGroup(job.name), job);
     if (next === undefined) return;
     this.#updateJob(
       graceMs > 0 ? { ...next, state: "retrying", at: this.#computeDeadline(graceMs) } : { ...next, state: "waiting" },
@@ -831,8 +899,7 @@ export class JobStore {
     const done = purged.filter(([, state]) => state === "done").length;
     this.#sql.run("UPDATE groups SET done = done + ? WHERE name = ?", done, name);
     const ids = purged.map(([id]) => id);
-    const remembered = JSON.stringify(this.#host.selectRepeatable(this.getGroup(name), ids));
-    this.#sql.run("INSERT OR IGNORE INTO forgotten SELECT value, ? FROM json_each(?)", name, remembered);
+    addForgotten(this.#sql, name, this.#host.selectRepeatable(this.getGroup(name), ids));
     for (const id of ids) this.#host.release?.(name, id);
   }
 

@@ -2,17 +2,23 @@
  * The jobs of a worker whose filters select only a part of its group: a subset. Any number of other jobs may wait
  * before them. So each subset has bookmarks, which remember how far it has read the log and the queues of jobs.
  *
- * A bookmark only saves time: without it, a claim reads the same rows again. It is a row of the table `lanes`, since
- * that has a position for a name. No lane begins with two slashes.
+ * Without a bookmark, a claim reads the same rows again, and a new filter may begin earlier. A bookmark is a row of the
+ * table `lanes`, since that has a position for a name. No lane begins with two slashes.
  *
  * @module
  */
 import { MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic } from "../../../core/event/topic.ts";
+import { compileSelector } from "../../../core/work/announcements.ts";
+import { selectUncovered } from "../../../core/work/group_filters.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import type { GroupCursor } from "./group_host.ts";
 
 /** Selects the bookmarks among the rows of `lanes`. */
 export const IS_BOOKMARK = "lane GLOB '//*'";
+
+/** Selects the bookmarks up to which all events of a subset are jobs, whatever their priority. */
+export const IS_PROGRESS = `lane GLOB '${formatPrefix("log", -Infinity)}*'`;
 
 /** Maximum number of a group's bookmarks. Each client of a server can name other filters. */
 const MAX_BOOKMARKS = 2000;
@@ -24,6 +30,12 @@ const ROWS_PER_STEP = 1024;
 export interface Subset {
   readonly filters: readonly string[];
   isSelected(topic: string): boolean;
+}
+
+/** Returns the subset of a worker's filters; `undefined` if they select all jobs of its group. */
+export function toSubset(group: GroupCursor, filters = group.filters): Subset | undefined {
+  if (selectUncovered(group.filters, filters).length === 0) return undefined;
+  return { filters, isSelected: compileSelector({ name: group.name, filters }) };
 }
 
 /** The state of the jobs in a queue. Each state has a queue for each priority, in the order of `at` and `number`. */
@@ -77,6 +89,11 @@ export class Bookmarks {
   /** Stores the result of {@linkcode readLogPosition}. */
   writeLogPosition(name: string, subset: Subset, floor: number, position: string): void {
     this.#write(name, formatKey("log", floor, subset), position);
+  }
+
+  /** Returns the positions up to which the subsets of a group have read the log. */
+  listProgress(name: string): string[] {
+    return this.#sql.allArrays<[string]>(`SELECT position FROM lanes WHERE name = ? AND ${IS_PROGRESS}`, name).flat();
   }
 
   /**

@@ -57,8 +57,19 @@ export abstract class TableHost {
   }
 
   readNextPage(group: GroupCursor, search?: Search): EventPage | undefined {
+    // A claim writes nothing, until each read would pass many events of other topics.
+    return this.#readPage(group, search, ROWS_PER_SKIP);
+  }
+
+  skipOtherEvents(group: GroupCursor, search?: Search): string | undefined {
+    const page = this.#readPage(group, search, 1);
+    return page?.events.length === 0 && page.removed.length === 0 ? page.position : undefined;
+  }
+
+  /** @param minSkipped the number of rows that a page without a match must pass */
+  #readPage(group: GroupCursor, search: Search | undefined, minSkipped: number): EventPage | undefined {
     return this.queryTable((table) => {
-      const { floor } = search ?? {};
+      const { floor, until } = search ?? {};
       // Most searches end with this one query.
       const lastWanted = floor !== undefined && floor >= 0 ? table.findLastUrgentSeq([">"]) : Infinity;
       if (lastWanted === undefined) return undefined;
@@ -67,14 +78,16 @@ export abstract class TableHost {
       const { selection } = position.offset;
       let seq = Math.max(position.offset.seq, cursor.offset.seq);
       const head = table.head();
-      if (seq >= Math.min(head.seq, lastWanted)) return undefined;
+      const ends = until?.map((position) => this.locate(table, { ...group, position }).offset.seq);
+      const endSeq = ends === undefined ? head.seq : Math.max(...ends);
+      if (seq >= Math.min(endSeq, lastWanted)) return undefined;
       const createEnd = (seq: number) => ({
         position: cursor.formatWithOffset({ ...head, seq, selection: search ? undefined : selection }),
-        isLast: seq === head.seq,
+        isLast: seq === endSeq,
       });
       if (floor !== undefined) {
         if (floor >= 0 && (table.findLastUrgentSeq(group.filters) ?? 0) <= seq) return undefined;
-        const upTo = Math.min(head.seq, seq + ROWS_PER_SKIP);
+        const upTo = Math.min(endSeq, seq + ROWS_PER_SKIP);
         const next = table.findFirstSeqAbove(floor, seq, upTo);
         if (next === undefined) return { events: [], removed: [], ...createEnd(upTo) };
         seq = next - 1;
@@ -82,16 +95,15 @@ export abstract class TableHost {
       const rows = table.readPage("afterSeq", seq, {
         filters: search?.topic ? [search.topic] : group.filters,
         topics: search?.suffix ? table.findTopicsBySuffix(search.suffix) : undefined,
-        upTo: head.seq,
+        upTo: endSeq,
         removedAfter: selection?.upTo ?? 0,
         limit: ROWS_PER_PAGE,
       });
-      // An idle group writes nothing, until each read would pass many events of other topics.
-      if (rows.length === 0 && floor === undefined && head.seq - seq < ROWS_PER_SKIP) return undefined;
+      if (rows.length === 0 && floor === undefined && endSeq - seq < minSkipped) return undefined;
       const selected = rows.filter(({ id, seq }) => !position.excludes(id, seq));
       const events = selected.filter(({ removed }) => removed === 0).map(this.#toBacklogEvent, this);
       const removed = selected.filter(({ removed }) => removed > 0).map(this.#toBacklogEvent, this);
-      return { events, removed, ...createEnd(rows[ROWS_PER_PAGE - 1]?.seq ?? head.seq) };
+      return { events, removed, ...createEnd(rows[ROWS_PER_PAGE - 1]?.seq ?? endSeq) };
     });
   }
 

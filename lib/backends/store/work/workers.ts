@@ -14,6 +14,7 @@ import { runForAll } from "../../../platform/async/fair_share.ts";
 import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { type Log, logToConsole } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage, hasCode, isOutOfDescriptors, warn } from "../../../platform/runtime/errors.ts";
 import { isLocked } from "../../../platform/sqlite/sqlite.ts";
 import { programTime } from "../../../platform/time/clock.ts";
@@ -23,6 +24,9 @@ import { findGroup, type GroupMember, type JobRow, type JoinRequest } from "./jo
 
 /** Time between two polls for the changes of other processes, in milliseconds. New events are reported at once. */
 const POLL_INTERVAL_MS = 100;
+
+/** Time between two records of the workers' progress, in milliseconds. After a kill, a new filter goes back so far. */
+const PROGRESS_INTERVAL_MS = 30_000;
 
 /** Time until another attempt if an event could not be read because of too many open files, in milliseconds. */
 const READ_RETRY_DELAY_MS = 1000;
@@ -74,6 +78,7 @@ interface Resources {
 /** The workers of all groups of one bus. */
 export class Workers {
   readonly #host: GroupHost;
+  readonly #log: Log;
   readonly #groups = new Map<string, LocalGroup>();
   /** The jobs that the workers have, by number. */
   readonly #runningJobs = new Map<
@@ -85,8 +90,9 @@ export class Workers {
   #resources: Promise<Resources> | undefined;
   #hasWarnedOfAnnounceFailure = false;
 
-  constructor(host: GroupHost) {
+  constructor(host: GroupHost, log: Log = logToConsole) {
     this.#host = host;
+    this.#log = log;
   }
 
   /**
@@ -126,13 +132,19 @@ export class Workers {
       });
       // A new group and a new filter begin at a position in the host's events.
       const existing = findGroup(client.sql, group.name)?.filters;
-      if (!existing || selectUncovered(filters ?? [], existing).length > 0) await this.#host.update(group.ended.signal);
+      if (!existing || selectUncovered(filters ?? [], existing).length > 0) {
+        // A killed worker must not count as one that has passed the events since.
+        await client.cleanUp();
+        await this.#host.update(group.ended.signal);
+      }
       const position = this.#host.createStartPosition(
         { name: group.name, filters: filters ?? [">"] },
         options.from ?? "start",
       );
       const request = { filters, position, process: lock.key, ...splitOptions(options) };
-      worker.member = await client.change((store) => store.join(group.name, request), worker.syncs);
+      const { member, notice } = await client.change((store) => store.join(group.name, request), worker.syncs);
+      worker.member = member;
+      worker.jobs.reportNotice(notice, this.#log);
       if (!group.ended.signal.aborted) {
         runForAll(() => this.#followGroup(group, client));
         group.dispatching ??= runForAll(() => this.#dispatchJobs(group, client));
@@ -152,7 +164,15 @@ export class Workers {
     this.#poll(() => this.#pollChanges(client, lock), released.signal);
     // Clean up in a separate loop: waiting for the write lock must not delay the cancelling of a job.
     this.#poll(() => client.cleanUp().then(() => this.#announce(client)), released.signal);
+    this.#poll(() => this.#recordProgress(client), released.signal, PROGRESS_INTERVAL_MS);
     return { client, lock, released };
+  }
+
+  async #recordProgress(client: JobClient): Promise<void> {
+    for (const { name, workers } of this.#groups.values()) {
+      const members = Array.from(workers).flatMap(({ member }) => member ?? []);
+      await client.change((store) => store.recordProgress(name, members.map(({ options }) => options)), false);
+    }
   }
 
   /** Follows the events of a group's current filters, unless the process does so already. */
@@ -199,7 +219,10 @@ export class Workers {
     if (member === undefined || resources === undefined) return;
     const release = { type: "release", reason: "the worker left" } as const;
     try {
-      await resources.client.change((store) => store.leave(name, member, release), syncs);
+      await resources.client.change((store) => {
+        store.recordProgress(name, [member.options]);
+        store.leave(name, member, release);
+      }, syncs);
     } catch (error) {
       // Groups that were removed have no job to release. After a failed sync, the jobs count as those of a dead process.
       if (hasCode(error, "unavailable") || !resources.lock.renew()) return;
@@ -231,9 +254,9 @@ export class Workers {
   // The changes of other processes.
 
   /** Repeats a step until the signal is aborted. */
-  async #poll(step: () => void | Promise<void>, signal: AbortSignal): Promise<void> {
+  async #poll(step: () => void | Promise<void>, signal: AbortSignal, intervalMs = POLL_INTERVAL_MS): Promise<void> {
     for (;;) {
-      await sleep(POLL_INTERVAL_MS, signal);
+      await sleep(intervalMs, signal);
       if (signal.aborted) return;
       try {
         await step();
@@ -316,6 +339,7 @@ export class Workers {
       const demands = takers.map(({ worker: { jobs }, member }) => ({
         worker: member.number,
         filters: member.options.filters,
+        retries: member.options.retries,
         jobs: jobs.demand,
         prefetch: Math.max(0, jobs.countSpareCapacity?.() ?? 0),
       }));
@@ -406,10 +430,11 @@ export class Workers {
 
 /** Separates the options of a worker from those of its group. */
 function splitOptions(options: RawWorkOptions): Pick<JoinRequest, "order" | "settings" | "options"> {
-  const { order, rate, limit, announce, history, retries, backoffMs, graceMs, worker, sync, proxy, address } = options;
+  const { order, rate, limit, limitPerId, announce, history } = options;
+  const { retries, backoffMs, graceMs, worker, sync, proxy, address } = options;
   return {
     order,
-    settings: { rate, limit, announce, history },
+    settings: { rate, limit, limitPerId, announce, history },
     options: { retries, backoffMs, graceMs, worker, sync, proxy, address },
   };
 }

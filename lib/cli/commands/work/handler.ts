@@ -40,6 +40,10 @@ export const HANDLER_OPTIONS = {
     help: "set a rate limit: start at most N attempts per PERIOD, such as 10/m or 5/30s; none removes the limit",
   },
   limit: { value: "N", help: "set a concurrency limit: run at most N jobs at a time on all workers; none removes it" },
+  "limit-per-id": {
+    value: "N",
+    help: "run at most N jobs at a time for each ID in topics like TYPE:ID, such as a customer; none removes the limit",
+  },
   order: {
     value: "ORDER",
     suggestions: ["none", "topic", "id"],
@@ -98,6 +102,7 @@ export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, comma
     order,
     rate,
     limit,
+    "limit-per-id": values["limit-per-id"],
     history,
     from: values.new ? "now" : undefined,
     announce: announce ? "yes" : values["no-announce"] ? "no" : undefined,

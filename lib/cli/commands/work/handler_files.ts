@@ -165,7 +165,8 @@ class HandlerFiles {
       this.#owners.set(group, owner);
       if (owner === path) continue;
       handlers.delete(path);
-      problems.set(path, `is not run: ${owner} has the group ${group}; remove one file, or name another group`);
+      const remedy = "remove one file, or name another group, with --new to skip the stored events";
+      problems.set(path, `is not run: ${owner} has the group ${group}; ${remedy}`);
     }
     for (const [path, problem] of problems) {
       if (this.#problems.get(path) !== problem) logLine("ollie work", `${path} ${problem}`);

@@ -107,7 +107,7 @@ export class SessionJobs {
   async #sendJobs(group: string, worker: Worker): Promise<void> {
     try {
       await worker.jobs.ready;
-      this.#confirmWork(group, worker.ref);
+      this.#confirmWork(group, worker.ref, worker.jobs.notice);
       while (this.#isActive(worker)) {
         if (worker.jobs.size < worker.capacity || worker.jobs.hasPrefetched) await this.#sendJob(worker);
         else await worker.wakeup.wait();
@@ -231,8 +231,8 @@ export class SessionJobs {
   }
 
   /** Confirms a `__work`. The client needs the limit to split the output of its jobs. */
-  #confirmWork(group: string, ref: unknown): void {
-    this.#confirm("__working", { ref, group, max_message_bytes: this.#context.limits.maxMessageBytes });
+  #confirmWork(group: string, ref: unknown, notice?: string): void {
+    this.#confirm("__working", { ref, group, max_message_bytes: this.#context.limits.maxMessageBytes, notice });
   }
 
   /** Confirms a request, if the client has asked for that by a `ref`. */
