@@ -30,8 +30,12 @@ const PACKAGES = {
   ],
 };
 
+/** The libraries with which the guides check JWTs and reach PostgreSQL. */
+export const JOSE = "jose@6.3.1";
+export const PG = "pg@8.23.1";
+
 /** The tools of the recipes in docs/guides/node.md. Next.js is large, so it has an install of its own. */
-export const RECIPE_PACKAGES = ["@types/node@26.6.12", "fastify@5.12.10", "pm2@7.0.4", "vitest@4.1.12"];
+export const RECIPE_PACKAGES = ["@types/node@26.6.12", "fastify@5.12.10", JOSE, "pm2@7.0.4", "vitest@4.1.12"];
 export const NEXT_PACKAGES = [TYPESCRIPT, "@types/react@19.3.4", "next@16.5.3", "react@19.3.1", "react-dom@19.3.1"];
 
 /** A `PATH` that begins with a supported Node. */
@@ -99,7 +103,7 @@ export async function installLibrary(
 
 if (import.meta.main) {
   using recipes = temporaryDirectory();
-  for (const packages of [RECIPE_PACKAGES, NEXT_PACKAGES]) {
+  for (const packages of [RECIPE_PACKAGES, NEXT_PACKAGES, [PG]]) {
     await succeed(recipes.path, `npm install --prefix . ${packages.join(" ")}`);
   }
   using directory = temporaryDirectory();
