@@ -3,14 +3,16 @@
  *
  * @module
  */
+import { toPrintable } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { runGuarded } from "../../platform/runtime/callbacks.ts";
-import { errorMessage, errorStack, listCauses, warn } from "../../platform/runtime/errors.ts";
+import { errorMessage, warn } from "../../platform/runtime/errors.ts";
 import { MAX_TIMER_MS, programTime } from "../../platform/time/clock.ts";
 import { type RawJob, shortenReason } from "../work/job.ts";
 import type { JobResult } from "../work/job_worker.ts";
 import type { WorkOptions } from "./bus.ts";
 import { type Job, TypedJob } from "./event.ts";
+import { formatReason, formatStacks } from "./thrown.ts";
 
 /** Time that a handler gets to end once its worker has aborted it, in milliseconds. */
 const STOP_TIMEOUT_MS = 1000;
@@ -50,7 +52,7 @@ export async function runHandler(
   if (raw.answer === undefined && raw.signal.aborted) return { answer: { type: "release" } };
   reportError(error, job, options);
   // The causes and the stack are for the operator. A requester gets only the message.
-  const failure = { reason: shortenReason(formatMessages(error)), publicReason: errorMessage(error) };
+  const failure = { reason: shortenReason(formatReason(error)), publicReason: errorMessage(error) };
   return toFailedResult(raw, failure);
 }
 
@@ -82,15 +84,9 @@ export function reportError(error: unknown, job: Job, { onError = printError }: 
 }
 
 function printError(error: unknown, { group, topic, id, attempt }: Job): void {
-  warn({ message: `ollie: ${group}: attempt ${attempt} of ${topic} ${id} failed: ${formatStacks(error)}` });
-}
-
-function formatMessages(error: unknown): string {
-  return listCauses(error).map(errorMessage).filter((message) => message !== "").join(": ");
-}
-
-function formatStacks(error: unknown): string {
-  return listCauses(error).map(errorStack).join("\nCaused by: ");
+  warn({
+    message: toPrintable(`ollie: ${group}: attempt ${attempt} of ${topic} ${id} failed: ${formatStacks(error)}`),
+  });
 }
 
 /** The timers that end an attempt: `timeoutMs` from its start, and `closeTimeoutMs` from the close of its worker. */

@@ -7,8 +7,10 @@ import { getDenoRuntime } from "./deno.ts";
 
 /** Returns the message of a thrown value. Some libraries throw plain objects that have one. */
 export function errorMessage(thrown: unknown): string {
-  const hasMessage = typeof thrown === "object" && thrown !== null && "message" in thrown;
-  return tryOrUndefined(() => String(hasMessage ? thrown.message : thrown)) ?? "an object without a text";
+  return tryOrUndefined(() => {
+    const hasMessage = typeof thrown === "object" && thrown !== null && "message" in thrown;
+    return String(hasMessage ? thrown.message : thrown);
+  }) ?? "an object without a text";
 }
 
 /** Whether a value is an error. Under Jest, those of Node's modules are instances of another `Error`. */
@@ -73,9 +75,11 @@ const MAX_CAUSES = 10;
 export function listCauses(thrown: unknown): unknown[] {
   const chain = [thrown];
   for (let error = thrown; chain.length < MAX_CAUSES;) {
-    // Not `instanceof`: the errors of Node come from another realm than the code of a test.
-    const { cause, errors } = Object(error);
-    error = cause ?? (Array.isArray(errors) ? errors[0] : undefined);
+    error = tryOrUndefined(() => {
+      // Not `instanceof`: the errors of Node come from another realm than the code of a test.
+      const { cause, errors } = Object(error);
+      return cause ?? (Array.isArray(errors) ? errors[0] : undefined);
+    });
     if (error === undefined || chain.includes(error)) break;
     chain.push(error);
   }
@@ -103,7 +107,8 @@ export function formatRootCause(thrown: unknown): string {
 
 /** Returns the stack of a thrown value, for errors that are faults of Ollie. */
 export function errorStack(thrown: unknown): string {
-  return isError(thrown) && typeof thrown.stack === "string" ? thrown.stack : errorMessage(thrown);
+  const stack = tryOrUndefined(() => isError(thrown) && thrown.stack);
+  return typeof stack === "string" ? stack : errorMessage(thrown);
 }
 
 /** Why a relative path cannot be used. */

@@ -71,6 +71,43 @@ test("a worker outlasts a handler that throws a value without a text", async (bu
   await assert.rejects(bus.request("n", "x"), /failed: 404$/);
 });
 
+test("the reason and the output of a job describe any value that its handler throws", async (bus, store) => {
+  const { proxy: revoked, revoke } = Proxy.revocable({}, {});
+  revoke();
+  const unreadable = { get: () => assert.fail("a getter") };
+  const cycle = { id: 7n, self: {} };
+  cycle.self = cycle;
+  const refused = new AggregateError([new Error("connect ECONNREFUSED")]);
+  const cases: [thrown: unknown, reason: RegExp][] = [
+    [{ status: 422, body: { field: "to" } }, /{ status: 422, body: {"field":"to"} }/],
+    [Object.assign(Object.create(null), { code: 5 }), /{ code: 5 }/],
+    [cycle, /{ id: 7, self: /],
+    [undefined, /undefined was thrown/],
+    [null, /null was thrown/],
+    ["", /an empty string was thrown/],
+    [new RangeError(), /RangeError/],
+    [Object.assign(new Error(), { code: "EPIPE" }), /Error { code: "EPIPE" }/],
+    [new TypeError("fetch failed", { cause: refused }), /fetch failed.*: connect ECONNREFUSED/s],
+    [new Error("no mail", { cause: new Response(null, { status: 503 }) }), /no mail.*: HTTP status 503/s],
+    [Object.defineProperties(new Error("odd"), { cause: unreadable, stack: unreadable }), /odd/],
+    [revoked, /an object without a text/],
+    [new TextEncoder().encode("no disk"), /no disk/],
+    [new Error(`first\n${"x".repeat(1e6)}\nlast`), /first\nx+…x+\nlast/],
+    [new Error("half \ud83d"), /half \ufffd/],
+  ];
+  await using worker = bus.work("g", "n", (job) => Promise.reject(cases[Number(job.text())][0]), {
+    retries: 0,
+    onError() {},
+  });
+  const published = await Promise.all(cases.map((_, index) => bus.publish("n", index)));
+  assert.deepEqual(await worker.drain(), { dead: cases.length });
+  for (const [index, [, reason]] of cases.entries()) {
+    const job = await store.groups.job("g", published[index].id);
+    assert.match(job?.reason ?? "", reason);
+    assert.match(job?.attempts[0].output ?? "", reason);
+  }
+});
+
 test("a bus that closes waits until a running job is answered and recorded", async (bus) => {
   const { handler, jobs, full, finish } = holdJobs(1);
   await bus.work("g", "n", handler, { reply: true }).ready;
