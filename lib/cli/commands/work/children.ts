@@ -15,6 +15,7 @@ import {
   spawn,
   SystemError,
 } from "./system.ts";
+import { trackWorkingDirectory } from "./working_directory.ts";
 
 const ENOENT = 2;
 const ENOEXEC = 8;
@@ -63,6 +64,9 @@ export class ChildProcesses implements Disposable {
   readonly #wakePipe = openPipe();
   /** The read buffer, as large as a pipe on Linux. */
   readonly #buffer = new Uint8Array(65_536);
+  readonly #findNewDirectory = trackWorkingDirectory();
+  /** How each program has last started. */
+  readonly #started = new Map<string, "directly" | "by a shell">();
   #isPolling = false;
 
   constructor() {
@@ -77,20 +81,32 @@ export class ChildProcesses implements Disposable {
    */
   start(command: readonly string[], environment: readonly EnvironmentEntry[], descriptors: Descriptors): ChildProcess {
     try {
-      const pid = spawn(command, environment, descriptors);
+      const pid = spawn(command, environment, descriptors, this.#findNewDirectory());
+      this.#started.set(command[0], "directly");
       return { pid, status: new Promise((resolve) => this.#running.set(pid, resolve)) };
     } catch (error) {
       if (!(error instanceof SystemError)) throw error;
+      // A shell would run the empty file of an unfinished deployment, and report success.
+      if (error.number === ENOEXEC && this.#started.get(command[0]) === "directly") {
+        throw new CommandError(`cannot run ${command[0]}: it is incomplete, or has lost its #! line`, { cause: error });
+      }
       // Only a shell runs a script without `#!`.
       if (error.number === ENOEXEC && command[0] !== "/bin/sh") {
-        return this.start(["/bin/sh", "-c", 'exec "$@"', "sh", ...command], environment, descriptors);
+        const child = this.start(["/bin/sh", "-c", 'exec "$@"', "sh", ...command], environment, descriptors);
+        this.#started.set(command[0], "by a shell");
+        return child;
       }
-      const missing = /\s/.test(command[0])
+      const missing = /\s/.test(command[0]) && !this.hasStarted(command[0])
         ? "there is no such program; to run a command line, write -- sh -c 'COMMAND'"
         : "there is no such program, or its first line names one that is missing";
       const reason = error.number === ENOENT ? missing : errorReason(error);
       throw new CommandError(`cannot run ${command[0]}: ${reason}`, { cause: error });
     }
+  }
+
+  /** Whether a program has ever started. */
+  hasStarted(program: string): boolean {
+    return this.#started.has(program);
   }
 
   /** Reaps all exited children. Process 1 also inherits the orphans of others, which would stay as zombies. */

@@ -39,6 +39,9 @@ const EX_TEMPFAIL = 75;
 /** Maximum time between the signals that a service manager sends to a command and to its worker, in milliseconds. */
 const SIGNAL_SKEW_MS = 500;
 
+/** Time for which a slot, and then its job, waits if the command cannot be started, in milliseconds. */
+const START_RETRY_DELAY_MS = 1000;
+
 /** Maximum number of jobs whose temporary failures are counted. */
 const MAX_TRACKED_JOBS = 10_000;
 
@@ -70,7 +73,7 @@ export class JobHandler {
    *
    * @param job the job; aborting its signal terminates the command
    * @param key identifies the job among those of all buses and groups
-   * @throws {CommandError} If the command cannot be started.
+   * @throws {CommandError} If the command cannot be started, and never has been.
    */
   async handle(job: RawJob, key: string): Promise<JobResult> {
     const { command: [program], options } = this.#handlerConfig;
@@ -82,9 +85,14 @@ export class JobHandler {
       );
       return true;
     }).catch((error) => {
+      if (error instanceof CommandError) return error;
       if (!(error instanceof SystemError)) throw error;
-      throw new CommandError(`cannot run ${program}: ${errorReason(error)}`, { cause: error });
+      return new CommandError(`cannot run ${program}: ${errorReason(error)}`, { cause: error });
     });
+    if (result instanceof CommandError) {
+      if (!this.#context.children.hasStarted(program)) throw result;
+      return { answer: await this.#releaseUnstarted(result.message) };
+    }
     if (result === undefined && !job.signal.aborted) return { answer: this.#postpone(job) };
     if (result?.endedBy === "abort") {
       this.#log(job, "was stopped: the job is cancelled, or this worker has it no longer");
@@ -126,6 +134,14 @@ export class JobHandler {
     const isTerminated = signal === "SIGTERM" || code === toSignalStatus("SIGTERM");
     if (isTerminated && !stopped.aborted) await sleep(SIGNAL_SKEW_MS, stopped);
     return stopped.aborted;
+  }
+
+  /** Gives back a job whose command could not start. Another worker may be able to run it. */
+  async #releaseUnstarted(reason: string): Promise<JobOutcome> {
+    this.#warn(reason, `${reason}; trying again`);
+    // Keep the slot, or the worker would race through the whole backlog.
+    await sleep(START_RETRY_DELAY_MS, this.#context.stopped);
+    return { type: "release", delayMs: START_RETRY_DELAY_MS, reason };
   }
 
   #postpone(job: RawJob): JobOutcome {
