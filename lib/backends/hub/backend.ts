@@ -6,6 +6,7 @@
 import type { Backend } from "../../core/bus/backend.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { listRequiredHosts } from "../../platform/network/proxy.ts";
+import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import type { HubBusOptions } from "./transport.ts";
 
 /** A hub as a bus, over WebSocket. */
@@ -33,6 +34,6 @@ directly to this machine and to the hosts in $NO_PROXY.`,
   },
   async open(address, options) {
     const { HubBus } = await import("./hub_bus.ts");
-    return new HubBus(address, options);
+    return new HubBus(address, guardCallbacks(options));
   },
 };

@@ -4,12 +4,13 @@
  *
  * @module
  */
+import { ERROR_CODE_HEADER } from "../../platform/errors/bus_error.ts";
 import { isTimeout, NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
 import { errorMessage, formatRootCause } from "../../platform/runtime/errors.ts";
 import { TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
-import { resolveHubPath, sendHubRequest, TOKEN_REMEDY } from "./http_request.ts";
+import { formatForeignAnswer, isDenial, resolveHubPath, sendHubRequest, TOKEN_REMEDY } from "./http_request.ts";
 
 /** Maximum time for the HTTP server to answer, in milliseconds. */
 const PROBE_TIMEOUT_MS = 5000;
@@ -31,6 +32,14 @@ export interface CloseInfo {
   readonly status?: number;
 }
 
+/** The answer to a request for a hub's `/access`. */
+export interface AccessStatus {
+  /** The HTTP status. */
+  readonly status: number;
+  /** Whether the answer is an error of the hub itself, rather than of a proxy. */
+  readonly isHubError: boolean;
+}
+
 /**
  * Determines why a connection could not be made.
  *
@@ -47,23 +56,26 @@ export async function explainConnectFailure(
   const knownReason = denoNetwork?.explainPermissionError(reason) ?? denoNetwork?.webSocketReason(address.url, reason);
   if (knownReason !== undefined) return knownReason;
   const proxy = denoNetwork?.proxyName(address.url);
-  let probeStatus: number;
+  let probe: AccessStatus;
   try {
-    // Through a proxy, the status of a WebSocket may be that of the proxy or of the hub.
-    probeStatus = status === undefined || proxy !== undefined ? await fetchAccessStatus(address) : status;
+    // The status of a WebSocket may be that of a proxy or of the hub.
+    const needsProbe = status === undefined || proxy !== undefined || isDenial(status);
+    probe = needsProbe ? await fetchAccessStatus(address) : { status, isHubError: false };
   } catch (error) {
     // Deno's `WebSocket` tries a second time by HTTP/2, and `reason` is only about that attempt. A server without
     // HTTP/2 refuses it before it shows its certificate. So look for a wrong certificate in the error of this request.
     return await explainRequestFailure(address, error, reason);
   }
   // Web servers respond with 400 to plain HTTP on a TLS port.
-  const wrongScheme = probeStatus === 400 ? await detectSchemeMismatch(address) : undefined;
+  const wrongScheme = probe.status === 400 ? await detectSchemeMismatch(address) : undefined;
   if (wrongScheme !== undefined) return wrongScheme;
-  const refusalStatus = probeStatus === 200 ? status : probeStatus;
+  const isHubDenial = probe.isHubError && isDenial(probe.status);
+  const refusalStatus = probe.status === 200 || (isDenial(status) && !isHubDenial) ? status : probe.status;
+  if (isDenial(refusalStatus) && !isHubDenial) return formatForeignAnswer(refusalStatus);
   const refusal = refusalStatus === undefined
     ? WEBSOCKET_REFUSED_REASON
     : explainUpgradeStatus(refusalStatus, address.token);
-  if (probeStatus === 401) return `${refusal}${await fetchTokenFault(address)}`;
+  if (refusalStatus === 401) return `${refusal}${await fetchTokenFault(address)}`;
   if (proxy === undefined) return refusal;
   return `${refusal}; if ${proxy} is the cause, use wss://, or add the host to NO_PROXY`;
 }
@@ -140,15 +152,17 @@ async function detectSchemeMismatch({ url, ca }: HubAddress): Promise<string | u
  *
  * @throws {Error} If there is no answer, or the browser hides it from this page.
  */
-export async function fetchAccessStatus(address: HubAddress): Promise<number> {
+export async function fetchAccessStatus(address: HubAddress): Promise<AccessStatus> {
   const { token, ca } = address;
   // Behind a proxy, paths outside the hub's URL may lead to another server, which must not get the token.
   const probeUrl = resolveHubPath(address, "access");
   const response = await (denoNetwork?.fetchWithProxyAndCa ?? fetch)(probeUrl, {
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+    // Without the cookie that the WebSocket sends, the hub would refuse a client that has logged in.
+    credentials: "include",
     redirect: "manual",
     signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
   }, ca);
   await response.body?.cancel();
-  return response.status;
+  return { status: response.status, isHubError: response.headers.has(ERROR_CODE_HEADER) };
 }

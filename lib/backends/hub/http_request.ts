@@ -3,7 +3,12 @@
  *
  * @module
  */
-import { ERROR_CODE_HEADER, type ErrorCode, parseErrorCode } from "../../platform/errors/bus_error.ts";
+import {
+  classifyHttpStatus,
+  ERROR_CODE_HEADER,
+  type ErrorCode,
+  parseErrorCode,
+} from "../../platform/errors/bus_error.ts";
 import { awaitResponse, readResponseBody } from "../../platform/network/response_timeout.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
@@ -25,10 +30,27 @@ export interface HubResponse {
 /** The remedy for a missing token. It has no example, since a log removes the login of each address. */
 export const TOKEN_REMEDY = "in the address, write :TOKEN@ before the host";
 
+/** Whether an HTTP status denies access. A hub names the code of its error in a header, and a proxy does not. */
+export function isDenial(status: number | undefined): status is 401 | 403 | 407 {
+  return status === 401 || status === 403 || status === 407;
+}
+
+/** Describes a response that is not a hub's, as a clause for an error message. */
+export function formatForeignAnswer(status: number): string {
+  return `a proxy or another server answers in place of the hub (${status}); check its login and rules, and the address`;
+}
+
+/** Returns the error code of a refused request. Unlike the hub's denial, that of a proxy may pass. */
+export function classifyHttpRefusal({ status, code }: HubResponse): ErrorCode {
+  const isRedirect = status >= 300 && status < 400;
+  return code ?? (isDenial(status) || isRedirect ? "unavailable" : classifyHttpStatus(status));
+}
+
 /**
  * Returns why a hub has refused a request. The hub's remedy for a missing token is a header, which this client sets.
  */
-export function formatHttpRefusal({ status, text, isAnonymous }: HubResponse): string {
+export function formatHttpRefusal({ status, code, text, isAnonymous }: HubResponse): string {
+  if (isDenial(status) && code === undefined) return formatForeignAnswer(status);
   if (status === 401 && isAnonymous) return `this hub requires a token; ${TOKEN_REMEDY}`;
   return text.trimEnd() || `the answer was ${status}`;
 }

@@ -18,11 +18,11 @@ import {
   type WorkerStatus,
 } from "../../core/work/work.ts";
 import { decodeBase64 } from "../../platform/encoding/base64.ts";
-import { BusError, classifyHttpStatus } from "../../platform/errors/bus_error.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { DelayedPage, DelayedPageQuery } from "../../protocols/hub/delayed_page.ts";
 import { formatLeaseToken } from "../../protocols/hub/lease_token.ts";
-import { formatHttpRefusal, type HubResponse } from "./http_request.ts";
+import { classifyHttpRefusal, formatHttpRefusal, type HubResponse } from "./http_request.ts";
 import type { Transport } from "./transport.ts";
 
 /** The requests to one hub about one subject. Each failure is a {@linkcode BusError}. */
@@ -82,7 +82,7 @@ class HubApi {
   #checkStatus(response: HubResponse): HubResponse {
     if (response.status >= 200 && response.status <= 299) return response;
     throw new BusError(
-      response.code ?? classifyHttpStatus(response.status),
+      classifyHttpRefusal(response),
       `${this.#transport.name}: ${formatHttpRefusal(response)}`,
     );
   }
@@ -126,6 +126,10 @@ export class HubGroups implements RawWorkGroups {
 
   async *payloads(group: string, jobs: readonly JobStatus[]): AsyncIterable<[JobStatus, Uint8Array | undefined]> {
     for (const job of jobs) yield [job, await this.payload(group, job.id)];
+  }
+
+  previews(group: string, state: JobState, order: "oldest" | "newest", limit: number): Promise<ListedJob[]> {
+    return this.jobs(group, [state], { search: "", order, limit: String(limit) });
   }
 
   async settle(group: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {

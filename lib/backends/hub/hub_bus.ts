@@ -15,6 +15,7 @@ import { enforcePayloadLimit, validatePayload } from "../../core/event/payload.t
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
+import { throttleLog } from "../../platform/network/accept.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import { formatEnvelope } from "../../protocols/hub/envelope.ts";
 import { BufferedSubscription } from "./buffered_subscription.ts";
@@ -93,6 +94,7 @@ const clock = createIncreasingClock(systemClock);
 export class HubBus extends AbstractBus {
   readonly #transport: Transport;
   readonly #maxQueueBytes: number | undefined;
+  readonly #warn: (message: string) => void;
   readonly #workers = new Set<Jobs>();
   /** The work groups of the hub's bus. A hub that is not served by `serveHub` or `ollie hub` does not report them. */
   readonly groups: RawWorkGroups;
@@ -121,6 +123,8 @@ export class HubBus extends AbstractBus {
     super();
     this.#transport = toTransport(hub, options);
     this.#maxQueueBytes = options.maxQueueBytes;
+    const log = throttleLog((message) => options.log?.(message));
+    this.#warn = (message) => log("connection", `${message}; trying again`);
     this.later = new HubDelayedEvents(this.#transport);
     this.groups = new HubGroups(this.#transport);
   }
@@ -221,7 +225,12 @@ export class HubBus extends AbstractBus {
    */
   protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     if (this.#isClosed) throw new BusError("closed", `the bus at ${this.#transport.name} was closed`);
-    const jobs = connectWorker(this.#transport, { group, filters, options }, () => this.#workers.delete(jobs));
+    const jobs = connectWorker(
+      this.#transport,
+      { group, filters, options },
+      () => this.#workers.delete(jobs),
+      this.#warn,
+    );
     this.#workers.add(jobs);
     return jobs;
   }
@@ -268,7 +277,7 @@ export class HubBus extends AbstractBus {
       if (hasRoom && client.failure === undefined) return [client, load];
     }
     const transport = this.#isClosed ? { ...this.#transport, connect: () => Promise.reject() } : this.#transport;
-    const client = new HubClient(transport, { maxQueueBytes: this.#maxQueueBytes, failsFast: true });
+    const client = new HubClient(transport, { maxQueueBytes: this.#maxQueueBytes, failsFast: true, warn: this.#warn });
     const load = { subscriptions: 0, filters: 0, bounded: 0 };
     this.#clients.set(client, load);
     client.observers.add({

@@ -17,7 +17,7 @@ import {
 } from "../../platform/async/timers.ts";
 import { BusError, classifyHttpStatus } from "../../platform/errors/bus_error.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
-import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
+import { MAX_TIMER_MS, realTime } from "../../platform/time/clock.ts";
 import { ANSWERS, type ClientPayload, formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
 import {
   CLOSE_MESSAGE_TOO_BIG,
@@ -27,6 +27,7 @@ import {
 } from "../../protocols/hub/close_codes.ts";
 import type { CloseInfo } from "./connect_error.ts";
 import { ClientConnection, type ConnectionTimeouts, type Reply } from "./connection.ts";
+import { formatForeignAnswer, isDenial } from "./http_request.ts";
 import { type Incoming, toBusError } from "./incoming.ts";
 import { PublishQueue } from "./publish_queue.ts";
 import { ClientSubscriptions } from "./subscriptions.ts";
@@ -48,6 +49,8 @@ export interface ClientTiming extends ConnectionTimeouts {
   readonly maxRetryMs: number;
   /** `HubClient.close` gives up after a period of this length without an acknowledgement. */
   readonly drainMs: number;
+  /** Length of an outage that needs no warning, such as a restart of the hub. */
+  readonly quietMs: number;
 }
 
 /** The default timeouts. */
@@ -59,6 +62,7 @@ export const DEFAULT_TIMING: ClientTiming = {
   retryMs: INITIAL_RETRY_DELAY_MS,
   maxRetryMs: MAX_RETRY_DELAY_MS,
   drainMs: 5000,
+  quietMs: 10_000,
 };
 
 /** Options of a {@linkcode HubClient}. */
@@ -67,6 +71,8 @@ export interface HubClientOptions {
   readonly maxQueueBytes?: number;
   /** Whether a new client or subscription fails if the hub is unreachable, as a command should. A page waits. */
   readonly failsFast?: boolean;
+  /** Receives the reason of each failure that the client retries, except during a short outage. */
+  readonly warn?: (message: string) => void;
   /** Timeouts that differ from the defaults. */
   readonly timing?: Partial<ClientTiming>;
 }
@@ -94,6 +100,7 @@ export class HubClient {
   readonly subscriptions: ClientSubscriptions;
   readonly events: PublishQueue;
   readonly #timing: ClientTiming;
+  readonly #warn: HubClientOptions["warn"];
   readonly #stopController = new AbortController();
   readonly #closed = Promise.withResolvers<void>();
   readonly #reconnectWakeup = new Wakeup();
@@ -105,6 +112,7 @@ export class HubClient {
   /** Whether any connection has opened, and was not closed at once. */
   #hasConnected = false;
   #failedAttempts = 0;
+  #disconnectedAt = realTime.now();
   #isProbing = false;
   #mayBatch: boolean;
   #inbox: string | undefined;
@@ -113,6 +121,7 @@ export class HubClient {
 
   constructor(transport: Transport, options: HubClientOptions = {}) {
     this.transport = transport;
+    this.#warn = options.warn;
     // An application may close a socket of its own right after a message. A port may lead to another client.
     this.#mayBatch = transport.canReconnect;
     this.#timing = { ...DEFAULT_TIMING, idleMs: transport.idleMs ?? DEFAULT_TIMING.idleMs, ...options.timing };
@@ -281,7 +290,8 @@ export class HubClient {
       const delayMs = computeBackoffMs(this.#failedAttempts++, this.#timing.retryMs, this.#timing.maxRetryMs);
       this.#reportDisconnect(closeInfo, delayMs);
       if (isImpatient && !closeInfo.opened) this.#failNewSubscriptions(closeInfo);
-      if (!closeInfo.opened && this.#connection !== undefined) this.#probeToken(closeInfo);
+      if (closeInfo.opened) this.#disconnectedAt = realTime.now();
+      else if (this.#connection !== undefined) this.#diagnoseHandshake(closeInfo);
       await this.#reconnectWakeup.wait(delayMs);
     }
   }
@@ -345,9 +355,16 @@ export class HubClient {
 
   /** Whether a further attempt is impossible, or the hub would refuse it, too. */
   #isPermanent({ status, code }: CloseInfo): boolean {
-    const { canReconnect, tokens } = this.transport;
-    if (!canReconnect || status === 403 || code === CLOSE_VERSION_MISMATCH) return true;
-    return tokens === undefined ? status === 401 || code === CLOSE_UNAUTHORIZED : code === CLOSE_OTHER_NAME;
+    const { canReconnect, tokens, fetchStatus } = this.transport;
+    if (!canReconnect || code === CLOSE_VERSION_MISMATCH) return true;
+    if (code === (tokens === undefined ? CLOSE_UNAUTHORIZED : CLOSE_OTHER_NAME)) return true;
+    // A client that has been connected first asks whether the status is that of a proxy.
+    return this.#isFinalStatus(status) && (this.#readyConnection === undefined || fetchStatus === undefined);
+  }
+
+  /** Whether a hub that refuses this client with a status would do so again. */
+  #isFinalStatus(status: number | undefined): boolean {
+    return status === 403 || (status === 401 && this.transport.tokens === undefined);
   }
 
   async #explainClose({ opened, reason, status, code }: CloseInfo): Promise<BusError> {
@@ -382,22 +399,30 @@ export class HubClient {
     for (const observer of this.observers) observer.onDisconnect?.(closeInfo, retryMs);
   }
 
-  // The token.
-
-  /**
-   * Finds out whether a handshake has failed for its token, while the client goes on trying. Only 401 counts: a proxy
-   * may forbid this request, and still accept the next WebSocket.
-   */
-  async #probeToken(closeInfo: CloseInfo): Promise<void> {
+  /** Finds out why a handshake has failed, while the client goes on trying. Only the hub's own refusal ends it. */
+  async #diagnoseHandshake(closeInfo: CloseInfo): Promise<void> {
     if (this.#isProbing) return;
     this.#isProbing = true;
-    const status = closeInfo.status ?? await this.transport.fetchStatus?.().catch(() => undefined);
-    const error = status === 401 ? await this.#explainClose({ ...closeInfo, status }) : undefined;
+    const mayBeDenied = closeInfo.status === undefined || isDenial(closeInfo.status);
+    const probe = mayBeDenied ? await this.transport.fetchStatus?.().catch(() => undefined) : undefined;
+    // A forward proxy adds headers to the probe, for which a hub may forbid it, and still accept a tunnel.
+    const isMisleading = probe?.status === 403 && this.transport.proxy !== undefined;
+    const status = closeInfo.status ?? (isMisleading ? undefined : probe?.status);
+    const isHubDenial = isDenial(status) && probe?.status === status && probe.isHubError;
+    const error = isHubDenial ? await this.#explainClose({ ...closeInfo, status }) : undefined;
     this.#isProbing = false;
-    if (error === undefined || this.connection !== undefined) return;
-    if (this.transport.tokens === undefined) this.#stop(error);
+    if (this.connection !== undefined || this.#failure !== undefined) return;
+    if (error === undefined) this.#warnOfOutage({ ...closeInfo, status });
+    else if (this.#isFinalStatus(status)) this.#stop(error);
     else this.#reportTokenError(error);
   }
+
+  #warnOfOutage({ status, reason }: CloseInfo): void {
+    if (!isDenial(status) && realTime.now() - this.#disconnectedAt < this.#timing.quietMs) return;
+    this.#warn?.(`cannot connect to ${this.name}: ${isDenial(status) ? formatForeignAnswer(status) : reason}`);
+  }
+
+  // The token.
 
   /**
    * Renews the token on an open connection, so that no subscription is interrupted. The hub reports the remaining
@@ -446,6 +471,7 @@ export class HubClient {
 
   #reportTokenError(error: BusError): void {
     if (this.#failure !== undefined) return;
+    this.#warn?.(error.message);
     for (const observer of this.observers) observer.onTokenError?.(error);
   }
 }

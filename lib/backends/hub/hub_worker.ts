@@ -35,11 +35,17 @@ const MAX_JSON_BYTES_PER_CHARACTER = 6;
  * Starts a worker on a connection of its own, since a hub has one worker of each group for a connection.
  *
  * @param onLeft called when the worker has left its group
+ * @param warn receives the failures that the worker's client retries
  */
-export function connectWorker(transport: Transport, request: WorkRequest, onLeft: () => void): Jobs {
+export function connectWorker(
+  transport: Transport,
+  request: WorkRequest,
+  onLeft: () => void,
+  warn?: (message: string) => void,
+): Jobs {
   const timeoutMs = getIdleTimeoutMs(transport);
   const timing = { idleMs: IDLE_TIMEOUT_FRACTIONS.idle * timeoutMs, pongMs: IDLE_TIMEOUT_FRACTIONS.pong * timeoutMs };
-  const client = new HubClient(transport, { timing, failsFast: true });
+  const client = new HubClient(transport, { timing, failsFast: true, warn });
   return new HubWorker(client, request, () => client.close().then(onLeft)).jobs;
 }
 

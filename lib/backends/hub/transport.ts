@@ -65,8 +65,11 @@ export interface Transport {
    * @returns the reason, as a clause for an error message
    */
   explain?(reason: string, status: number | undefined): Promise<string>;
-  /** Asks with which HTTP status the hub answers this client. The `WebSocket` of browsers and of Node hides that. */
-  fetchStatus?(): Promise<number>;
+  /**
+   * Asks with which HTTP status the hub, or a proxy in its place, answers this client. No `WebSocket` reports which of
+   * them has answered, and those of browsers and of Node hide the status. Without this method, each status is the hub's.
+   */
+  fetchStatus?(): Promise<{ readonly status: number; readonly isHubError: boolean }>;
   /**
    * Sends an HTTP request to the hub. This is how a client manages work groups.
    *
@@ -103,6 +106,8 @@ export interface HubBusOptions {
    * @default {16_777_216}
    */
   readonly maxQueueBytes?: number;
+  /** Receives a warning, at most once a minute, while the bus retries to connect or to get a token. */
+  readonly log?: (message: string) => void;
 }
 
 /**

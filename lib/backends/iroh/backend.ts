@@ -5,9 +5,13 @@
  */
 import type { Backend } from "../../core/bus/backend.ts";
 import { createUnregisteredDriver, type Driver } from "../../core/bus/driver.ts";
+import type { HubBusOptions } from "../hub/transport.ts";
+
+/** Options of a bus over Iroh. */
+export type IrohBusOptions = Pick<HubBusOptions, "log">;
 
 /** The driver of Iroh, which an import of `@ollie/ollie/iroh` registers. */
-export const driver: Driver<unknown> = createUnregisteredDriver("iroh");
+export const driver: Driver<IrohBusOptions> = createUnregisteredDriver("iroh");
 
 /** A hub as a bus, over Iroh. */
 export const iroh: Backend = {

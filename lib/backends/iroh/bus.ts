@@ -4,8 +4,9 @@
  * @module
  */
 import type { RawBus } from "../../core/bus/bus.ts";
+import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
 import { HubBus } from "../hub/hub_bus.ts";
-import { driver } from "./backend.ts";
+import { driver, type IrohBusOptions } from "./backend.ts";
 import { irohTransport, waitForEndpointsToClose } from "./client.ts";
 import { type IrohLibrary, loadIroh, provideIrohPackage } from "./library.ts";
 
@@ -21,10 +22,10 @@ export function registerIroh(importPackage: () => Promise<IrohLibrary>): void {
  *
  * @throws {BusError} If the text is not an address, or the library cannot be loaded.
  */
-async function openIrohBus(address: string): Promise<RawBus> {
+async function openIrohBus(address: string, options: IrohBusOptions): Promise<RawBus> {
   const transport = irohTransport(address);
   await loadIroh();
-  return new IrohBus(transport);
+  return new IrohBus(transport, { log: guardCallbacks(options).log });
 }
 
 class IrohBus extends HubBus {

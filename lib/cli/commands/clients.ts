@@ -5,12 +5,17 @@
  */
 import { type HubAddress, parseHubAddress } from "../../backends/hub/address.ts";
 import { explainRequestFailure } from "../../backends/hub/connect_error.ts";
-import { formatHttpRefusal, type HubResponse, sendHubRequest } from "../../backends/hub/http_request.ts";
+import {
+  classifyHttpRefusal,
+  formatHttpRefusal,
+  type HubResponse,
+  sendHubRequest,
+} from "../../backends/hub/http_request.ts";
 import { findBackend } from "../../backends/registry.ts";
 import { redactSecrets } from "../../core/bus/address.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
-import { BusError, classifyHttpStatus, type ErrorCode } from "../../platform/errors/bus_error.ts";
+import { BusError, type ErrorCode } from "../../platform/errors/bus_error.ts";
 import { formatDuration } from "../../platform/time/duration.ts";
 import type { ConnectionStatus } from "../../servers/shared/connection_status.ts";
 import { UsageError } from "../errors.ts";
@@ -95,7 +100,7 @@ async function fetchClients(hub: HubAddress): Promise<readonly ConnectionStatus[
     throw createError("unavailable", await explainRequestFailure(hub, error), error);
   }
   if (response.status !== 200) {
-    throw createError(response.code ?? classifyHttpStatus(response.status), formatHttpRefusal(response));
+    throw createError(classifyHttpRefusal(response), formatHttpRefusal(response));
   }
   try {
     return JSON.parse(response.text);

@@ -6,6 +6,7 @@
 import { sleep } from "../../platform/async/timers.ts";
 import { writeAllSync } from "../../platform/encoding/bytes.ts";
 import { toPrintable, toSingleLine } from "../../platform/encoding/printable.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { logLine } from "./failure.ts";
 
@@ -79,15 +80,18 @@ export class LiveText implements Disposable {
 }
 
 /**
- * Polls a text and redraws it, until `read` throws.
+ * Polls a text and redraws it, until `read` throws. After the first text, it shows a passing fault instead.
  *
  * @throws what `read` throws
  */
 export async function watchText(read: () => Promise<string>): Promise<never> {
   let text = "";
   using display = new LiveText((lines) => text.split("\n", lines).join("\n"));
-  for (;;) {
-    text = await read();
+  for (let isFirst = true;; isFirst = false) {
+    text = await read().catch((error) => {
+      if (isFirst || !(error instanceof BusError && error.retryable)) throw error;
+      return `${toPrintable(toSingleLine(error.message))}; trying again\n`;
+    });
     display.scheduleRedraw();
     await sleep(POLL_INTERVAL_MS);
   }

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { ERROR_CODE_HEADER } from "../../platform/errors/bus_error.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 
 /** Options of {@linkcode OriginPolicy}. */
@@ -95,7 +96,8 @@ export class OriginPolicy {
       "access-control-allow-methods": "GET, POST, PUT, DELETE",
       // A page may send headers of any name, which become those of an event.
       "access-control-allow-headers": request.headers.get("access-control-request-headers") ?? "authorization",
-      "access-control-expose-headers": "*",
+      // A browser ignores the wildcard for a request with cookies.
+      "access-control-expose-headers": `*, ${ERROR_CODE_HEADER}`,
       "access-control-max-age": "600",
       "vary": "origin",
     };

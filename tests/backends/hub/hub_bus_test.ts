@@ -12,6 +12,9 @@ import { freePort } from "../../support/ports.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
+/** The header by which a client tells the errors of a hub from those of a proxy. */
+const HUB_ERROR = { "ollie-error-code": "forbidden" };
+
 Deno.test("a HubBus rejects invalid addresses, topics and filters with a reason", async () => {
   await using bus = new HubBus("ws://127.0.0.1:1");
   await assert.rejects(bus.publish("a..b", ""), TopicError);
@@ -34,7 +37,7 @@ Deno.test("a HubBus that cannot connect the first time rejects with the reason",
     assert.equal(messages.size, 1);
     for (const message of messages) throw new Error(message);
   }
-  const refusing = (status: number) => ({ refuse: () => new Response("no", { status }) });
+  const refusing = (status: number) => ({ refuse: () => new Response("no", { status, headers: HUB_ERROR }) });
   {
     await using lost = new HubBus("ws://127.0.0.1:1");
     await assert.rejects(reasons(lost), /^Error: cannot connect to ws:\/\/127\.0\.0\.1:1\/: no hub answers there/);
@@ -72,7 +75,9 @@ Deno.test("a publisher that could not connect tries again with the next event", 
 
 Deno.test("a subscription fails when the hub no longer accepts its token", async () => {
   let forbidden = false;
-  await using hub = new ScriptedHub({ refuse: () => forbidden ? new Response("", { status: 401 }) : undefined });
+  await using hub = new ScriptedHub({
+    refuse: () => forbidden ? new Response("", { status: 401, headers: HUB_ERROR }) : undefined,
+  });
   await using bus = new HubBus(hub.url, { token: "old" });
   await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const peer = await hub.next();

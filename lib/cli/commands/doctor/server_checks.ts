@@ -49,9 +49,11 @@ export async function checkHub(address: string, pendingBus: Promise<RawBus>, ca?
     ];
   }
   const roundTripMidpoint = (startedAt + Date.now()) / 2;
-  const { status, text } = response;
+  const { status, code, text } = response;
   const reached = ok("server", `${parsed.url} answers${proxySuffix}`);
-  if (status === 401) return [reached, problem("token", text.trimEnd(), "write the token as in ws://:TOKEN@HOST")];
+  if (status === 401 && code !== undefined) {
+    return [reached, problem("token", text.trimEnd(), "write the token as in ws://:TOKEN@HOST")];
+  }
   const access = status === 200 ? parseAccess(text) : undefined;
   if (access === undefined) {
     return [problem("server", `${parsed.url} is not a hub: ${status} ${text.split("\n")[0]}`, "correct the address")];
