@@ -381,6 +381,13 @@ export interface RawWorkGroups extends WorkGroups {
    * @throws {BusError} If there is no such group.
    */
   payloads(group: string, jobs: readonly JobStatus[]): AsyncIterable<[JobStatus, Uint8Array | undefined]>;
+  /** Lists some jobs in a state with the starts of their payloads. Only a hub has this, which saves their download. */
+  previews?(
+    group: string,
+    state: JobState,
+    order: "oldest" | "newest",
+    limit: number,
+  ): Promise<readonly (JobStatus & { readonly preview?: string })[]>;
   /**
    * Performs an action on a job under a lease. The result is `lost` if the lease has ended, or has never existed.
    *

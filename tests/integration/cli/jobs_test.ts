@@ -1,7 +1,8 @@
 /** `ollie jobs` in a terminal, and on a bus that keeps no output. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/mod.ts";
+import { DirectoryBus, openRawBus } from "../../../lib/backends/mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { jobs, threeJobs } from "../../cli/commands/three_jobs.ts";
 import { ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
 import { takeJob } from "../../support/reading.ts";
@@ -21,6 +22,42 @@ Deno.test("ollie jobs --watch updates the table when jobs are added", async () =
   assert.equal(await deadJobs(), "1");
   await bus.groups.drop("g", [id]);
   while (await deadJobs() !== "0");
+});
+
+Deno.test("ollie jobs --watch continues when its hub is back", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await threeJobs(bus);
+  await using hub = await serveHub(bus, { port: 0 });
+  await using terminal = new Running(["script", "-qec", `${OLLIE_IN_SHELL} jobs -w ${hub.url}`, "/dev/null"]);
+  const waitForText = async (text: string) => {
+    while (!(await terminal.stdout.next() ?? assert.fail("it has exited")).includes(text));
+  };
+  await waitForText("GROUP");
+  await hub.close();
+  await waitForText("trying again");
+  await using _ = await serveHub(bus, { port: Number(new URL(hub.url).port) });
+  await waitForText("GROUP");
+});
+
+Deno.test("ollie jobs list shows the start of each payload on a terminal, and only there", async () => {
+  using directory = temporaryDirectory();
+  await using server = await NatsServer.start({ jetStream: true });
+  for (const store of [`${directory.path}/bus`, `sqlite:${directory.path}/bus.db`, server.url()]) {
+    await using bus = await openRawBus(store, { createStream: true });
+    await using hub = await serveHub(bus, { port: 0 });
+    await using worker = bus.work("g", ">");
+    for (const payload of ["a.mov", "\x1b[2J\nb", Uint8Array.of(255, 0), "€".repeat(100_000)]) {
+      await bus.publish("video", payload);
+      await (await takeJob(worker)).fail("no disk");
+    }
+    for (const address of [store, hub.url]) {
+      await using terminal = new Running(["script", "-qec", `${OLLIE_IN_SHELL} jobs list ${address}`, "/dev/null"]);
+      const cells = (await terminal.stdout.take(5)).map((line) => line?.split(/ {2,}/).at(-2));
+      assert.deepEqual(cells, ["PAYLOAD", "a.mov", "\\x1b[2J b", "(no text)", `${"€".repeat(39)}…`]);
+    }
+    assert.doesNotMatch(await jobs("list", store), /a\.mov/);
+  }
 });
 
 Deno.test("ollie jobs logs escapes control characters on a terminal, and only there", async () => {

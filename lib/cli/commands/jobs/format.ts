@@ -6,13 +6,17 @@
 import { readPayload } from "../../../core/event/event.ts";
 import { encodeTerminalSafeJson, formatPayloadMembers } from "../../../core/event/json.ts";
 import { formatAttemptResult, formatGroupLimits, lacksAttempts } from "../../../core/work/format.ts";
-import type { Attempt, GroupStatus, JobDetails, JobStatus } from "../../../core/work/work.ts";
+import type { Attempt, GroupStatus, JobDetails, ListedJob } from "../../../core/work/work.ts";
 import { toPrintable } from "../../../platform/encoding/printable.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
 import { formatAlignedTable, formatTsv } from "../../output/terminal.ts";
 
 /** Maximum characters of a payload in the text of a job. */
 const MAX_PAYLOAD_CHARACTERS = 4000;
+
+/** Maximum characters of a payload and of a reason in the table on a terminal. */
+const PAYLOAD_WIDTH = 40;
+const REASON_WIDTH = 200;
 
 /** Column of the values in the text of a job. */
 const VALUE_COLUMN = 10;
@@ -36,6 +40,7 @@ const JOB_COLUMNS = {
   WHEN: "text",
   WORKER: "text",
   ID: "text",
+  PAYLOAD: "text",
   REASON: "text",
 } as const;
 
@@ -60,16 +65,17 @@ export function formatGroupTable(groups: readonly GroupStatus[], now: number, is
  * @param now the current time, in milliseconds since 1970
  * @param isTerminal whether the output goes to a terminal. If not, tabs separate the values, and times are ISO 8601
  */
-export function formatJobTable(jobs: readonly JobStatus[], now: number, isTerminal: boolean): string {
-  const rows = jobs.map(({ state, failures, worker = "", since = "", due, id, reason = "" }) => {
+export function formatJobTable(jobs: readonly ListedJob[], now: number, isTerminal: boolean): string {
+  const rows = jobs.map(({ state, failures, worker = "", since = "", due, id, reason = "", preview = "" }) => {
     const relativeTime = due === undefined ? formatAge(since, now) : `in ${formatDuration(Date.parse(due) - now)}`;
+    const summary = collapseWhitespace(summarizeReason(reason));
     return [
       state,
       `${failures}`,
       isTerminal ? relativeTime : due ?? since,
       collapseWhitespace(worker),
       id,
-      collapseWhitespace(summarizeReason(reason)),
+      ...isTerminal ? [fitCell(preview, PAYLOAD_WIDTH), fitCell(summary, REASON_WIDTH)] : [summary],
     ];
   });
   if (!isTerminal) return formatTsv(rows);
@@ -129,6 +135,11 @@ function formatFields(values: Readonly<Record<string, string | number | undefine
     const lines = toPrintable(`${value}`).replace(/\n$/, "").replaceAll("\n", `\n${" ".repeat(VALUE_COLUMN)}`);
     return value === "" ? "" : `${name.padEnd(VALUE_COLUMN)}${lines}\n`;
   }).join("");
+}
+
+function fitCell(text: string, width: number): string {
+  const line = toPrintable(collapseWhitespace(text).trim());
+  return line.length <= width ? line : `${line.slice(0, width - 1).replace(/[\ud800-\udbff]$/, "")}…`;
 }
 
 function formatAge(time: string, now: number): string {

@@ -23,6 +23,7 @@ import { watchText } from "../../output/terminal.ts";
 import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
 import { chooseGroup, ChosenGroup, COMMAND_NAME } from "./chosen_group.ts";
 import { describeJob, formatGroupTable, formatJobJson, formatJobTable } from "./format.ts";
+import { createPreviewer } from "./previews.ts";
 
 const ACTIONS = {
   list: "list the jobs of a group, including finished ones",
@@ -131,7 +132,11 @@ export async function run(args: readonly string[]): Promise<number> {
   const group = new ChosenGroup(groups, name, address);
   if (action === undefined || action === "list") {
     const listedStates = states.length > 0 ? states : action === "list" ? JOB_STATES : undefined;
-    return await printRows(() => groups.jobs(name, listedStates), formatJobTable, values);
+    const listJobs = () => groups.jobs(name, listedStates);
+    if (values.json || !Deno.stdout.isTerminal()) return await printRows(listJobs, formatJobTable, values);
+    // The screen has the end of a printed table, and the start of a watched one.
+    const addPreviews = createPreviewer(groups, name, values.watch ? "oldest" : "newest");
+    return await printRows(() => listJobs().then(addPreviews), formatJobTable, values);
   }
   if (action === "remove-filter") return await removeFilter(groups, name, values.event ?? "");
   if (isGroupAction(action)) return await changeGroup(groups, action, name);
