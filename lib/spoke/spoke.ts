@@ -24,9 +24,18 @@ import type {
 import { type BusEvent, type Job, SpokeEvent, TypedEvent } from "../core/typed/event.ts";
 import type { ListenerOptions, SpokeListener, SpokeStatus } from "../core/typed/event.ts";
 import { type AnyName, nameToFilter, nameToTopic } from "../core/typed/names.ts";
-import type { AnyEvents, DeclaredName, EventMap, Filter, Name, RequestArguments } from "../core/typed/names.ts";
-import type { Selected, UndeclaredFilter, ValueArguments, ValueByName } from "../core/typed/names.ts";
+import type {
+  AnyEvents,
+  DeclaredName,
+  EventMap,
+  Filter,
+  Filters,
+  Name,
+  RequestArguments,
+} from "../core/typed/names.ts";
+import type { Selected, UndeclaredFilter, UntypedName, ValueArguments, ValueByName } from "../core/typed/names.ts";
 import { ID_HINT } from "../core/typed/options.ts";
+import type { Received } from "../core/typed/received.ts";
 import type { State } from "../core/typed/state.ts";
 import { createBus } from "../core/typed/typed_bus.ts";
 import { encodeValue } from "../core/typed/values.ts";
@@ -170,8 +179,10 @@ interface Registration {
  * ```
  */
 export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTarget implements Bus<Events> {
+  /** Absent at run time. It is the first member, as in {@linkcode Bus}. */
+  declare readonly "~events"?: Required<Events> | undefined;
   /** {@linkcode Bus.later}. It uses the hub's HTTP, so it needs a URL. */
-  readonly later: Later<Events>;
+  readonly later: Later<Name<Events>>;
   /**
    * {@linkcode Bus.jobs}. It uses the hub's HTTP, so it needs a URL. A token without `work=GROUP` may only call `job`,
    * for the events of its own name. It gets neither their errors nor their output, and `forbidden` for any other id.
@@ -285,7 +296,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    */
   override addEventListener<Detail = unknown>(
     type: UndeclaredFilter<Events> & string,
-    listener: SpokeListener<SpokeEvent<Detail>> | null,
+    listener: SpokeListener<SpokeEvent<Received<Detail>>> | null,
     options?: ListenerOptions,
   ): void;
   override addEventListener(
@@ -362,7 +373,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
 
   /** {@linkcode Bus.publish}. It waits for the hub's acknowledgement, however long the hub is unreachable. */
   publish<const EventName extends Name<Events>>(
-    name: EventName,
+    name: EventName | UntypedName<Events>,
     ...rest: ValueArguments<ValueByName<Events, EventName>, PublishOptions>
   ): Promise<Published> {
     return this.#bus.publish(name, ...rest);
@@ -373,14 +384,16 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * some MiB in memory at most, and delays no other.
    */
   subscribe<const Selector extends Filter<Events>>(
-    filter: Selector | readonly Selector[],
+    filter: Filters<Events, Selector>,
     options?: SubscribeOptions,
   ): Subscription<BusEvent & Selected<Events, Selector>> {
     return this.#bus.subscribe(filter, options);
   }
 
   /** {@linkcode Bus.state}. After a reconnect, it dispatches a `change` for each topic that has changed meanwhile. */
-  state<const Selector extends Filter<Events>>(filter: Selector): State<Selected<Events, Selector>["detail"]> {
+  state<const Selector extends Filter<Events>>(
+    filter: Selector | UntypedName<Events>,
+  ): State<Selected<Events, Selector>["detail"]> {
     return this.#bus.state(filter);
   }
 
@@ -399,7 +412,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * assert.equal((await client.request<number>("double", 21)).detail, 42);
    * ```
    */
-  request<Answer = unknown>(...args: RequestArguments<Events, RequestOptions>): Promise<BusEvent<Answer>> {
+  request<Answer = unknown>(...args: RequestArguments<Events, RequestOptions>): Promise<BusEvent<Received<Answer>>> {
     return this.#bus.request<Answer>(...args);
   }
 
@@ -410,7 +423,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    */
   work<const Selector extends Filter<Events>>(
     group: string,
-    filter: Selector | readonly Selector[],
+    filter: Filters<Events, Selector>,
     handler: (job: Job & Selected<Events, Selector>) => unknown,
     options?: WorkOptions<Job & Selected<Events, Selector>>,
   ): Worker {

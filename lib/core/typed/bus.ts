@@ -13,8 +13,9 @@ import type { EventHeaders } from "../event/event.ts";
 import type { TypeAndId } from "../event/topic.ts";
 import type { WorkerSettings, WorkGroups } from "../work/work.ts";
 import type { BusEvent, Job } from "./event.ts";
-import type { AnyEvents, EventMap, Filter, Name, Selected } from "./names.ts";
-import type { RequestArguments, ValueArguments, ValueByName } from "./names.ts";
+import type { AnyEvents, EventMap, Filter, Filters, Name, Selected } from "./names.ts";
+import type { AnyName, RequestArguments, UntypedName, ValueArguments, ValueByName } from "./names.ts";
+import type { Received } from "./received.ts";
 import type { State } from "./state.ts";
 
 /**
@@ -47,6 +48,10 @@ import type { State } from "./state.ts";
  * ```
  */
 export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncDisposable {
+  // `Required` in the first member makes the compiler compare two buses by their members, not by their type arguments.
+  /** Absent at run time. With it, the compiler accepts any bus as a plain `Bus`, but not as a bus of other events. */
+  readonly "~events"?: Required<Events> | undefined;
+
   /**
    * Publishes one event. When the promise resolves, the bus has it. In a directory or a database, it then survives a
    * power cut. Events keep the order of the calls, even if the caller does not wait for each.
@@ -59,7 +64,7 @@ export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncD
    * @throws {BusError} If the bus did not take the event. With the code `unknown-outcome`, it may have.
    */
   publish<const EventName extends Name<Events>>(
-    name: EventName,
+    name: EventName | UntypedName<Events>,
     ...rest: ValueArguments<ValueByName<Events, EventName>, PublishOptions>
   ): Promise<Published>;
 
@@ -71,7 +76,7 @@ export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncD
    * @throws {FilterError} If a filter is invalid.
    */
   subscribe<const Selector extends Filter<Events>>(
-    filter: Selector | readonly Selector[],
+    filter: Filters<Events, Selector>,
     options?: SubscribeOptions,
   ): Subscription<BusEvent & Selected<Events, Selector>>;
 
@@ -80,18 +85,20 @@ export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncD
    *
    * @throws {FilterError} If the filter is invalid.
    */
-  state<const Selector extends Filter<Events>>(filter: Selector): State<Selected<Events, Selector>["detail"]>;
+  state<const Selector extends Filter<Events>>(
+    filter: Selector | UntypedName<Events>,
+  ): State<Selected<Events, Selector>["detail"]>;
 
   /**
    * Publishes a request, and waits for its first answer. A worker with the option `reply` answers it, or a subscriber
    * that calls `reply`.
    *
-   * @typeParam Answer type of the answer's value, which is not checked
+   * @typeParam Answer type of the value that the answer was sent with, which is not checked
    * @param args the name, the value, and options
    * @throws {RequestError} If no answer comes in time, or the answer is an error.
    * @throws {BusError} If the bus did not take the request.
    */
-  request<Answer = unknown>(...args: RequestArguments<Events, RequestOptions>): Promise<BusEvent<Answer>>;
+  request<Answer = unknown>(...args: RequestArguments<Events, RequestOptions>): Promise<BusEvent<Received<Answer>>>;
 
   /**
    * Calls a function for the jobs of a work group. Each event is a job for one worker of each group.
@@ -106,13 +113,13 @@ export interface Bus<Events extends EventMap<Events> = AnyEvents> extends AsyncD
    */
   work<const Selector extends Filter<Events>>(
     group: string,
-    filter: Selector | readonly Selector[],
+    filter: Filters<Events, Selector>,
     handler: (job: Job & Selected<Events, Selector>) => unknown,
     options?: WorkOptions<Job & Selected<Events, Selector>>,
   ): Worker;
 
   /** The delayed and the recurring events that are not due yet. */
-  readonly later: Later<Events>;
+  readonly later: Later<Name<Events>>;
 
   /** The work groups and their jobs, as `ollie jobs` shows and changes them. */
   readonly jobs: WorkGroups;
@@ -307,9 +314,9 @@ export interface Worker extends AsyncDisposable {
 /**
  * The delayed and the recurring events of a bus. A restricted token has only those of its own name.
  *
- * @typeParam Events the id and the value of each type
+ * @typeParam EventName the names of the bus's events
  */
-export interface Later<Events = AnyEvents> {
+export interface Later<EventName extends AnyName = Name> {
   /** Lists the events in the order in which they are due. */
   list(): Promise<readonly (DelayedEvent & { readonly name: TypeAndId })[]>;
   /**
@@ -326,5 +333,5 @@ export interface Later<Events = AnyEvents> {
    * tokens, each user has keys of their own
    * @returns `false` if there is none: it may have been published, or cancelled before
    */
-  cancel(event: string | { readonly name: Name<Events>; readonly key: string }): Promise<boolean>;
+  cancel(event: string | { readonly name: EventName; readonly key: string }): Promise<boolean>;
 }

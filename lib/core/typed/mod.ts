@@ -7,6 +7,7 @@ export type { Bus, Later, PublishOptions, SubscribeOptions, Subscription, Worker
 export { type BusEvent, type Job, SpokeEvent } from "./event.ts";
 export type { ListenerOptions, SpokeListener, SpokeStatus } from "./event.ts";
 export type { AnyEvents, EventArguments, EventMap, Filter, Name, Selected } from "./names.ts";
+export type { Received } from "./received.ts";
 export type { State, StateEvents } from "./state.ts";
 export type { Published, RequestOptions } from "../bus/bus.ts";
 export type { DelayedEvent } from "../bus/delayed.ts";

@@ -6,6 +6,7 @@
  */
 import { checkTopic, eventNameToTopic, type TypeAndId, typeAndIdToTopic } from "../event/topic.ts";
 import { checkFilter, isLiteral, toFilterList } from "../filter/filter.ts";
+import type { Received } from "./received.ts";
 
 /** The declaration of one type of event: it has no value, a value, or an id and a value. */
 export type EventArguments = [] | [value: unknown] | [id: string | number, value: unknown];
@@ -36,9 +37,11 @@ export type Filter<Events = AnyEvents> = DeclaredName<Events> | UndeclaredFilter
  * The `type` and `detail` of the events that a filter selects. If it selects several types, this is a union, which a
  * comparison of `type` narrows. `Job & Selected<Events, "order.placed:*">` is the parameter of a handler.
  */
-export type Selected<Events, Selector> = Selector extends unknown
-  ? [DeclaredEvent<Events, Selector>] extends [never] ? { readonly type: string; readonly detail: unknown }
-  : DeclaredEvent<Events, Selector>
+export type Selected<Events, Selector> = string extends keyof Events
+  ? { readonly type: string; readonly detail: unknown }
+  : Selector extends unknown
+    ? [DeclaredEvent<Events, Selector>] extends [never] ? { readonly type: string; readonly detail: unknown }
+    : DeclaredEvent<Events, Selector>
   : never;
 
 /**
@@ -72,7 +75,22 @@ type ValidId<Id> = Id extends string | number ? Id | `${Id}` : never;
  *
  * @internal
  */
-export type UndeclaredName<Events> = `reply.${string}` | (string extends keyof Events ? AnyName : never);
+export type UndeclaredName<Events> = `reply.${string}` | UntypedName<Events>;
+
+/**
+ * Every name for {@linkcode AnyEvents}, and otherwise none. The methods of `Bus` accept it beside their type parameter.
+ * The compiler can then match them with those of a class, so that a `Spoke<Events>` is a plain `Bus`.
+ *
+ * @internal
+ */
+export type UntypedName<Events> = string extends keyof Events ? AnyName : never;
+
+/**
+ * One filter or several.
+ *
+ * @internal
+ */
+export type Filters<Events, Selector> = Selector | UntypedName<Events> | readonly (Selector | UntypedName<Events>)[];
 
 /**
  * The names that need no declaration, the topics of Ollie's own events, and the filters that match several types.
@@ -97,9 +115,10 @@ export type AnyName = string | { readonly type: string; readonly id: string | nu
  *
  * @internal
  */
-export type ValueByName<Events, EventName> = EventName extends DeclaredName<Events> ? {
-    [Type in keyof Events]: EventName extends DeclaredName<Events, Type> ? DeclaredValue<Events[Type]> : never;
-  }[keyof Events]
+export type ValueByName<Events, EventName> = string extends keyof Events ? unknown
+  : EventName extends DeclaredName<Events> ? {
+      [Type in keyof Events]: EventName extends DeclaredName<Events, Type> ? DeclaredValue<Events[Type]> : never;
+    }[keyof Events]
   : unknown;
 
 /**
@@ -107,8 +126,9 @@ export type ValueByName<Events, EventName> = EventName extends DeclaredName<Even
  *
  * @internal
  */
-export type ValueArguments<Value, Options> = null extends Value ? [value?: Value, options?: Options]
-  : [value: Value, options?: Options];
+export type ValueArguments<Value, Options> = null extends Value
+  ? [value?: Value | undefined, options?: Options | undefined]
+  : [value: Value, options?: Options | undefined];
 
 /**
  * The arguments of a request. They are a union, since TypeScript would infer no name once the caller gives the type of
@@ -117,9 +137,13 @@ export type ValueArguments<Value, Options> = null extends Value ? [value?: Value
  * @internal
  */
 export type RequestArguments<Events, Options, Type extends keyof Events = keyof Events> = string extends Type
-  ? [name: AnyName, value?: unknown, options?: Options]
-  : Type extends unknown
-    ? [name: DeclaredName<Events, Type>, ...rest: ValueArguments<DeclaredValue<Events[Type]>, Options>]
+  ? [name: AnyName, value?: unknown, options?: Options | undefined]
+  : Type extends unknown ? (null extends DeclaredValue<Events[Type]> ? [
+        name: DeclaredName<Events, Type>,
+        value?: DeclaredValue<Events[Type]> | undefined,
+        options?: Options | undefined,
+      ]
+      : [name: DeclaredName<Events, Type>, value: DeclaredValue<Events[Type]>, options?: Options | undefined])
   : never;
 
 /**
@@ -134,16 +158,9 @@ type DeclaredEvent<Events, Selector, Type extends keyof Events = keyof Events> =
         readonly type: Type;
         readonly id: Events[Type] extends [infer Id, unknown] ? `${ValidId<Id>}` : string;
       };
-      readonly detail: Detail<DeclaredValue<Events[Type]>>;
+      readonly detail: Received<DeclaredValue<Events[Type]>>;
     }
   : never;
-
-/**
- * The `detail` of a value. Bytes are in `payload`.
- *
- * @internal
- */
-type Detail<Value> = Value extends Uint8Array ? unknown : Value;
 
 /**
  * `string` if a filter matches a type, segment by segment; otherwise `never`.

@@ -33,8 +33,11 @@ export interface Source extends Pick<RawBus, "inbox" | "groups" | "later" | "clo
   work(group: string, filters: readonly string[], options: RawWorkOptions): Jobs;
 }
 
+/** The members of an interface, with any types. */
+export type Untyped<Members> = { [Key in keyof Members]: unknown };
+
 /** A bus for events of any type. The types of an application's events exist only for its compiler. */
-export class TypedBus implements Record<keyof Bus, unknown> {
+export class TypedBus implements Untyped<Bus> {
   readonly later: Later;
   readonly jobs: WorkGroups;
   readonly #source: Source;
@@ -153,7 +156,7 @@ async function countDeadIfDrained(groups: WorkGroups, group: string, filters: re
 
 /** Creates a bus with the types of an application's events. */
 export function createBus<Events extends EventMap<Events>>(source: Source): Bus<Events>;
-export function createBus(source: Source): Record<keyof Bus, unknown> {
+export function createBus(source: Source): Untyped<Bus> {
   return new TypedBus(source);
 }
 

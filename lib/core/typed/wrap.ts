@@ -11,7 +11,7 @@ import { adaptTextMark } from "../event/event.ts";
 import type { Bus } from "./bus.ts";
 import type { AnyEvents, EventMap } from "./names.ts";
 import type { FollowLatest } from "./state.ts";
-import { type Source, TypedBus } from "./typed_bus.ts";
+import { type Source, TypedBus, type Untyped } from "./typed_bus.ts";
 import { toEventContent } from "./values.ts";
 
 /**
@@ -67,7 +67,7 @@ class WrappedBus extends TypedBus {
  * ```
  */
 export function wrapBus<Events extends EventMap<Events> = AnyEvents>(raw: RawBus): OpenedBus<Events>;
-export function wrapBus(raw: RawBus): Record<keyof OpenedBus, unknown> {
+export function wrapBus(raw: RawBus): Untyped<OpenedBus> {
   return new WrappedBus(raw);
 }
 

@@ -11,12 +11,14 @@ import type { Published } from "../../core/bus/bus.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../../core/typed/bus.ts";
 import type { AnyEvents, DeclaredValue, EventArguments, EventMap } from "../../core/typed/names.ts";
 import { nameToFilter } from "../../core/typed/names.ts";
+import type { Received } from "../../core/typed/received.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { Repeater } from "./library.ts";
 
 /** The arguments of Yoga's `subscribe` after the type: the id, if the type has one, and options. */
-type SubscribeArguments<Arguments> = Arguments extends [infer Id, unknown] ? [id: Id, options?: SubscribeOptions]
-  : [options?: SubscribeOptions];
+type SubscribeArguments<Arguments> = Arguments extends [infer Id, unknown]
+  ? [id: Id, options?: SubscribeOptions | undefined]
+  : [options?: SubscribeOptions | undefined];
 
 /**
  * The payloads of a subscription: a `Repeater`. As in Yoga, the subscription begins with the first call of `next()`.
@@ -55,7 +57,7 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
   subscribe<Type extends keyof Events & string>(
     type: Type,
     ...args: SubscribeArguments<Events[Type]>
-  ): Payloads<DeclaredValue<Events[Type]>>;
+  ): Payloads<Received<DeclaredValue<Events[Type]>>>;
 }
 
 /**

@@ -1,9 +1,18 @@
 /** The calls that the compiler accepts and refuses. `deno task check` runs this test; no code here is executed. */
 import { createPubSub as createYogaPubSub } from "@graphql-yoga/subscription";
 import { createHubHandler, serveHub, type Tokens } from "../../../lib/servers/hub/mod.ts";
-import { Spoke } from "../../../lib/spoke/mod.ts";
+import { Spoke, type SpokeEvent } from "../../../lib/spoke/mod.ts";
 import { createPubSub } from "../../../lib/spoke/pubsub/mod.ts";
-import { type Bus, type BusEvent, type Job, link, type OpenedBus, reply, type Selected } from "../../../mod.ts";
+import {
+  type Bus,
+  type BusEvent,
+  type EventMap,
+  type Job,
+  link,
+  type OpenedBus,
+  reply,
+  type Selected,
+} from "../../../mod.ts";
 
 interface Events {
   "order.placed": [customer: string, order: { id: number }];
@@ -101,6 +110,45 @@ export function useSpoke(spoke: Spoke<Events>): void {
   spoke.request("note", 1);
   // @ts-expect-error: a server needs the result of openBus
   serveHub(spoke);
+}
+
+export function receiveDates(spoke: Spoke<{ paid: [order: { at: Date }] }>): void {
+  const bus: Bus<{ paid: [order: { at: Date }] }> = spoke;
+  bus.publish("paid", { at: new Date() });
+  bus.subscribe("paid").next().then(({ value }) => value?.detail.at satisfies string | undefined);
+  bus.work("g", "paid", ({ detail }) => detail.at satisfies string);
+  bus.state("paid").addEventListener("change", ({ detail }) => detail.at satisfies string);
+  bus.request<Date>("paid", { at: new Date() }).then(({ detail }) => detail satisfies string);
+  spoke.request<Date>("paid", { at: new Date() }).then(({ detail }) => detail satisfies string);
+  spoke.history("paid").then(({ events }) => events[0].detail.at satisfies string);
+  spoke.addEventListener("paid", ({ detail }) => detail.at satisfies string);
+  spoke.addEventListener<Date>(">", ({ detail }) => detail satisfies string);
+  spoke.addEventListener(">", (event: SpokeEvent<{ at: string }>) => event);
+  createPubSub(bus).subscribe("paid") satisfies AsyncIterable<{ at: string }>;
+  // @ts-expect-error: the date arrives as a string
+  bus.work("g", "paid", (job: Job<{ at: Date }>) => job);
+  // @ts-expect-error: the date arrives as a string
+  spoke.addEventListener(">", (event: SpokeEvent<{ at: Date }>) => event);
+}
+
+export function assignBuses(bus: Bus<Events>, opened: OpenedBus<Events>, spoke: Spoke<Events>, plain: Bus): void {
+  bus satisfies Bus;
+  opened satisfies Bus & OpenedBus;
+  spoke satisfies Bus & Spoke;
+  // @ts-expect-error: the value is unknown
+  plain.work("g", "note", ({ detail }) => detail.length);
+  // @ts-expect-error: the bus declares no events
+  plain satisfies Bus<Events>;
+  // @ts-expect-error: the value has another type
+  bus satisfies Bus<{ note: [number] }>;
+  // @ts-expect-error: the value has another type
+  spoke satisfies Spoke<{ note: [number] }>;
+  // @ts-expect-error: no such type is declared
+  opened satisfies Bus<Events & { other: [] }>;
+}
+
+export function assignGenericBus<Declared extends EventMap<Declared>>(bus: Bus<Declared>): Bus {
+  return bus;
 }
 
 export function serve(bus: OpenedBus<Events>, other: OpenedBus, tokens: Tokens): void {
