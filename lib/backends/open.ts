@@ -28,59 +28,59 @@ export interface BusOptions {
    *
    * @default no limits: only expired events are removed
    */
-  readonly retention?: PrunePolicy;
+  readonly retention?: PrunePolicy | undefined;
   /**
    * Receives messages for the operator, such as that events cannot be removed.
    *
    * @default {console.error}
    */
-  readonly log?: (message: string) => void;
+  readonly log?: ((message: string) => void) | undefined;
   /**
    * Whether a directory or a database waits for the disk, so that events and the ends of jobs survive a power cut.
    *
    * @default {true}
    */
-  readonly sync?: boolean;
+  readonly sync?: boolean | undefined;
   /** Token for a hub at `ws://` or `wss://`, if the address has none. With a function, the bus renews it. */
-  readonly token?: string | TokenProvider;
+  readonly token?: string | TokenProvider | undefined;
   /**
    * Additional certificates to trust, in PEM format: the server's own, or its issuer's. For a hub, only Deno has this
    * option.
    */
-  readonly ca?: string;
+  readonly ca?: string | undefined;
   /**
    * Maximum bytes of the events that a server has yet to acknowledge. If the bus stores no events, it also limits those
    * that wait for one subscriber.
    *
    * @default {16_777_216}
    */
-  readonly maxQueueBytes?: number;
+  readonly maxQueueBytes?: number | undefined;
   /** For NATS: the text of a credentials file, as `nsc generate creds` writes it. */
-  readonly credentials?: string;
+  readonly credentials?: string | undefined;
   /**
    * For NATS: the name of the JetStream stream that stores the events. With a name, the bus fails if it is missing.
    *
    * @default the stream that stores the prefix when the bus is opened, if there is one
    */
-  readonly stream?: string;
+  readonly stream?: string | undefined;
   /**
    * For NATS: whether to create the stream if it is missing. Its default name is the prefix, with `_` for each dot.
    *
    * @default {false}
    */
-  readonly createStream?: boolean;
+  readonly createStream?: boolean | undefined;
   /**
    * For NATS: the number of nodes that store a new stream, from 1 to 5. The bus refuses a stream that has fewer.
    *
    * @default 3 in a cluster, and otherwise 1
    */
-  readonly replicas?: number;
+  readonly replicas?: number | undefined;
   /**
    * For Redis: whether to publish each event on the channel of its topic, too, as GraphQL Yoga's event target does.
    *
    * @default {false}
    */
-  readonly channels?: boolean;
+  readonly channels?: boolean | undefined;
 }
 
 const RULES: OptionRules<BusOptions> = {

@@ -22,7 +22,7 @@ export interface ConformanceOptions {
    *
    * @default {[]}
    */
-  readonly skip?: readonly ("retained" | "delayed" | "work" | "ordered-work")[];
+  readonly skip?: readonly ("retained" | "delayed" | "work" | "ordered-work")[] | undefined;
 }
 
 /**

@@ -315,6 +315,14 @@ export function testWork(backend: Backend): void {
     await assert.rejects(bus.groups.workers("missing"), BusError);
   });
 
+  test(backend, "a worker has the default name when its option is undefined", async (bus) => {
+    await using _omitted = await awaitReady(bus.work("g", "n"));
+    await using _undefined = await awaitReady(bus.work("g", "n", { worker: undefined }));
+    // A server may number its connections.
+    const [first, second] = (await bus.groups.workers("g")).map(({ name }) => name.replace(/\d+/g, "N"));
+    assert.equal(first, second);
+  });
+
   test(backend, "a bus closes while several workers have jobs", async (bus) => {
     const workers = Array.from({ length: 5 }, () => bus.work("g", "n"));
     await Promise.all(workers.map(({ ready }) => ready));

@@ -27,15 +27,15 @@ export interface SpokeHistoryOptions {
    *
    * @default the page ends with the newest event
    */
-  readonly before?: string | { readonly id: string };
+  readonly before?: string | { readonly id: string } | undefined;
   /**
    * Maximum number of events, from 1 to 1000. A page has fewer if they exceed 512 KiB together.
    *
    * @default {50}
    */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** Rejects the call with its reason when it is aborted. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**

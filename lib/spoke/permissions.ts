@@ -10,23 +10,23 @@ import { checkGroupName } from "../core/work/work.ts";
 /** Topics or filters, by the action that they allow. */
 export interface TopicPermissions<Topic> {
   /** Topics that the client may publish on. */
-  readonly publish?: readonly Topic[];
+  readonly publish?: readonly Topic[] | undefined;
   /** Topics that the client may subscribe to. */
-  readonly subscribe?: readonly Topic[];
+  readonly subscribe?: readonly Topic[] | undefined;
   /** Topics that the client may schedule events on. */
-  readonly schedule?: readonly Topic[];
+  readonly schedule?: readonly Topic[] | undefined;
 }
 
 /** The permissions of a token. Each entry is exactly one topic: a string, or a type and an id, which is escaped. */
 export interface TokenPermissions extends TopicPermissions<string | TypeAndId> {
   /** Permissions with wildcards. Never build these from a user's input. */
-  readonly filters?: TopicPermissions<string>;
+  readonly filters?: TopicPermissions<string> | undefined;
   /** The highest priority that the client may give an event, from 0 to 100. `@default {0}` */
-  readonly priority?: number;
+  readonly priority?: number | undefined;
   /** Names of work groups, or `true` for every group. */
-  readonly work?: readonly string[] | true;
+  readonly work?: readonly string[] | true | undefined;
   /** Whether the client may link buses. */
-  readonly link?: boolean;
+  readonly link?: boolean | undefined;
 }
 
 const PREFIXES = [["publish", "pub="], ["subscribe", "sub="], ["schedule", "schedule="]] as const;

@@ -15,7 +15,7 @@ import { type PresenceMember, subtractMembers } from "../protocols/hub/presence.
 /** Options of {@linkcode Spoke.presence}. */
 export interface SpokePresenceOptions {
   /** Leaves the topic when it is aborted. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The `detail` of each event of a {@linkcode SpokePresence}. */

@@ -76,15 +76,15 @@ export interface SpokeOptions {
    * Token for the hub, if the URL has none. With a function, the `Spoke` renews the token before it expires. The
    * function returns `null` once the user has logged out, which closes the `Spoke`.
    */
-  readonly token?: string | TokenProvider;
+  readonly token?: string | TokenProvider | undefined;
   /** Additional certificates to trust, in PEM format: the hub's own, or its issuer's. Only Deno has this option. */
-  readonly ca?: string;
+  readonly ca?: string | undefined;
   /**
    * Maximum bytes of published events that the hub has not acknowledged.
    *
    * @default {16_777_216}
    */
-  readonly maxQueueBytes?: number;
+  readonly maxQueueBytes?: number | undefined;
 }
 
 const OPTION_RULES: OptionRules<SpokeOptions> = {

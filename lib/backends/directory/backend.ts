@@ -11,14 +11,14 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 /** Options of a directory that are not in its address. */
 export interface DirectoryOptions {
   /** The default of the option `sync`, of each event and each worker in a directory or a database. `@default {true}` */
-  readonly sync?: boolean;
+  readonly sync?: boolean | undefined;
   /**
    * Receives the progress while the index is brought up to date, which takes seconds in a large directory.
    *
    * @param done number of files handled so far
    * @param total total number of files, if known
    */
-  readonly onProgress?: (phase: "listing" | "indexing", done: number, total: number | undefined) => void;
+  readonly onProgress?: ((phase: "listing" | "indexing", done: number, total: number | undefined) => void) | undefined;
 }
 
 /** A directory as a bus. */

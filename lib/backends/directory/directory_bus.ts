@@ -81,16 +81,16 @@ const NETWORK_CAPABILITIES: Capabilities = {
 /** Options of a {@linkcode DirectoryBus}. */
 export interface DirectoryBusOptions extends UpkeepOptions {
   /** Returns the time. `@default {systemClock}` */
-  readonly clock?: Clock;
+  readonly clock?: Clock | undefined;
   /** The default of the option `sync`, of each event and each worker. `@default {true}` */
-  readonly sync?: boolean;
+  readonly sync?: boolean | undefined;
   /**
    * Receives the progress while the index is brought up to date, which takes seconds in a large directory.
    *
    * @param done number of files handled so far
    * @param total total number of files, if known
    */
-  readonly onProgress?: (phase: "listing" | "indexing", done: number, total: number | undefined) => void;
+  readonly onProgress?: ((phase: "listing" | "indexing", done: number, total: number | undefined) => void) | undefined;
 }
 
 /** A subscription that is not ready yet. */
@@ -268,8 +268,8 @@ export class DirectoryBus extends AbstractBus {
   /** Adds a worker to a work group. The directory is created if it is missing. */
   protected override workOn(group: string, filters: readonly string[] | undefined, options: RawWorkOptions): Jobs {
     return this.#workers.work(group, filters, {
-      worker: `process ${Deno.pid}`,
       ...options,
+      worker: options.worker ?? `process ${Deno.pid}`,
       sync: options.sync ?? this.#sync,
     });
   }

@@ -23,7 +23,7 @@ export interface ClientSocket {
   /** The subprotocol that the hub has chosen. */
   readonly protocol: string;
   /** Bytes that the socket has buffered and not yet sent. */
-  readonly bufferedAmount?: number;
+  readonly bufferedAmount?: number | undefined;
   /** Sends one frame. */
   send(text: string): void;
   /** Closes the connection. */
@@ -37,7 +37,7 @@ export interface Transport {
   /** Name of the hub in errors. */
   readonly name: string;
   /** Name of the proxy that the connections pass, if there is one. */
-  readonly proxy?: string;
+  readonly proxy?: string | undefined;
   /** Whether another connection can follow one that has closed. */
   readonly canReconnect: boolean;
   /**
@@ -45,7 +45,7 @@ export interface Transport {
    *
    * @ignore
    */
-  readonly tokens?: TokenSource;
+  readonly tokens?: TokenSource | undefined;
   /**
    * Returns the socket of a connection, which may still have to open.
    *
@@ -91,23 +91,23 @@ export interface Transport {
    *
    * @default {15_000}
    */
-  readonly idleMs?: number;
+  readonly idleMs?: number | undefined;
 }
 
 /** Options of a bus at a hub. */
 export interface HubBusOptions {
   /** Token for the hub, if the address has none. With a function, the bus renews it before it expires. */
-  readonly token?: string | TokenProvider;
+  readonly token?: string | TokenProvider | undefined;
   /** Additional certificates to trust, in PEM format: the server's own, or its issuer's. Only Deno has this option. */
-  readonly ca?: string;
+  readonly ca?: string | undefined;
   /**
    * Maximum bytes of published events that the hub has not acknowledged.
    *
    * @default {16_777_216}
    */
-  readonly maxQueueBytes?: number;
+  readonly maxQueueBytes?: number | undefined;
   /** Receives a warning, at most once a minute, while the bus retries to connect or to get a token. */
-  readonly log?: (message: string) => void;
+  readonly log?: ((message: string) => void) | undefined;
 }
 
 /**

@@ -54,13 +54,13 @@ export interface MemoryBusOptions {
    *
    * @default {16_777_216}
    */
-  readonly maxQueueBytes?: number;
+  readonly maxQueueBytes?: number | undefined;
   /**
    * Returns the time of publication.
    *
    * @default the system's clock
    */
-  readonly clock?: Clock;
+  readonly clock?: Clock | undefined;
 }
 
 /**

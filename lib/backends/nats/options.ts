@@ -8,29 +8,29 @@
 /** Options of a NATS bus. Other buses ignore them. */
 export interface NatsOptions {
   /** Additional certificates to trust, in PEM format: the server's own, or its issuer's. */
-  readonly ca?: string;
+  readonly ca?: string | undefined;
   /** The text of a credentials file, as `nsc generate creds` writes it. */
-  readonly credentials?: string;
+  readonly credentials?: string | undefined;
   /**
    * The name of the JetStream stream that stores the events. With a name, the bus fails if that stream is missing.
    * Without a stream, subscribers only receive new events.
    * `@default the stream that stores the prefix when the bus is opened; none for the constructor`
    */
-  readonly stream?: string;
+  readonly stream?: string | undefined;
   /**
    * Whether to create the stream if it is missing. A new stream stores all events in files, without limits. Its
    * default name is the prefix, with `_` for each dot.
    * `@default {false}`
    */
-  readonly createStream?: boolean;
+  readonly createStream?: boolean | undefined;
   /**
    * Number of nodes that store a new stream, from 1 to 5. With this option, the bus refuses a stream that has fewer.
    * `@default 3 in a cluster, and otherwise 1`
    */
-  readonly replicas?: number;
+  readonly replicas?: number | undefined;
   /**
    * Maximum bytes of queued events: those that NATS has yet to acknowledge, and without a stream those of each
    * subscriber. All subscribers together may have 16 times as many. `@default {16_777_216}`
    */
-  readonly maxQueueBytes?: number;
+  readonly maxQueueBytes?: number | undefined;
 }

@@ -52,7 +52,7 @@ const CHECK_INTERVAL_MS = 500;
 /** Options of a {@linkcode SqliteBus}. */
 export interface SqliteBusOptions extends UpkeepOptions {
   /** The default of the option `sync`, of each event and each worker. `@default {true}` */
-  readonly sync?: boolean;
+  readonly sync?: boolean | undefined;
 }
 
 /**

@@ -57,7 +57,7 @@ export interface RawBus extends Publisher {
    * The stored events by day and by name, if the backend can list them without their payloads. If it cannot, the 9P
    * server subscribes to find them.
    */
-  readonly catalog?: EventCatalog;
+  readonly catalog?: EventCatalog | undefined;
 
   /**
    * Counts the stored events by topic, if the backend can do so without reading them.
@@ -135,13 +135,13 @@ export interface RawBus extends Publisher {
   inbox?(signal?: AbortSignal): Promise<string>;
 
   /** The work groups, as an operator sees them; `undefined` if the bus has none. */
-  readonly groups?: RawWorkGroups;
+  readonly groups?: RawWorkGroups | undefined;
 
   /** The delayed and the recurring events; `undefined` if the bus cannot list them. */
-  readonly later?: DelayedEvents;
+  readonly later?: DelayedEvents | undefined;
 
   /** The upkeep that this process does for the bus, if that is a directory, a database, or NATS with retention. */
-  readonly upkeep?: Upkeep;
+  readonly upkeep?: Upkeep | undefined;
 
   /**
    * Removes the events that exceed any of some limits, once, as `ollie prune` does. A directory and a database also
@@ -183,11 +183,11 @@ export interface RawPublishOptions {
    *
    * @default true with that capability; otherwise the server decides
    */
-  readonly sync?: boolean;
+  readonly sync?: boolean | undefined;
   /** Identities of the buses that the event has been on before, at most 64: {@linkcode RawEvent.via}. */
-  readonly via?: readonly string[];
+  readonly via?: readonly string[] | undefined;
   /** Metadata of the payload, such as its `content-type`: {@linkcode RawEvent.headers}. */
-  readonly headers?: EventHeaders;
+  readonly headers?: EventHeaders | undefined;
   /**
    * Priority of the event as a job: an integer from -100 to 100. A work group runs its waiting jobs with the highest
    * priority first. It becomes the header `job-priority`. Unless it is 0 or the event is a copy, it needs the
@@ -195,12 +195,12 @@ export interface RawPublishOptions {
    *
    * @default {0}
    */
-  readonly priority?: number;
+  readonly priority?: number | undefined;
   /**
    * When the event was published first, if it is a copy from another bus: ISO 8601, UTC. A subscriber reads it as
    * `originalTime ?? time`; {@linkcode Capabilities.backdating} states which. It needs the capability `headers`.
    */
-  readonly time?: string;
+  readonly time?: string | undefined;
   /**
    * An idempotency key, scoped to the event's topic. It must not be empty, and servers take 1000 characters at most.
    *
@@ -210,7 +210,7 @@ export interface RawPublishOptions {
    * With `due` or `cron`, the key names a schedule instead, and the last wins: it replaces the waiting one, also with a
    * `due` that has passed. This needs the capability `scheduling`.
    */
-  readonly key?: string;
+  readonly key?: string | undefined;
   /**
    * The minimum time for which the bus remembers the `key`. `"minutes"`: two minutes, unless the operator
    * of a stream has set another time. `"days"`: four days, or until the event is removed; it needs the capability
@@ -218,42 +218,42 @@ export interface RawPublishOptions {
    *
    * @default {"minutes"}
    */
-  readonly deduplicationWindow?: "minutes" | "days";
+  readonly deduplicationWindow?: "minutes" | "days" | undefined;
   /**
    * The event's number among those of its publisher. A retry returns the first result and changes nothing, whatever the
    * other options are. The bus may refuse a `sequence` below the `oldest` of a stored event as a `conflict`. It needs
    * the capability `producers`.
    */
-  readonly producer?: ProducerSequence;
+  readonly producer?: ProducerSequence | undefined;
   /**
    * When to publish the event: ISO 8601; without a zone, it is the local time. Until then, {@linkcode RawBus.later} has
    * it, under the id that `publish` returns. If the time has come already, the event is published at once. A later time
    * needs the capability `scheduling`, and a process that runs then: a server, a subscriber, or `ollie tick`.
    */
-  readonly due?: string;
+  readonly due?: string | undefined;
   /**
    * Whether `due` stands for a delay on the clock of this process. A client of a hub then sends the time that remains,
    * since the clock of a page may be wrong by hours.
    */
-  readonly isDelay?: boolean;
+  readonly isDelay?: boolean | undefined;
   /**
    * A cron expression, such as `0 3 * * *`. The event is then published at each of its times, as a delayed event is,
    * until {@linkcode RawBus.later} cancels it. `publish` returns its id there, and its next time. Without a
    * `key`, the same event replaces it. It needs the capability `scheduling`.
    */
-  readonly cron?: string;
+  readonly cron?: string | undefined;
   /**
    * The time zone of `cron`, such as `Europe/Berlin`. It is stored with the event.
    *
    * @default the zone of this process
    */
-  readonly timeZone?: string;
+  readonly timeZone?: string | undefined;
   /**
    * Time to live (TTL) in milliseconds, from when the event is due. After it, no subscriber or worker receives the
    * event, and it causes no gap. The events that it has replaced stay replaced, and a job that still waits ends as
    * `expired`. It sets the header `ttl-ms`, and needs the capability `expiry`.
    */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
 }
 
 /** The identity of an idempotent producer, and the sequence number of one of its events. */
@@ -270,7 +270,7 @@ export interface ProducerSequence {
    * For a retry: when the first attempt was sent, as `Date.now()`. If the bus may have forgotten that attempt, it
    * stores nothing and fails with `unknown-outcome`.
    */
-  readonly firstSentAt?: number;
+  readonly firstSentAt?: number | undefined;
 }
 
 /** The id and the time that a bus gave to a published event. */
@@ -283,7 +283,7 @@ export interface Published {
    * Present if the bus stored nothing, since an earlier event had the same topic and `key`. The id and the
    * time are then those of the earlier event.
    */
-  readonly duplicate?: true;
+  readonly duplicate?: true | undefined;
 }
 
 /** An event of a batch: the arguments of {@linkcode Publisher.publish}. */
@@ -296,7 +296,7 @@ export interface BatchEvent {
    */
   readonly payload: Uint8Array | string;
   /** Options of this event alone. */
-  readonly options?: RawPublishOptions;
+  readonly options?: RawPublishOptions | undefined;
 }
 
 /** Options of {@linkcode RawBus.publishBatch}. */
@@ -306,7 +306,7 @@ export interface BatchOptions {
    *
    * @default {false}
    */
-  readonly stopOnFailure?: boolean;
+  readonly stopOnFailure?: boolean | undefined;
 }
 
 /** The outcome of one event of a batch. */
@@ -315,14 +315,14 @@ export type PublishResult = Published | Error;
 /** Options of a request. */
 export interface RequestOptions {
   /** Metadata of the request, such as its `content-type`. */
-  readonly headers?: EventHeaders;
+  readonly headers?: EventHeaders | undefined;
   /**
    * Timeout for the answer, in milliseconds. It includes the time to reach the bus. The request expires then.
    * `@default {30_000}`
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Aborts the wait for the answer. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of a subscription. */
@@ -342,7 +342,7 @@ export interface RawSubscribeOptions {
    *
    * @default {"now"}
    */
-  readonly from?: StartPosition;
+  readonly from?: StartPosition | undefined;
   /**
    * Where the subscription ends, if it does:
    *
@@ -350,7 +350,7 @@ export interface RawSubscribeOptions {
    * - `{ before }`: after the events dated before this time, once it has come. ISO 8601; without a zone, it is the
    *   local time. `{ last }` counts only these events. `"latest"` and `"retained"` refuse a time.
    */
-  readonly until?: "now" | { readonly before: string };
+  readonly until?: "now" | { readonly before: string } | undefined;
   /**
    * Whether the subscriber needs {@linkcode RawSubscription.position}. Stored events then come in the order of their
    * arrival, and `{ last }` counts in that order unless `until` is a time. Otherwise a bus with `backdating` goes by
@@ -358,42 +358,42 @@ export interface RawSubscribeOptions {
    *
    * @default {false}
    */
-  readonly resumable?: boolean;
+  readonly resumable?: boolean | undefined;
   /**
    * Whether to return the expired events that the subscription meets, so that a view of state can drop the values that
    * they have replaced. Such an event may lack its payload and its headers.
    *
    * @default {false}
    */
-  readonly includeExpired?: boolean;
+  readonly includeExpired?: boolean | undefined;
   /** Cancels the subscription when it is aborted. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /**
    * Receives a gap: events that matched, but were removed before the subscription read them. It is called in their
    * place among the other events, then the subscription continues. If it throws, `next()` rejects with that error.
    *
    * @default a warning on the console
    */
-  readonly onGap?: (gap: GapError) => void;
+  readonly onGap?: ((gap: GapError) => void) | undefined;
   /**
    * Receives an event that matched but cannot be read, such as one whose payload is too long. It is called as `onGap`
    * is.
    *
    * @default a warning on the console
    */
-  readonly onUnreadable?: (error: UnreadableEventError) => void;
+  readonly onUnreadable?: ((error: UnreadableEventError) => void) | undefined;
   /**
    * Is called when a call of `next()` has to wait, and may be called again while it waits. Read
    * {@linkcode RawSubscription.caughtUp} in it to learn when all stored events have been returned. It must not throw.
    */
-  readonly onIdle?: () => void;
+  readonly onIdle?: (() => void) | undefined;
   /**
    * Remembers which events have been handled, so that the next subscription with the same cursor resumes where this one
    * stopped. It is the path of a file, or a store of your own. `from` applies only if the cursor is new. Its default is
    * then `"start"` on a bus that keeps events. Use one cursor for one bus and one set of filters, in one process at a
    * time.
    */
-  readonly cursor?: string | CursorStore;
+  readonly cursor?: string | CursorStore | undefined;
   /**
    * When an event counts as handled, where there is a cursor. `"next"`: when the subscriber asks for the next event;
    * each call of `next()` acknowledges one event, the oldest. `"manual"`: only when the subscriber calls
@@ -402,7 +402,7 @@ export interface RawSubscribeOptions {
    *
    * @default {"next"}
    */
-  readonly ack?: "next" | "manual";
+  readonly ack?: "next" | "manual" | undefined;
 }
 
 /**
@@ -435,7 +435,7 @@ export interface RawSubscription extends AsyncIterableIterator<RawEvent, undefin
   readonly caughtUp: boolean | undefined;
 
   /** Whether a hub has yet to send the stored events. Only a subscription at a hub has this. */
-  readonly isReplaying?: boolean;
+  readonly isReplaying?: boolean | undefined;
 
   /**
    * Returns the next event; `done` once the subscription is cancelled.

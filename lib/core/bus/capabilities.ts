@@ -50,7 +50,7 @@ export interface Capabilities {
     readonly address: string;
     /** The cause and its remedy, for an operator. */
     readonly reason: string;
-  };
+  } | undefined;
 }
 
 /** The capabilities of a bus that only delivers topics and payloads to its present subscribers. */

@@ -18,11 +18,11 @@ export interface DelayedEvent {
   /** Topic of the event. */
   readonly topic: string;
   /** The cron expression, if the event recurs. Its id then stays the same from one occurrence to the next. */
-  readonly cron?: string;
+  readonly cron?: string | undefined;
   /** The time zone of the cron expression. */
-  readonly timeZone?: string;
+  readonly timeZone?: string | undefined;
   /** The user who has scheduled it, if a client with a token did: its header `published-by`. */
-  readonly author?: string;
+  readonly author?: string | undefined;
   /** Length of the payload in bytes. */
   readonly size: number;
 }
@@ -40,7 +40,7 @@ export interface DelayedEvents {
    * @param options with `author`, lists only the events of that user. A store then does not read those of others
    * @throws {BusError} If the events cannot be read.
    */
-  list(options?: { readonly author?: string }): Promise<readonly DelayedEvent[]>;
+  list(options?: { readonly author?: string | undefined }): Promise<readonly DelayedEvent[]>;
 
   /**
    * Reads a delayed event with its payload and its headers. Its `time` is when it is due next.

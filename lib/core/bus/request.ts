@@ -138,8 +138,10 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
  * ```
  */
 export async function reply<Value>(
-  bus: { publish(topic: `reply.${string}`, value: Value, options: { headers?: EventHeaders }): Promise<unknown> },
-  event: { readonly headers?: EventHeaders },
+  bus: {
+    publish(topic: `reply.${string}`, value: Value, options: { headers?: EventHeaders | undefined }): Promise<unknown>;
+  },
+  event: { readonly headers?: EventHeaders | undefined },
   value: NoInfer<Value>,
   error?: string,
 ): Promise<boolean> {

@@ -12,32 +12,32 @@ export interface PruneLimits {
    * Maximum age of an event in milliseconds. Both its date and the time when it was written to this bus must be older.
    * So a new copy of an old event stays.
    */
-  readonly olderThanMs?: number;
+  readonly olderThanMs?: number | undefined;
   /** Maximum number of events. The newest stay. */
-  readonly keep?: number;
+  readonly keep?: number | undefined;
   /**
    * Maximum bytes of all events together. An event counts as its payload, its topic, its headers and `via` as JSON, and
    * 256 bytes. The oldest events are removed first, and retained events after all others.
    */
-  readonly maxBytes?: number;
+  readonly maxBytes?: number | undefined;
   /** Maximum number of events of each topic. Its rule cannot have `keep` or `maxBytes`, which topics share. */
-  readonly keepPerTopic?: number;
+  readonly keepPerTopic?: number | undefined;
   /** Maximum bytes of the events of each topic. Its rule cannot have `keep` or `maxBytes`. */
-  readonly maxBytesPerTopic?: number;
+  readonly maxBytesPerTopic?: number | undefined;
   /** Whether the last event of each topic stays as a retained event does. `@default {false}` */
-  readonly keepLatest?: boolean;
+  readonly keepLatest?: boolean | undefined;
 }
 
 /** Limits for some topics. They count only the events to which the rule applies. Without a limit, these all stay. */
 export interface PruneRule extends PruneLimits {
   /** The topics of the rule: one filter or several. `@default {">"}` */
-  readonly filter?: string | readonly string[];
+  readonly filter?: string | readonly string[] | undefined;
 }
 
 /** One rule, or several. The first rule that matches an event applies, and an event that no rule matches stays. */
 export interface PrunePolicy extends PruneRule {
   /** Rules in their order. Limits beside this list are one more rule, after these. */
-  readonly rules?: readonly PruneRule[];
+  readonly rules?: readonly PruneRule[] | undefined;
 }
 
 /** Limits and options of `prune`. */
@@ -47,17 +47,17 @@ export interface PruneOptions extends PrunePolicy {
    *
    * @default {false}
    */
-  readonly force?: boolean;
+  readonly force?: boolean | undefined;
   /**
    * Whether to count the events that exceed the limits, and remove none.
    *
    * @default {false}
    */
-  readonly dryRun?: boolean;
+  readonly dryRun?: boolean | undefined;
   /** Stops early when aborted. The result counts what was removed before. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /** Receives the progress, after each step. */
-  readonly onProgress?: (progress: PruneProgress) => void;
+  readonly onProgress?: ((progress: PruneProgress) => void) | undefined;
 }
 
 /** Progress of a run. */
@@ -107,9 +107,9 @@ export interface UpkeepOptions {
    *
    * @default no limits: only expired events are removed
    */
-  readonly retention?: PrunePolicy;
+  readonly retention?: PrunePolicy | undefined;
   /** Receives messages for the operator, such as that events cannot be removed. `@default {console.error}` */
-  readonly log?: (message: string) => void;
+  readonly log?: ((message: string) => void) | undefined;
 }
 
 /** The upkeep that a process does for a store, as a server uses it. */

@@ -19,7 +19,7 @@ export class UnreadableEventError extends BusError {
    *
    * @param options the event, if it is known, and the cause
    */
-  constructor(message: string, options: ErrorOptions & { readonly event?: EventHead } = {}) {
+  constructor(message: string, options: ErrorOptions & { readonly event?: EventHead | undefined } = {}) {
     super("unreadable", message, options);
     this.event = options.event;
   }

@@ -17,7 +17,7 @@ export interface EventParts {
   /** Time of publication: ISO 8601, UTC, nanoseconds, such as `2026-05-08T12:34:56.123456789Z`. */
   readonly time: string;
   /** If the event is a copy to which its bus gave a new date: the time of the original. */
-  readonly originalTime?: string;
+  readonly originalTime?: string | undefined;
   /** The event's topic: segments joined by `.`, such as `session.abc123.state`. */
   readonly topic: string;
   /** The bytes that were published. */
@@ -25,11 +25,11 @@ export interface EventParts {
   /**
    * If a link has copied the event here: the identities of the buses that it has been on before, the first one first.
    */
-  readonly via?: readonly string[];
+  readonly via?: readonly string[] | undefined;
   /** Metadata of the payload, by names in lower case, such as `content-type`. */
-  readonly headers?: EventHeaders;
+  readonly headers?: EventHeaders | undefined;
   /** If a server has sent the event with a time to live: when it expires, on the clock of `programTime.now()`. */
-  readonly deadline?: number;
+  readonly deadline?: number | undefined;
 }
 
 const utf8 = new TextDecoder();

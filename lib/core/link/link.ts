@@ -46,7 +46,7 @@ export interface LinkEnd {
    *
    * @default a function that returns true
    */
-  readonly exists?: () => boolean;
+  readonly exists?: (() => boolean) | undefined;
 }
 
 /** Options of {@linkcode link}. */
@@ -56,22 +56,22 @@ export interface LinkOptions {
    *
    * @default {">"}
    */
-  readonly filter?: string | readonly string[];
+  readonly filter?: string | readonly string[] | undefined;
   /**
    * Keeps the position between runs, as the `cursor` of a subscription does. A link with a new cursor begins with
    * the stored events. A link without a cursor copies the events published from now on.
    */
-  readonly cursor?: string | CursorStore;
+  readonly cursor?: string | CursorStore | undefined;
   /** Closes the link when aborted, also one that has not begun. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /** Receives messages for the operator, such as that a bus is unreachable. `@default {console.error}` */
-  readonly log?: (message: string) => void;
+  readonly log?: ((message: string) => void) | undefined;
   /**
    * Receives the message when the link skips events and continues: a gap, or an unreadable or refused event.
    *
    * @default the function `log`
    */
-  readonly onLoss?: (message: string) => void;
+  readonly onLoss?: ((message: string) => void) | undefined;
 }
 
 const RULES: OptionRules<LinkOptions> = {

@@ -140,38 +140,38 @@ export interface PublishOptions {
    * The key of a delayed or recurring event names its schedule instead, and the last wins: it replaces the waiting
    * one. {@linkcode Later.cancel} takes that key.
    */
-  readonly key?: string;
+  readonly key?: string | undefined;
   /**
    * Time until the event is published, in milliseconds. A hub counts it on its own clock. Until then,
    * {@linkcode Bus.later} has the event. Some process must subscribe to the bus, work on it or serve it when it is due.
    */
-  readonly delayMs?: number;
+  readonly delayMs?: number | undefined;
   /** When to publish the event, as with `delayMs`. A string is ISO 8601; without a zone, it is the local time. */
-  readonly due?: Date | string;
+  readonly due?: Date | string | undefined;
   /**
    * A cron expression, such as `0 3 * * *`. The event is published at each of its times, until it is cancelled. Without
    * a `key`, an equal event replaces it, so a program may publish it at each start.
    */
-  readonly cron?: string;
+  readonly cron?: string | undefined;
   /**
    * The time zone of `cron`, such as `Europe/Berlin`.
    *
    * @default the zone of this process
    */
-  readonly timeZone?: string;
+  readonly timeZone?: string | undefined;
   /**
    * Time to live (TTL) in milliseconds, from when the event is due. After it, no subscriber or worker receives the
    * event.
    */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
   /**
    * Priority of the event as a job: an integer from -100 to 100. A group runs the highest priority first.
    *
    * @default {0}
    */
-  readonly priority?: number;
+  readonly priority?: number | undefined;
   /** Metadata of the value, such as its `content-type`. */
-  readonly headers?: EventHeaders;
+  readonly headers?: EventHeaders | undefined;
 }
 
 /** Options of {@linkcode Bus.subscribe}. */
@@ -189,34 +189,34 @@ export interface SubscribeOptions {
    *
    * @default {"now"}
    */
-  readonly from?: StartPosition;
+  readonly from?: StartPosition | undefined;
   /**
    * Where the subscription ends, if it does. `"now"`: after the events that are stored when it begins. `{ before }`:
    * after the events dated before this time, once it has come.
    */
-  readonly until?: "now" | { readonly before: string };
+  readonly until?: "now" | { readonly before: string } | undefined;
   /**
    * Remembers which events have been handled, so that the next subscription with the same cursor resumes there. It is
    * the path of a file, or a store of your own. `from` applies only if the cursor is new, and its default is then
    * `"start"`. Use one cursor for one bus and one set of filters, in one process at a time. A `Spoke` refuses it.
    */
-  readonly cursor?: string | CursorStore;
+  readonly cursor?: string | CursorStore | undefined;
   /**
    * When an event counts as handled, where there is a cursor. `"next"`: when the loop asks for the next event.
    * `"manual"`: when the subscriber calls {@linkcode BusEvent.ack}, in any order, before it cancels the subscription.
    *
    * @default {"next"}
    */
-  readonly ack?: "next" | "manual";
+  readonly ack?: "next" | "manual" | undefined;
   /** Cancels the subscription when it is aborted. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /**
    * Receives a gap: events were removed, cannot be read, or may have been missed while a hub was unreachable. It is
    * called in their place among the other events, then the subscription continues. If it throws, `next()` rejects.
    *
    * @default a warning on the console
    */
-  readonly onGap?: (gap: BusError) => void;
+  readonly onGap?: ((gap: BusError) => void) | undefined;
 }
 
 /**
@@ -255,36 +255,36 @@ export interface WorkOptions<Taken = Job> extends WorkerSettings {
    *
    * @default {1}
    */
-  readonly concurrency?: number;
+  readonly concurrency?: number | undefined;
   /**
    * Maximum time of an attempt, in milliseconds. Then `job.signal` is aborted, and the attempt has failed, whatever the
    * handler returns. A handler that still runs a second later is abandoned: it may run beside the next attempt.
    *
    * @default no limit
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /**
    * Time for which a worker that closes waits for its jobs, in milliseconds. It then stops them as after `timeoutMs`,
    * but their attempts do not count.
    *
    * @default no limit
    */
-  readonly closeTimeoutMs?: number;
+  readonly closeTimeoutMs?: number | undefined;
   /**
    * Receives the error of each attempt that has thrown or timed out. The group records the error in any case.
    *
    * @default a warning on the console, with the error's stack and causes
    */
-  readonly onError?: (error: unknown, job: Taken) => void;
+  readonly onError?: ((error: unknown, job: Taken) => void) | undefined;
   /**
    * Whether the worker answers requests: with the handler's result, or with its error's message once the job is dead.
    * Each client that may publish the group's events can then read both.
    *
    * @default {false}
    */
-  readonly reply?: boolean;
+  readonly reply?: boolean | undefined;
   /** Closes the worker when it is aborted. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** A worker that calls a function for each job. */

@@ -239,11 +239,11 @@ export interface SpokeStatus {
   /** A description for a person. */
   readonly reason: string;
   /** The topic or filter that the hub refused. */
-  readonly topic?: string;
+  readonly topic?: string | undefined;
   /** The close code of RFC 6455 that the hub sent. */
-  readonly code?: number;
+  readonly code?: number | undefined;
   /** The error, if a filter or the renewal of a token has failed. A missing permission has the `code` `forbidden`. */
-  readonly error?: BusError;
+  readonly error?: BusError | undefined;
 }
 
 /** A listener, as a function or an object. */

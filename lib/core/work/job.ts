@@ -13,16 +13,16 @@ export type JobAnswer =
   /** The worker has handled the event. */
   | { readonly type: "done" }
   /** The attempt has failed. Another one follows, unless this was the last that the worker allows. */
-  | { readonly type: "retry"; readonly delayMs?: number; readonly reason?: string }
+  | { readonly type: "retry"; readonly delayMs?: number | undefined; readonly reason?: string | undefined }
   /** No attempt can succeed. The job is dead at once. */
-  | { readonly type: "fail"; readonly reason?: string }
+  | { readonly type: "fail"; readonly reason?: string | undefined }
   /** The worker has not tried, or could not. The attempt does not count. */
-  | { readonly type: "release"; readonly delayMs?: number; readonly reason?: string }
+  | { readonly type: "release"; readonly delayMs?: number | undefined; readonly reason?: string | undefined }
   /**
    * The attempt has failed, as with `retry`, but its code may still run. So the job also waits for the worker's
    * `graceMs`.
    */
-  | { readonly type: "abandon"; readonly reason?: string }
+  | { readonly type: "abandon"; readonly reason?: string | undefined }
   /**
    * The attempt continues under a {@linkcode JobLease}, which the bus stores. The lease outlives this worker and its
    * process. If it expires, the attempt is abandoned.
@@ -54,7 +54,7 @@ export interface JobOutput {
 export type JobAction =
   | JobAnswer
   /** Restarts the acknowledgement timeout. `leaseMs` changes the length of a lease. */
-  | { readonly type: "extend"; readonly leaseMs?: number }
+  | { readonly type: "extend"; readonly leaseMs?: number | undefined }
   | ({ readonly type: "log" } & JobOutput);
 
 /** An action of the holder of a lease. */
@@ -126,9 +126,9 @@ export interface RetryOptions {
    *
    * @default the worker's `backoffMs` for `retry`, and 0 for `release`
    */
-  readonly delayMs?: number;
+  readonly delayMs?: number | undefined;
   /** Why the attempt ended. The operator sees the last 4000 characters. */
-  readonly reason?: string;
+  readonly reason?: string | undefined;
 }
 
 /** The backend's side of a job, which records its answers and output. */

@@ -28,12 +28,12 @@ export interface Rate {
  */
 export interface GroupSettings {
   /** Rate limit for the attempts of all workers together. `null` removes the limit. `@default {null}` */
-  readonly rate?: Rate | null;
+  readonly rate?: Rate | null | undefined;
   /**
    * Concurrency limit: the maximum number of jobs that all workers together run at once. `null` removes the limit.
    * `@default {null}`
    */
-  readonly limit?: number | null;
+  readonly limit?: number | null | undefined;
   /**
    * Concurrency limit for each id of `type:id`, such as a customer: the maximum number of its jobs that all workers
    * together run at once. The jobs of other ids pass its backlog. A topic without an id has a limit of its own. `null`
@@ -50,9 +50,9 @@ export interface GroupSettings {
    *
    * @default {false}
    */
-  readonly announce?: boolean;
+  readonly announce?: boolean | undefined;
   /** Number of jobs that the group remembers with their attempts, in each finished state. `@default {1000}` */
-  readonly history?: number;
+  readonly history?: number | undefined;
 }
 
 /** The options of a worker that its group applies. */
@@ -63,21 +63,21 @@ export interface WorkerSettings extends GroupSettings {
    *
    * @default {"start"} where the bus keeps events, and otherwise `"now"`
    */
-  readonly from?: "start" | "now";
+  readonly from?: "start" | "now" | undefined;
   /**
    * Maximum number of retries after the first attempt has failed. After the last one, the job is dead, like a message
    * in a dead letter queue.
    *
    * @default {5}
    */
-  readonly retries?: number;
+  readonly retries?: number | undefined;
   /**
    * Exponential backoff between attempts, in milliseconds: the first delay and the longest. The delay doubles with each
    * failure. For jitter, each job waits for a random time between half of its delay and all of it.
    *
    * @default {[1000, 300_000]}
    */
-  readonly backoffMs?: readonly [first: number, longest: number];
+  readonly backoffMs?: readonly [first: number, longest: number] | undefined;
   /**
    * `"topic"`: the events of one topic are handled in their order, one at a time. `"id"`: so are all events
    * that share the id of `type:id`. Order goes before priority. A worker that names an order changes it for the whole
@@ -85,18 +85,18 @@ export interface WorkerSettings extends GroupSettings {
    *
    * @default {"none"}
    */
-  readonly order?: WorkOrder;
+  readonly order?: WorkOrder | undefined;
   /**
    * Name of the worker, for the operator.
    *
    * @default the process id, where there is one
    */
-  readonly worker?: string;
+  readonly worker?: string | undefined;
   /**
    * Whether the answer to a job waits until it would survive a power cut, in a directory or a database. With `false`, a
    * cut can repeat the last jobs. `@default {true}`
    */
-  readonly sync?: boolean;
+  readonly sync?: boolean | undefined;
 }
 
 /** Options of a worker that reads its jobs in a loop. */
@@ -107,16 +107,16 @@ export interface RawWorkOptions extends WorkerSettings {
    *
    * @default {0}
    */
-  readonly graceMs?: number;
+  readonly graceMs?: number | undefined;
   /**
    * Whether the worker only passes its jobs on to clients, as a hub does. Then no job can have killed it: if its
    * process dies, the attempts do not count. `@default {false}`
    */
-  readonly proxy?: boolean;
+  readonly proxy?: boolean | undefined;
   /** IP address of the client to which a proxy passes the jobs, for the operator. */
-  readonly address?: string;
+  readonly address?: string | undefined;
   /** Cancels the worker when it is aborted. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
@@ -185,7 +185,7 @@ export interface GroupStatus extends GroupSettings {
   /** Filters of the events that the group handles. */
   readonly filters: readonly string[];
   /** The filters that no worker covers, so that their jobs may wait. Absent if there are none, or no workers. */
-  readonly unserved?: readonly string[];
+  readonly unserved?: readonly string[] | undefined;
   /** Whether the group keeps the events of one topic, or of one id, in order. */
   readonly order: WorkOrder;
   /** Whether an operator has paused the group. */
@@ -199,7 +199,7 @@ export interface GroupStatus extends GroupSettings {
   /** Number of jobs that have expired since the group was created. */
   readonly expired: number;
   /** Time of the oldest event that is waiting, running or retrying: ISO 8601, UTC. */
-  readonly oldest?: string;
+  readonly oldest?: string | undefined;
 }
 
 /** One worker of a group. Unless it holds a lease, the bus has just found its process or its connection alive. */
@@ -207,9 +207,9 @@ export interface WorkerStatus {
   /** Name of the worker, which need not be unique. */
   readonly name: string;
   /** Filters of the worker; absent if it takes all jobs of the group. */
-  readonly filters?: readonly string[];
+  readonly filters?: readonly string[] | undefined;
   /** IP address of the worker, if a hub or NATS knows it. A hub shows it only to a token that may do everything. */
-  readonly address?: string;
+  readonly address?: string | undefined;
   /** When the worker joined the group, or took its lease: ISO 8601, UTC. */
   readonly since: string;
   /** Number of jobs that the worker is running. */
@@ -220,7 +220,7 @@ export interface WorkerStatus {
    * When the worker last took or extended its lease, and when the lease expires: ISO 8601, UTC. Only HTTP workers have
    * one.
    */
-  readonly lease?: { readonly renewed: string; readonly expires: string };
+  readonly lease?: { readonly renewed: string; readonly expires: string } | undefined;
 }
 
 /** The status of a job. */
@@ -236,15 +236,15 @@ export interface JobStatus {
   /** Number of attempts that have failed. */
   readonly failures: number;
   /** Priority of the job's event; absent if it is 0. */
-  readonly priority?: number;
+  readonly priority?: number | undefined;
   /** Name of the worker that runs the job, if it is running. */
-  readonly worker?: string;
+  readonly worker?: string | undefined;
   /** When the job became running, dead or finished: ISO 8601, UTC. */
-  readonly since?: string;
+  readonly since?: string | undefined;
   /** When the next attempt may begin, if the job is retrying: ISO 8601, UTC. */
-  readonly due?: string;
+  readonly due?: string | undefined;
   /** Why the last attempt has failed. */
-  readonly reason?: string;
+  readonly reason?: string | undefined;
 }
 
 /** A job in a hub's list. It has a part of its payload if the request has `search`. */
@@ -261,11 +261,11 @@ export interface Attempt {
   /** When the attempt began: ISO 8601, UTC. */
   readonly started: string;
   /** When the attempt ended; absent while it runs. ISO 8601, UTC. */
-  readonly ended?: string;
+  readonly ended?: string | undefined;
   /** Result of the attempt. A `released` attempt does not count as a failure. */
   readonly status: "running" | "done" | "failed" | "released" | "cancelled";
   /** The first line of the reason why the attempt failed or was released, such as `exit status 1`. */
-  readonly reason?: string;
+  readonly reason?: string | undefined;
   /** The last 65,536 characters that the worker has logged in this attempt. */
   readonly output: string;
   /** Number of logged characters that were dropped before `output`. */
@@ -275,7 +275,7 @@ export interface Attempt {
 /** One job with its history. */
 export interface JobDetails extends JobStatus {
   /** The headers of the job's event; missing if there are none, or the bus cannot read the event any more. */
-  readonly headers?: EventHeaders;
+  readonly headers?: EventHeaders | undefined;
   /** The job's last 25 attempts, oldest first. NATS keeps none. */
   readonly attempts: readonly Attempt[];
 }

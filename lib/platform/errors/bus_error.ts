@@ -37,7 +37,7 @@ export class RefusedEventError extends BusError {
   override name = "RefusedEventError";
 
   /** Creates an error with the code `refused`, or with a more exact one, such as `forbidden`. */
-  constructor(message: string, options?: ErrorOptions & { readonly code?: ErrorCode }) {
+  constructor(message: string, options?: ErrorOptions & { readonly code?: ErrorCode | undefined }) {
     super(options?.code ?? "refused", message, options);
   }
 }

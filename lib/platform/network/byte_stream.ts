@@ -12,7 +12,7 @@ import { tryOrUndefined } from "../runtime/errors.ts";
  */
 export interface ByteStream {
   /** The address of the peer. A connection that does not use IP has no `hostname`. */
-  readonly remoteAddr?: { readonly transport: string; readonly hostname?: string };
+  readonly remoteAddr?: { readonly transport: string; readonly hostname?: string | undefined } | undefined;
   /** Reads some bytes. Returns how many, or `null` at the end. */
   read(buffer: Uint8Array): Promise<number | null>;
   /** Writes some bytes. Returns how many. */
@@ -33,7 +33,7 @@ export interface DuplexStream extends ByteStream {
    *
    * @default what the server allows
    */
-  readonly idleMs?: number;
+  readonly idleMs?: number | undefined;
   /** Shuts down the write side. */
   closeWrite(): Promise<void>;
 }

@@ -24,58 +24,58 @@ export interface AccessOptions {
    * The name of the client. Only this client receives events of the type `direct` whose id is this name. Restricted
    * clients without a name share one inbox and the limits of `anonymous`, and cannot schedule events.
    */
-  readonly name?: string;
+  readonly name?: string | undefined;
   /**
    * Filters of the topics that the client may publish.
    *
    * @default {[]}
    */
-  readonly publish?: readonly string[];
+  readonly publish?: readonly string[] | undefined;
   /**
    * Filters of the topics that the client may also publish later or repeatedly. Such an event outlasts its token.
    *
    * @default {[]}
    */
-  readonly schedule?: readonly string[];
+  readonly schedule?: readonly string[] | undefined;
   /**
    * The highest priority that the client may give an event, from 0 to 100.
    *
    * @default {0}
    */
-  readonly priority?: number;
+  readonly priority?: number | undefined;
   /**
    * Filters that the client may subscribe to. A client with a name needs none for its private events.
    *
    * @default {[]}
    */
-  readonly subscribe?: readonly string[];
+  readonly subscribe?: readonly string[] | undefined;
   /**
    * Names of the work groups that the client may work in, list and change. `"*"` stands for every group. The client
    * also needs the permission to subscribe to its filters.
    *
    * @default {[]}
    */
-  readonly work?: readonly string[];
+  readonly work?: readonly string[] | undefined;
   /**
    * Whether the client may link buses, and so report the buses that an event has been on. A link carries the
    * requests and answers of other clients.
    *
    * @default {false}
    */
-  readonly link?: boolean;
+  readonly link?: boolean | undefined;
   /**
    * When the permissions end, in milliseconds since 1970.
    *
    * @default never
    */
-  readonly expires?: number;
+  readonly expires?: number | undefined;
   /**
    * Secrets of a sender of webhooks. With one, the client can only publish by `POST /pub/TOPIC`, and must sign each
    * request with one of them.
    *
    * @default {[]}
    */
-  readonly secrets?: readonly string[];
+  readonly secrets?: readonly string[] | undefined;
 }
 
 /** The name of all clients without a token, on a server that has tokens. No token can have it. */

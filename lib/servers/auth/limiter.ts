@@ -11,11 +11,11 @@ import { type ClientLimits, DEFAULT_CONNECTIONS, Usage } from "./usage.ts";
 /** Options of a {@linkcode ClientLimiter}: the default limits of each user, and exceptions. */
 export interface ClientLimiterOptions extends ClientLimits {
   /** Limits that override the defaults, by user name. */
-  readonly names?: Readonly<Record<string, ClientLimits>>;
+  readonly names?: Readonly<Record<string, ClientLimits>> | undefined;
   /** The server's limit of connections, from which the default of `connections` follows. */
-  readonly maxConnections?: number;
+  readonly maxConnections?: number | undefined;
   /** Receives a message when a user hits a limit, at most once a minute for each limit. */
-  readonly log?: (message: string) => void;
+  readonly log?: ((message: string) => void) | undefined;
 }
 
 const LIMIT_RULES: OptionRules<ClientLimits> = {

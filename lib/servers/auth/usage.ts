@@ -21,39 +21,39 @@ export interface ClientLimits {
    *
    * @default {1_000}
    */
-  readonly events?: number;
+  readonly events?: number | undefined;
   /**
    * Decoded bytes of payloads, headers and idempotency keys that the user may publish per second, with the same burst
    * as `events`.
    *
    * @default {1_048_576}
    */
-  readonly bytes?: number;
+  readonly bytes?: number | undefined;
   /**
    * Maximum number of the user's WebSockets, MQTT connections, event streams, and requests that wait for an event.
    *
    * @default 100, or a quarter of `maxConnections` if that is less
    */
-  readonly connections?: number;
+  readonly connections?: number | undefined;
   /**
    * Maximum number of the user's pending delayed and recurring events.
    *
    * @default {100}
    */
-  readonly schedules?: number;
+  readonly schedules?: number | undefined;
   /**
    * Maximum total payload bytes of the user's pending delayed and recurring events.
    *
    * @default {1_048_576}
    */
-  readonly scheduledBytes?: number;
+  readonly scheduledBytes?: number | undefined;
   /**
    * Percent of the server's time that the user's requests may take; beyond that, they wait. At any value, all of the
    * user's connections together get as many turns as one other client.
    *
    * @default {50}
    */
-  readonly cpu?: number;
+  readonly cpu?: number | undefined;
 }
 
 /** The error for a restricted user who must retry later. Over HTTP, the status is 429. */

@@ -45,7 +45,7 @@ export interface HubHandler extends HubControls {
    */
   (
     request: Request,
-    info?: { readonly remoteAddr?: { readonly transport: string; readonly hostname?: string } },
+    info?: { readonly remoteAddr?: { readonly transport: string; readonly hostname?: string | undefined } | undefined },
   ): Promise<Response>;
   /**
    * Responds to a request of `node:http` or Express, unless a middleware has responded. No middleware may have read its

@@ -57,49 +57,49 @@ export interface HubOptions {
    *
    * @default {1_048_576}
    */
-  readonly maxQueueBytes?: number;
+  readonly maxQueueBytes?: number | undefined;
   /**
    * Maximum bytes of a message to the hub.
    *
    * @default {1_048_576}
    */
-  readonly maxMessageBytes?: number;
+  readonly maxMessageBytes?: number | undefined;
   /**
    * Maximum filters that a connection may subscribe to.
    *
    * @default {10_000}
    */
-  readonly maxSubscriptions?: number;
+  readonly maxSubscriptions?: number | undefined;
   /**
    * How long a socket may send nothing while events are queued for it, in milliseconds. The hub then closes the
    * connection, with code 1013.
    *
    * @default {60_000}
    */
-  readonly stallTimeoutMs?: number;
+  readonly stallTimeoutMs?: number | undefined;
   /**
    * How long the bus may take to acknowledge an event, in milliseconds; the hub checks once a second. The publisher
    * then gets an error, but the bus may still store the event.
    *
    * @default {30_000}
    */
-  readonly publishTimeoutMs?: number;
+  readonly publishTimeoutMs?: number | undefined;
   /**
    * The per-user rate limits and quotas for restricted tokens.
    *
    * @default one with the default limits
    */
-  readonly limiter?: ClientLimiter;
+  readonly limiter?: ClientLimiter | undefined;
   /** Called when a connection has been added. */
-  readonly onConnect?: (connection: HubConnection) => void;
+  readonly onConnect?: ((connection: HubConnection) => void) | undefined;
   /** Called when a connection has closed, whichever side closed it. */
-  readonly onDisconnect?: (connection: HubConnection) => void;
+  readonly onDisconnect?: ((connection: HubConnection) => void) | undefined;
   /** Called when a client has subscribed to a filter. */
-  readonly onSubscribe?: (connection: HubConnection, filter: string) => void;
+  readonly onSubscribe?: ((connection: HubConnection, filter: string) => void) | undefined;
   /** Called when the hub has closed a connection that reads too slowly, with the bytes that were queued for it. */
-  readonly onBackpressure?: (connection: HubConnection, queuedBytes: number) => void;
+  readonly onBackpressure?: ((connection: HubConnection, queuedBytes: number) => void) | undefined;
   /** Receives messages for the operator, and the errors of the callbacks. `@default {console.error}` */
-  readonly log?: (message: string) => void;
+  readonly log?: ((message: string) => void) | undefined;
 }
 
 export const HUB_RULES: OptionRules<HubOptions> = {
@@ -123,41 +123,41 @@ export interface HubHandlerOptions extends HubOptions {
    *
    * @default none
    */
-  readonly prefix?: string;
+  readonly prefix?: string | undefined;
   /**
    * The tokens of the clients that may use the hub, such as {@linkcode Tokens}. Without them, every client may do
    * everything.
    */
-  readonly tokens?: TokenVerifier;
+  readonly tokens?: TokenVerifier | undefined;
   /**
    * Whether clients without a token may use the hub, too. `createHubHandler` needs `tokens` or this, and so does a
    * server that other machines can reach. With `tokens`, such clients count as one restricted user, `anonymous`.
    *
    * @default {false}
    */
-  readonly anonymous?: boolean;
+  readonly anonymous?: boolean | undefined;
   /** The origins of other sites whose pages may use the hub, such as `https://example.com`. */
-  readonly allowedOrigins?: readonly string[];
+  readonly allowedOrigins?: readonly string[] | undefined;
   /**
    * The addresses of proxies, such as `127.0.0.1` and `10.0.0.0/8`. The hub takes the address of a client from their
    * `X-Forwarded-For`. They need `tokens` or `anonymous`. Without any, `serveHub` on a loopback address refuses
    * requests that came through a proxy.
    */
-  readonly trustedProxies?: readonly string[];
+  readonly trustedProxies?: readonly string[] | undefined;
   /**
    * Maximum number of WebSockets and event streams.
    *
    * @default {10_000}
    */
-  readonly maxConnections?: number;
+  readonly maxConnections?: number | undefined;
   /**
    * Whether to serve the dashboard at the prefix.
    *
    * @default {false}
    */
-  readonly dashboard?: boolean;
+  readonly dashboard?: boolean | undefined;
   /** Called with the reason when the hub refuses a `Host`, an `Origin`, or the credentials of a publisher. */
-  readonly onRefused?: (reason: string) => void;
+  readonly onRefused?: ((reason: string) => void) | undefined;
 }
 
 export const HANDLER_RULES: OptionRules<HubHandlerOptions> = {
@@ -175,22 +175,22 @@ export const HANDLER_RULES: OptionRules<HubHandlerOptions> = {
 /** Options of a connection. */
 export interface AddConnectionOptions {
   /** The permissions of the client. Without them, the client may do everything. */
-  readonly access?: Access;
+  readonly access?: Access | undefined;
   /**
    * Checks a token that the client sends on the open connection, and returns its permissions. If they have the
    * client's name, the function first passes them to `Hub.changeAccess`. Otherwise the hub closes the connection. It
    * throws a `BusError` to refuse the token. Without it, a client has to reconnect with its next token.
    */
-  readonly renewToken?: (token: string) => Promise<Access>;
+  readonly renewToken?: ((token: string) => Promise<Access>) | undefined;
   /** The IP address of the client, for the list of connections. */
-  readonly address?: string;
+  readonly address?: string | undefined;
   /**
    * Whether the client may report the buses that an event has been on, as a link does. No link copies the event to
    * these buses again.
    *
    * @default `access.mayLink`; true without `access`
    */
-  readonly link?: boolean;
+  readonly link?: boolean | undefined;
 }
 
 /** A misspelt `access` would let the client do everything. */

@@ -42,7 +42,7 @@ export interface ServeHubOptions extends HubHandlerOptions {
    *
    * @default {true}
    */
-  readonly dashboard?: boolean;
+  readonly dashboard?: boolean | undefined;
   /**
    * The server below the routes. `deno` is `Deno.serve`, which speaks HTTP/2 over TLS. `ws` is `node:http` with the npm
    * package `ws`, which withstands hostile clients: it limits the size of a message, and closes the connection of a
@@ -50,21 +50,21 @@ export interface ServeHubOptions extends HubHandlerOptions {
    *
    * @default `deno` in Deno, unless other machines can reach `hostname` or there are `trustedProxies`; else `ws`
    */
-  readonly transport?: HubTransport;
+  readonly transport?: HubTransport | undefined;
   /**
    * Where to listen: a host name or an IP address, an IPv6 one without brackets.
    *
    * @default {"127.0.0.1"}, which only this machine can reach
    */
-  readonly hostname?: string;
+  readonly hostname?: string | undefined;
   /**
    * The port. 0 stands for any free port.
    *
    * @default {8080}
    */
-  readonly port?: number;
+  readonly port?: number | undefined;
   /** A certificate chain and its private key, both PEM. With them, the hub speaks TLS. */
-  readonly tls?: Certificate;
+  readonly tls?: Certificate | undefined;
   /**
    * Whether other hubs may listen at the same port, such as one that takes the place of this one. All must ask for
    * that, and Deno needs `--unstable-net`. The hub then takes 3 s to close its connections, so that the other one gets
@@ -72,13 +72,13 @@ export interface ServeHubOptions extends HubHandlerOptions {
    *
    * @default {false}
    */
-  readonly reusePort?: boolean;
+  readonly reusePort?: boolean | undefined;
   /**
    * Maximum number of TCP connections of the transport `ws`, including those of requests that are answered at once.
    *
    * @default 64 more than `maxConnections`
    */
-  readonly maxTcpConnections?: number;
+  readonly maxTcpConnections?: number | undefined;
 }
 
 export const SERVE_HUB_RULES: OptionRules<ServeHubOptions> = {

@@ -22,26 +22,26 @@ export interface ServeIrohOptions {
    *
    * @default every address of this machine
    */
-  readonly hostname?: string;
+  readonly hostname?: string | undefined;
   /**
    * The UDP port. 0 stands for any free port.
    *
    * @default {0}
    */
-  readonly port?: number;
+  readonly port?: number | undefined;
   /**
    * The file with the secret key of the hub. It is made if it is missing. With the same key, the hub keeps its address,
    * unless the port, the relay or the hub's IP addresses change.
    *
    * @default a new key, in no file
    */
-  readonly keyFile?: string;
+  readonly keyFile?: string | undefined;
   /**
    * URL of a relay for clients that cannot connect to the hub directly; or `default` for the public relays of Iroh.
    *
    * @default no relay
    */
-  readonly relay?: string;
+  readonly relay?: string | undefined;
 }
 
 /** A hub that {@linkcode serveIroh} has made available over Iroh. */

@@ -44,7 +44,7 @@ export interface ServeMqttOptions extends ServeOptions {
    *
    * @default {1_000}
    */
-  readonly maxSubscriptions?: number;
+  readonly maxSubscriptions?: number | undefined;
 }
 
 export const MQTT_RULES: OptionRules<ServeMqttOptions> = { ...SERVE_RULES, maxSubscriptions: acceptIntegers(0) };

@@ -37,28 +37,28 @@ export interface ServeNinepOptions {
    *
    * @default {false}
    */
-  readonly anonymous?: boolean;
+  readonly anonymous?: boolean | undefined;
   /**
    * Permissions of the socket of a `unix:PATH`, as `chmod` takes them.
    *
    * @default {0o600}, which lets in the user of this process
    */
-  readonly mode?: number;
+  readonly mode?: number | undefined;
   /**
    * Maximum number of connections. A new one beyond that replaces the oldest connection that has not negotiated a
    * version. If there is none, the server closes the new one.
    *
    * @default {1_000}
    */
-  readonly maxConnections?: number;
+  readonly maxConnections?: number | undefined;
   /**
    * Maximum number of fids of a connection.
    *
    * @default {16_384}
    */
-  readonly maxFids?: number;
+  readonly maxFids?: number | undefined;
   /** Receives messages for the operator, such as that the server refuses connections. `@default {console.error}` */
-  readonly log?: (message: string) => void;
+  readonly log?: ((message: string) => void) | undefined;
 }
 
 const RULES: OptionRules<ServeNinepOptions> = {

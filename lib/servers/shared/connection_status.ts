@@ -27,7 +27,7 @@ export interface ConnectionStatus {
   /** The name that belongs to the client's token, if it has one. */
   readonly name: string | undefined;
   /** The IP address of the client, if it is known. Only clients that may do everything are shown those of others. */
-  readonly address?: string;
+  readonly address?: string | undefined;
   /** When the client connected: ISO 8601, UTC. */
   readonly since: string;
   /** The client's subscriptions: the first hundred filters, and fewer if they are long. */

@@ -29,52 +29,52 @@ export interface ServeOptions {
    *
    * @default {"127.0.0.1"}, which only this machine can reach
    */
-  readonly hostname?: string;
+  readonly hostname?: string | undefined;
   /**
    * The port. 0 stands for any free port.
    *
    * @default 1883 for MQTT, 2586 for ntfy
    */
-  readonly port?: number;
+  readonly port?: number | undefined;
   /** A certificate chain and its private key, both PEM. With them, the server speaks TLS. */
-  readonly tls?: Certificate;
+  readonly tls?: Certificate | undefined;
   /**
    * The tokens of the clients. A client sends its token as its password; one of ntfy may also send it as an access
    * token. Without them, every client may do everything.
    */
-  readonly tokens?: TokenVerifier;
+  readonly tokens?: TokenVerifier | undefined;
   /**
    * Whether clients without a token may use the server, too. A server that other machines can reach needs `tokens` or
    * this. With `tokens`, they count as one restricted user, `anonymous`.
    *
    * @default {false}
    */
-  readonly anonymous?: boolean;
+  readonly anonymous?: boolean | undefined;
   /** The origins of other sites whose pages may use the server, such as `https://example.com`. */
-  readonly allowedOrigins?: readonly string[];
+  readonly allowedOrigins?: readonly string[] | undefined;
   /**
    * Maximum number of connections. A new one beyond that replaces the one that has kept the server waiting longest,
    * such as for its CONNECT. If there is none, the server closes the new one.
    *
    * @default {10_000}
    */
-  readonly maxConnections?: number;
+  readonly maxConnections?: number | undefined;
   /**
    * Maximum bytes of a message; for MQTT, of a packet.
    *
    * @default {1_048_576}
    */
-  readonly maxMessageBytes?: number;
+  readonly maxMessageBytes?: number | undefined;
   /**
    * The per-user rate limits and quotas for restricted tokens.
    *
    * @default one with the default limits
    */
-  readonly limiter?: ClientLimiter;
+  readonly limiter?: ClientLimiter | undefined;
   /** Receives messages for the operator, such as that the server refuses connections. `@default {console.error}` */
-  readonly log?: (message: string) => void;
+  readonly log?: ((message: string) => void) | undefined;
   /** Receives a sentence when the server refuses something that a client sends. */
-  readonly onReport?: (message: string) => void;
+  readonly onReport?: ((message: string) => void) | undefined;
 }
 
 export const SERVE_RULES: OptionRules<ServeOptions> = {

@@ -29,9 +29,14 @@ const SPECIFIERS = Object.keys(LIBRARY.exports).map((name) => posix.join(LIBRARY
 
 const TYPED_PROGRAM = `
 ${SPECIFIERS.map((specifier, index) => `export * as module${index} from "${specifier}";`).join("\n")}
+import type { Bus } from "@ollie/ollie";
+import { Spoke } from "@ollie/ollie/spoke";
 import { bus } from "./bus.ts";
+import type { Events } from "./shop.ts";
 // @ts-expect-error -- an order has cents
 await bus.publish("order.placed:7", "red");
+bus satisfies Bus;
+new Spoke<Events>("/bus/", { token: undefined }) satisfies Bus & Spoke;
 `;
 
 Deno.test("the types of the package and the guide's service check without those of Deno", async () => {
@@ -40,6 +45,14 @@ Deno.test("the types of the package and the guide's service check without those 
   const tsc = "npx tsc typed.ts server.ts --noEmit --allowImportingTsExtensions --strict --target es2023 --types node";
   await succeed(project, `${tsc} --module nodenext --lib es2023 --lib es2023`);
   await succeed(project, `${tsc} --module preserve --moduleResolution bundler --lib es2023,dom`);
+  await succeed(project, `${tsc} --module nodenext --exactOptionalPropertyTypes --noUncheckedIndexedAccess`);
+});
+
+Deno.test("the guide to programs compiles with the settings of tsc --init", async () => {
+  const home = `${project}/programs`;
+  Deno.mkdirSync(home);
+  writeNamedExamples("docs/guides/programs.md", home);
+  await succeed(home, "npx tsc --init; npx tsc --noEmit --allowImportingTsExtensions --types node");
 });
 
 Deno.test("the package does not install fast-check or the NATS client", () => {

@@ -148,7 +148,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     { filters, options }: WorkRequest,
   ) {
     const { connection } = context.consumer.stream;
-    this.options = { worker: `process ${system.pid}`, ...options };
+    this.options = { ...options, worker: options.worker ?? `process ${system.pid}` };
     this.#jobs = jobs;
     this.#matchesFilters = filters && compileFilters(filters);
     this.#context = context;

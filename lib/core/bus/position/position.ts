@@ -17,5 +17,5 @@ export type StartPosition =
   | "latest"
   | "retained"
   | { readonly after: string }
-  | { readonly last: number; readonly before?: string }
+  | { readonly last: number; readonly before?: string | undefined }
   | { readonly since: string };

@@ -20,7 +20,7 @@ export interface LogQuery {
   /** Whether the subscription continues with live events. */
   readonly isLive: boolean;
   /** Whether the subscription also returns expired events. */
-  readonly includeExpired?: boolean;
+  readonly includeExpired?: boolean | undefined;
   /** Aborted when the subscription ends. */
   readonly signal: AbortSignal;
 }
@@ -71,15 +71,15 @@ export interface LogStart<Offset> {
   /** The offset after which the subscription reads the log. */
   readonly after: Offset;
   /** The id of the event before the offset `after`, if the subscriber has named one. A gap names it, too. */
-  readonly afterEventId?: string;
+  readonly afterEventId?: string | undefined;
   /** The events that come first, if they are not a range of the log, such as the latest event of each topic. */
-  readonly snapshot?: Snapshot<Offset>;
+  readonly snapshot?: Snapshot<Offset> | undefined;
 }
 
 /** Selected events. An offset is `undefined` where a subscriber cannot resume. */
 export interface Snapshot<Offset> {
   /** The offset before the first event of the snapshot. */
-  readonly before?: Offset;
+  readonly before?: Offset | undefined;
   /** The events, in the order of delivery. */
   readonly pages: Iterable<Page<Offset | undefined>> | AsyncIterable<Page<Offset | undefined>>;
 }

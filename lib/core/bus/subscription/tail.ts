@@ -90,7 +90,7 @@ export class Tails<Offset> {
    * @param follow if it rejects, the live subscriptions fail
    * @param options `filtersAtServer` if it is cheaper to follow some filters than all events
    */
-  constructor(follow: FollowLog<Offset>, { filtersAtServer = false }: { filtersAtServer?: boolean } = {}) {
+  constructor(follow: FollowLog<Offset>, { filtersAtServer = false }: { filtersAtServer?: boolean | undefined } = {}) {
     this.#follow = follow;
     this.#filtersAtServer = filtersAtServer;
   }

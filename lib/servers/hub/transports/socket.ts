@@ -40,15 +40,15 @@ export interface TextSocket {
   /** Closes the connection. */
   close(code?: number, reason?: string): unknown;
   /** The state of the socket, as in `WebSocket.readyState`: 1 while it is open. */
-  readonly readyState?: number;
+  readonly readyState?: number | undefined;
   /** Bytes that the socket has buffered and not yet sent. */
-  readonly bufferedAmount?: number;
+  readonly bufferedAmount?: number | undefined;
   /** Returns the bytes that the socket has buffered. Bun has this method instead of `bufferedAmount`. */
   getBufferedAmount?(): number;
   /** The type in which the socket returns binary messages. */
-  binaryType?: string;
+  binaryType?: string | undefined;
   /** Adds a listener, where the socket itself reports messages. */
-  addEventListener?: AddEventListener;
+  addEventListener?: AddEventListener | undefined;
 }
 
 /**
