@@ -455,6 +455,18 @@ export function testGroupFilters(backend: Backend): void {
     const [{ filters, jobs: counts }] = await bus.groups.list();
     assert.deepEqual([filters, counts], [["a"], NO_JOBS]);
   });
+
+  test(backend, "the narrower filter of a worker takes the place of a removed one, with its jobs", async (bus) => {
+    await (await awaitReady(bus.work("g", "a.*"))).return();
+    for (const topic of ["a.1", "a.2", "a.1"]) await bus.publish(topic, "before");
+    await using jobs = await awaitReady(bus.work("g", "a.1"));
+    await acknowledgeJobs(jobs, 1);
+    await bus.groups.removeFilter("g", "a.*");
+    for (const topic of ["a.2", "a.1"]) await bus.publish(topic, "after");
+    assert.deepEqual(await acknowledgeJobs(jobs, 2), ["a.1 before", "a.1 after"]);
+    const [{ filters, jobs: counts }] = await bus.groups.list();
+    assert.deepEqual([filters, counts], [["a.1"], NO_JOBS]);
+  });
 }
 
 /** Tests a backend that keeps the order of jobs. */
@@ -532,9 +544,27 @@ export function testOrderedWork(backend: Backend): void {
     });
   }
 
-  test(backend, "a worker with another order than its group is refused", async (bus) => {
-    await using _jobs = await awaitReady(bus.work("g"));
-    await assert.rejects(bus.work("g", undefined, { order: "topic" }).next(), /the group has "none"/);
+  test(backend, "a worker gives its group an order, which holds for the jobs that wait", async (bus) => {
+    await using old = await awaitReady(bus.work("g"));
+    for (const topic of ["a:ann", "b:ann", "c:ann", "d:ann", "a:bob"]) await bus.publish(topic, "x");
+    await acknowledgeJobs(old, 1);
+    const running = await takeJob(old);
+    await using jobs = await awaitReady(bus.work("g", undefined, { order: "id" }));
+    assert.deepEqual(await acknowledgeJobs(jobs, 1), ["a:bob x"]);
+    await running.ack();
+    assert.deepEqual(await acknowledgeJobs(jobs, 2), ["c:ann x", "d:ann x"]);
+    const [{ order, jobs: counts, done }] = await bus.groups.list();
+    assert.deepEqual([order, counts, done], ["id", NO_JOBS, 5]);
+  });
+
+  test(backend, "a limit per id lets the job of another id pass those that wait", async (bus) => {
+    await using jobs = await awaitReady(bus.work("g", ">", { limitPerId: 2 }));
+    for (const topic of ["a:ann", "b:ann", "c:ann", "a:bob"]) await bus.publish(topic, "x");
+    const running = [await takeJob(jobs), await takeJob(jobs), await takeJob(jobs)];
+    assert.deepEqual(running.map(({ topic }) => topic), ["a:ann", "b:ann", "a:bob"]);
+    await running[1].ack();
+    assert.equal((await takeJob(jobs)).topic, "c:ann");
+    assert.equal((await bus.groups.list())[0].limitPerId, 2);
   });
 
   test(backend, "an operator retries more than a hundred dead jobs in order, or drops them", async (bus) => {

@@ -64,17 +64,18 @@ export function narrowFilters(
     throw new BusError("not-found", `${action}: the group has ${filters.join(" ")}; name one of these`);
   }
   const others = filters.filter((other) => other !== filter);
-  const findLost = (worker: Pick<WorkerStatus, "filters">) => selectUncovered(worker.filters ?? filters, others);
-  // Such a worker would add the filter again when it reconnects.
-  const worker = workers.find((worker) => selectUncovered([filter], findLost(worker)).length === 0);
-  if (worker !== undefined) {
-    const subject = worker.name === "" ? "a worker" : `the worker ${JSON.stringify(worker.name)}`;
-    throw new BusError("conflict", `${action}: ${subject} takes its jobs; stop each such worker first`);
+  const findNeeded = (worker: Pick<WorkerStatus, "filters">) => selectUncovered(worker.filters ?? filters, others);
+  const isNarrower = (needed: string) => selectUncovered([filter], [needed]).length > 0;
+  const remaining = widenFilters({ name, filters: others }, workers.flatMap(findNeeded).filter(isNarrower));
+  if (remaining.length === 0) {
+    const remedy = "first start a worker with the filters to keep, or delete the group if no worker will use it again";
+    throw new BusError("conflict", `${action}: it is the only one; ${remedy}`);
   }
-  const remaining = widenFilters({ name, filters: others }, workers.flatMap(findLost));
-  if (remaining.length > 0) return remaining;
-  const remedy = "first start a worker with the filters to keep, or delete the group if no worker will use it again";
-  throw new BusError("conflict", `${action}: it is the only one; ${remedy}`);
+  // Such a worker would add the filter again when it reconnects.
+  const worker = workers.find((worker) => !findNeeded(worker).every(isNarrower));
+  if (worker === undefined) return remaining;
+  const subject = worker.name === "" ? "a worker" : `the worker ${JSON.stringify(worker.name)}`;
+  throw new BusError("conflict", `${action}: ${subject} takes its jobs; restart each such worker with other filters`);
 }
 
 /** Returns {@linkcode GroupStatus.unserved}, as a part of a status. */

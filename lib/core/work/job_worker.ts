@@ -5,7 +5,7 @@
  */
 import { waitForOwnMacrotask } from "../../platform/async/event_loop.ts";
 import { sleep, waitForAbort } from "../../platform/async/timers.ts";
-import { RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { REPLY_TO } from "../bus/request.ts";
 import { isExpired } from "../event/headers.ts";
@@ -100,7 +100,7 @@ export class JobWorker {
       const countBefore = this.#takenCount;
       const isIdle = () => this.#takenCount === countBefore && this.#running.size === 0 && !signal.aborted;
       await sleep(delayMs, signal);
-      const result = isIdle() ? await check() : undefined;
+      const result = isIdle() ? await check().catch(ignoreRetryable) : undefined;
       // A job that has arrived meanwhile is not a part of the result.
       if (result !== undefined && isIdle()) return result;
       delayMs = isIdle() ? Math.min(2 * delayMs, maxDelayMs) : minDelayMs;
@@ -170,4 +170,9 @@ export class JobWorker {
       return isDead ? answer : this.#answerRequest(job, { answer: { type, reason: errorMessage(error) } });
     }
   }
+}
+
+/** Lets a drain outlast an outage, as its worker does. */
+function ignoreRetryable(error: unknown): undefined {
+  if (!(error instanceof BusError && error.retryable)) throw error;
 }

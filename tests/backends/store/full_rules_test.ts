@@ -130,7 +130,8 @@ test("waiting jobs fill a rule only after ten seconds", async (fixture) => {
   }
   using _ = setClock(Date.now() + 11_000);
   assert.deepEqual(await fixture.selectFull({ keep: 1 }, "job:1"), ["job:1"]);
-  assert.match(log[0], /waiting jobs of the group invoices .*"ollie jobs delete -g invoices /);
+  assert.match(log[0], /waiting jobs of the group invoices .*"ollie jobs remove-filter -e FILTER -g invoices /);
+  assert.doesNotMatch(log[0], /delete/);
   await bus.groups.pause("invoices");
   assert.deepEqual(await fixture.selectFull({ keep: 1 }, "job:1"), ["job:1"]);
   assert.match(log[0], /paused group invoices .*"ollie jobs resume -g invoices /);

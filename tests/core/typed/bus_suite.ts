@@ -156,14 +156,23 @@ export function testTypedBus(route: Route): void {
     const old = bus.work("mail", "placed:Ann Lee", ({ topic }) => handled.push(`old ${topic}`));
     await bus.publish("placed:Ann Lee");
     await old.drain();
+    await old.close();
     await using added = bus.work("mail", "shipped:*", ({ topic }) => handled.push(`new ${topic}`));
     await added.ready;
-    await old.close();
     await Promise.all(["placed:Ann Lee", "shipped:1"].map((name) => bus.publish(name)));
     await added.drain();
     assert.deepEqual(handled, ["old placed:Ann%20Lee", "new shipped:1"]);
     await bus.jobs.removeFilter("mail", (await bus.jobs.list())[0].filters[0]);
     assert.deepEqual((await bus.jobs.list()).map(({ filters, jobs }) => [filters, jobs.waiting]), [[["shipped:*"], 0]]);
+  });
+
+  test("a second handler of a group is refused if it has other filters", async (bus) => {
+    await using worker = bus.work("mail", ["signup:*", "paid:*"], () => {});
+    for (const filters of [["shipped:*"], ["signup:*"], [">"]]) {
+      assert.throws(() => bus.work("mail", filters, () => {}), { code: "conflict", message: /pass all filters/ });
+    }
+    await worker.ready;
+    assert.deepEqual((await bus.jobs.list())[0].filters, ["signup:*", "paid:*"]);
   });
 
   test("an error is printed and recorded with its causes, which a requester does not get", async (bus) => {

@@ -1,8 +1,9 @@
 /** Workers that call a function, and loops that leave a job unanswered: on a bus, and through a hub. */
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { HubBus, MemoryBus, wrapBus } from "../../../lib/backends/mod.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import type { Job, OpenedBus } from "../../../mod.ts";
+import { BusError, type Job, type OpenedBus } from "../../../mod.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { until, within } from "../../support/deadline.ts";
 import { takeJob } from "../../support/reading.ts";
@@ -181,9 +182,9 @@ test("a handler that throws because its job is cancelled has not failed", async 
 test("a worker that cannot join rejects ready and closed, and one of them is enough to handle", async (bus) => {
   await using first = bus.work("g", "n", () => {});
   await first.ready;
-  await using second = bus.work("g", "n", () => {}, { order: "id" });
-  await assert.rejects(second.ready, /the group has "none"/);
-  await assert.rejects(bus.work("g", "n", () => {}, { order: "id" }).closed, /the group has "none"/);
+  await using second = bus.work("g", "n", () => {}, { order: "id", limitPerId: 2 });
+  await assert.rejects(second.ready, /with a limit per id/);
+  await assert.rejects(bus.work("g", "n", () => {}, { order: "id", limitPerId: 2 }).closed, /with a limit per id/);
   for (const concurrency of [0, 1.5, NaN, Infinity]) {
     assert.throws(() => bus.work("g", "n", () => {}, { concurrency }), /concurrency takes a whole number from 1/);
   }
@@ -237,4 +238,43 @@ Deno.test("a worker goes on after it has lost a job with its connection", async 
   }, { reply: true, backoffMs: [1, 1] });
   await worker.ready;
   assert.equal((await store.request("n", "x")).text(), "second");
+});
+
+test("each handler begins in the async context of the call of work", async (bus) => {
+  const tenant = new AsyncLocalStorage<string>();
+  const seen: unknown[] = [];
+  for (const name of ["ann", "bob", "eve"]) await bus.publish("n", name);
+  const handle = (job: Job) => {
+    seen.push(tenant.getStore());
+    tenant.enterWith(job.text());
+  };
+  await using worker = tenant.run("service", () => bus.work("g", "n", handle));
+  await worker.drain();
+  assert.deepEqual(seen, ["service", "service", "service"]);
+});
+
+for (const awaits of [0, 10]) {
+  test(`timers run between handlers that block after ${awaits} microtasks`, async (bus) => {
+    const steps: string[] = [];
+    await Promise.all([1, 2, 3, 4].map((value) => bus.publish("n", value)));
+    await using worker = bus.work("g", "n", async () => {
+      for (let count = 0; count < awaits; count++) await Promise.resolve();
+      steps.push("job");
+      setTimeout(() => steps.push("timer"));
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30);
+    }, { concurrency: 4 });
+    await worker.drain();
+    assert.equal(steps.join(" "), "job timer job timer job timer job timer");
+  });
+}
+
+Deno.test("a drain goes on after the bus was unavailable", async () => {
+  await using store = await openStore();
+  const list = store.groups.list.bind(store.groups);
+  store.groups.list = () => {
+    store.groups.list = list;
+    return Promise.reject(new BusError("unavailable", "the server is away"));
+  };
+  await using worker = wrapBus(store).work("g", "n", () => {});
+  assert.deepEqual(await worker.drain(), { dead: 0 });
 });

@@ -63,9 +63,9 @@ export class HttpJobs {
    */
   async take(context: GroupRequest, { query }: Input<typeof TAKE_JOB>): Promise<Response> {
     const { request, group, address, bus, visitor, responses } = context;
-    const { filter: filters, wait, lease: leaseMs, format: named, payload: encoding, backoff, grace, ...options } =
-      query;
-    const workRequest = { group, filters, options: { ...options, backoffMs: backoff, graceMs: grace } };
+    const { filter: filters, wait, lease: leaseMs, format: named, payload: encoding, ...fields } = query;
+    const { backoff: backoffMs, grace: graceMs, "limit-per-id": limitPerId, ...options } = fields;
+    const workRequest = { group, filters, options: { ...options, backoffMs, graceMs, limitPerId } };
     const format = named === "json" ? named : negotiateFormat(request, { format: named, payload: encoding });
     if (this.#leaseWatches.size >= this.#maxLeases) {
       throw createOverloadError("the hub keeps too many jobs of HTTP clients; retry later");

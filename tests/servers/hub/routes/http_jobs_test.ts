@@ -243,7 +243,7 @@ Deno.test("a wrong request for a group is answered with the reason", async () =>
     const [method, path, status, reason] of [
       ["GET", "/a%20b", 400, /is not the name of a work group/],
       ["GET", "/none", 409, /there is no work group "none" on this bus/],
-      ["POST", "/g?order=id", 409, /the group has "none"/],
+      ["POST", "/g?order=id&limit-per-id=2", 409, /with a limit per id/],
       ["POST", "/g/remove-filter?filter=b", 409, /the group has image/],
       ["POST", "/g/remove-filter?filter=a..b", 400, /has an empty segment/],
       ["POST", "/g?lease=2d", 400, /lease= takes a time such as 60s, at most 24h, not "2d"/],

@@ -286,7 +286,10 @@ Deno.test("a worker that cannot connect or join fails with the reason", async ()
   await assert.rejects(hub.client("l1mited").work("other", "image.*").next(), /bob may not work in the group "other"/);
   await using first = hub.client("s3cret").work("g", "image.*");
   await first.ready;
-  await assert.rejects(hub.client("l1mited").work("g", "image.*", { order: "id" }).ready, /the group has "none"/);
+  await assert.rejects(
+    hub.client("l1mited").work("g", "image.*", { order: "id", limitPerId: 2 }).ready,
+    /with a limit per id/,
+  );
 });
 
 Deno.test("a group that widens gives a restricted client no other events, and does not lock it out", async () => {
@@ -430,7 +433,7 @@ Deno.test("a worker that the group refuses leaves nothing behind at the hub", as
   await using hub = await Served.start();
   await using first = hub.client().work("g", "image.*");
   await first.ready;
-  await assert.rejects(hub.client().work("g", "image.*", { order: "id" }).ready, /the group has "none"/);
+  await assert.rejects(hub.client().work("g", "image.*", { order: "id", limitPerId: 2 }).ready, /with a limit per id/);
   await first.return();
   assert.equal((await hub.bus.groups.list())[0].workers, 0);
 });

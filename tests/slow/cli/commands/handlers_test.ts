@@ -147,7 +147,8 @@ Deno.test("a second file for a group is refused until the first is removed", asy
   const [first, second] = ["b", "a copy of b"].map((name) => handlers.put(name, mailScript(name)));
   const { running, bus } = handlers;
   const expectLine = async (line: string) => assert.equal(await running.stderr.next(), `ollie work: ${line}`);
-  const refusal = `is not run: ${first} has the group mail; remove one file, or name another group`;
+  const refusal = `is not run: ${first} has the group mail; remove one file, or name another group, ` +
+    "with --new to skip the stored events";
   await expectLine(`${second} ${refusal}`);
   await expectLine(`${first} works on the group mail`);
 

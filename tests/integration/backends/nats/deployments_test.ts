@@ -1,0 +1,28 @@
+/** Deployments on NATS. */
+import assert from "node:assert/strict";
+import { wrapBus } from "../../../../lib/backends/mod.ts";
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
+import { testDeployments } from "../../../slow/backends/store/work/deployments.ts";
+import { captureConsole } from "../../../support/console.ts";
+import { NatsServer } from "./nats_server.ts";
+
+const openStream = (server: NatsServer) => new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+
+testDeployments("NATS", async (stack) => {
+  const server = stack.use(await NatsServer.start({ jetStream: true }));
+  return () => Promise.resolve(wrapBus(openStream(server)));
+});
+
+Deno.test("a worker on NATS logs its new filter", async () => {
+  using log = captureConsole("error");
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = openStream(server);
+  for (const filter of ["a", "b", "a"]) await bus.work("g", filter).ready;
+  assert.match(log.messages.join("\n"), /^ollie: the group g now also handles "b", beginning with .*$/);
+});
+
+Deno.test("NATS refuses a limit per id", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = openStream(server);
+  assert.throws(() => bus.work("g", "a:*", { limitPerId: 3 }), { code: "unsupported" });
+});
