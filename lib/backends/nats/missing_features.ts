@@ -44,7 +44,7 @@ export const MISSING_FEATURES = {
   },
   newFilters: {
     name: "a new filter that misses no event",
-    reason: "it may begin when its worker joins, not when the last one left; deploy the worker first",
+    reason: "it begins when its worker joins, not when the last one left; deploy the worker first",
   },
   droppedFilters: {
     name: "keeping a filter that has no worker",

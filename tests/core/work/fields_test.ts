@@ -17,7 +17,15 @@ class RecordingBus extends MemoryBus {
 }
 
 Deno.test("an option has the same value over WebSocket, HTTP and 9P", async () => {
-  const fields = { grace: "7000", backoff: "500ms..2m", rate: "10/m", limit: "none", sync: "no", worker: "w" };
+  const fields = {
+    grace: "7000",
+    backoff: "500ms..2m",
+    rate: "10/m",
+    limit: "none",
+    "limit-per-id": "3",
+    sync: "no",
+    worker: "w",
+  };
   await using bus = new RecordingBus();
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
@@ -32,7 +40,16 @@ Deno.test("an option has the same value over WebSocket, HTTP and 9P", async () =
   await (await fetch(`${hub.url}/work/g?${new URLSearchParams(fields)}`, { method: "POST" })).text();
 
   const rate = { jobs: 10, periodMs: 60_000 };
-  const options = { graceMs: 7e6, backoffMs: [500, 120_000], rate, limit: null, sync: false, worker: "w", proxy: true };
+  const options = {
+    graceMs: 7e6,
+    backoffMs: [500, 120_000],
+    rate,
+    limit: null,
+    limitPerId: 3,
+    sync: false,
+    worker: "w",
+    proxy: true,
+  };
   const atHub = { ...options, address: "127.0.0.1" };
   assert.deepEqual(bus.options, [atHub, { ...options, address: undefined }, atHub]);
 });

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { compileFilters } from "../../../core/filter/filter.ts";
+import { compileFilter, compileFilters, filterCovers } from "../../../core/filter/filter.ts";
 import { formatNewFilters, selectUncovered, widenFilters } from "../../../core/work/group_filters.ts";
 import { createMissingGroupError } from "../../../core/work/rules.ts";
 import type { RawWorkOptions } from "../../../core/work/work.ts";
@@ -49,6 +49,12 @@ const DESCRIPTION_PATTERN = /^Ollie's work group .*?on (\S+) for (\[.*\])$/;
 /** The member of a consumer's metadata with the number of the stream's last event when the filters were changed. */
 const FILTERS_CHANGED_AT = "ollie-filters-changed-at";
 
+/**
+ * The member of a consumer's metadata with the number of the last event before each filter, as a JSON array. JetStream
+ * would apply a new subject from where it has last searched, which may be the last job of weeks ago.
+ */
+const FILTER_STARTS = "ollie-filter-starts";
+
 /** Runs a change of a group's consumer while no other process does. JetStream would let the last update win. */
 type ConsumerLock = Pick<JobRecords, "withLock">;
 
@@ -71,6 +77,8 @@ export class GroupConsumer {
   readonly ackWaitMs: number;
   /** The id that the stream had when this object was made. */
   readonly #streamId: string;
+  /** The filters, each with the number of the last event that it does not apply to. */
+  readonly #starts: readonly { readonly filter: string; readonly after: number; matches(topic: string): boolean }[];
   readonly #reloads = new SingleFlight();
 
   private constructor(stream: Stream, group: string, filters: readonly string[], info: ConsumerInfo) {
@@ -80,6 +88,12 @@ export class GroupConsumer {
     this.name = info.name;
     this.filters = filters;
     this.matches = compileFilters(filters);
+    const starts: readonly number[] = JSON.parse(info.config.metadata?.[FILTER_STARTS] ?? "[]");
+    this.#starts = filters.map((filter, index) => ({
+      filter,
+      after: starts.at(index) ?? 0,
+      matches: compileFilter(filter),
+    }));
     this.ackWaitMs = (info.config.ack_wait ?? ACK_WAIT_MS * 1e6) / 1e6;
   }
 
@@ -147,8 +161,13 @@ export class GroupConsumer {
       filters: widenFilters({ name: group, filters: current.filters }, filters),
       ackWaitMs: Math.max(current.ackWaitMs, minAckWaitMs),
     }));
-    if (added.length > 0) onNotice?.(formatNewFilters(group, added, "the first event that NATS has not passed for it"));
+    if (added.length > 0) onNotice?.(formatNewFilters(group, added, "the next event"));
     return updated;
+  }
+
+  /** Whether an event matches a filter that the group had when the event was published. */
+  isJob(topic: string, sequence: number): boolean {
+    return this.#starts.some(({ after, matches }) => sequence > after && matches(topic));
   }
 
   /**
@@ -183,7 +202,8 @@ export class GroupConsumer {
             "this server of NATS cannot change the subjects of a consumer; use NATS 2.10 or later",
         );
       }
-      const metadata = changesFilters && { metadata: { [FILTERS_CHANGED_AT]: `${(await stream.fetchState()).last}` } };
+      const metadata = changesFilters &&
+        { metadata: current.#formatMetadata(filters, (await stream.fetchState()).last) };
       const config = { ...toFilterConfig(stream, filters), ack_wait: Math.round(ackWaitMs * 1e6), ...metadata };
       return new GroupConsumer(
         stream,
@@ -192,6 +212,15 @@ export class GroupConsumer {
         await stream.connection.request(() => stream.manager.consumers.update(stream.name, name, config)),
       );
     });
+  }
+
+  /** Returns the metadata for other filters. Those that no present filter covers begin after the event `last`. */
+  #formatMetadata(filters: readonly string[], last: number): Record<string, string> {
+    const starts = filters.map((filter) => {
+      const covering = this.#starts.filter((start) => filterCovers(start.filter, filter));
+      return Math.min(last, ...covering.map(({ after }) => after));
+    });
+    return { [FILTERS_CHANGED_AT]: `${last}`, [FILTER_STARTS]: JSON.stringify(starts) };
   }
 
   /** Stops the deliveries until an operator resumes them. */

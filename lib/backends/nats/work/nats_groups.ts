@@ -338,19 +338,21 @@ async function findJob(group: Group, id: string): Promise<JobStatus | undefined>
 
 /** Returns a job if no worker has had it yet. */
 async function findBacklogJob(group: Group, id: string): Promise<JobStatus | undefined> {
-  if ((findSequence(group, id) ?? 0) <= findBacklogStart(group.info)) return undefined;
+  const sequence = findSequence(group, id) ?? 0;
+  if (sequence <= findBacklogStart(group.info)) return undefined;
   const event = await readEvent(group, id);
-  return event !== undefined && group.consumer.matches(event.topic) ? toBacklogJob(event) : undefined;
+  return event !== undefined && group.consumer.isJob(event.topic, sequence) ? toBacklogJob(event) : undefined;
 }
 
 /** Reads the events of the jobs that no worker has had yet, in batches and without payloads. */
-async function* readBacklog({ consumer: { stream, filters, matches }, info }: Group): AsyncGenerator<RawEvent[]> {
+async function* readBacklog({ consumer, info }: Group): AsyncGenerator<RawEvent[]> {
+  const { stream, filters } = consumer;
   const after = findBacklogStart(info);
   const { last } = await stream.fetchState();
   if (after >= last) return;
   const replay = new StreamReplay(stream, stream.toFilterSubjects(filters), { after }, { headersOnly: true });
   for await (const events of replay.readEvents(last)) {
-    yield events.filter(({ topic }) => matches(topic));
+    yield events.filter(({ id, topic }) => consumer.isJob(topic, parseEventId(id).sequence));
   }
 }
 

@@ -349,7 +349,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
       ackDeadline: this.#lastRenewalAt + consumer.ackWaitMs,
       record: undefined,
     };
-    const mayTake = this.#mayTake(parsed.event.topic);
+    const mayTake = this.#mayTake(parsed.event.topic) && consumer.isJob(parsed.event.topic, parsed.sequence);
     if (mayTake && parsed.deliveries === 1 && !this.#recordedSequences.has(parsed.sequence)) {
       return this.#deliver(context, delivery);
     }
@@ -361,7 +361,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     this.#pendingRedeliveries.add(redelivery);
   }
 
-  /** Handles an event outside the worker's filters. It is a job if the group has a filter for it, perhaps a new one. */
+  /** Handles an event outside the worker's filters, or from before them. The group may have another filter for it. */
   async #handleUnmatched(context: GroupContext, delivery: Delivery): Promise<void> {
     const { consumer: { stream, group }, records } = context;
     const shouldRetry = () => !this.#jobs.signal.aborted && Date.now() < delivery.ackDeadline;
@@ -369,7 +369,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     if (this.#context === context && `${consumer.filters}` !== `${context.consumer.filters}`) {
       this.#context = { consumer, records };
     }
-    if (consumer.matches(delivery.event.topic)) return await this.#redeliver(context, delivery);
+    if (consumer.isJob(delivery.event.topic, delivery.sequence)) return await this.#redeliver(context, delivery);
     // A subject cannot express each filter. The job of a filter that was removed may still have a record.
     if (delivery.deliveries > 1) await records.remove(group, delivery.sequence);
     stream.connection.nats.publish(delivery.subject, "+ACK");

@@ -133,6 +133,7 @@ Deno.test("a limit per id must be a whole number from 1", async () => {
 
 Deno.test("the command line and HTTP set a limit per id, and ollie jobs shows it", async () => {
   await using served = await ServedDirectory.start();
+  await served.bus.publish("a:ann", "");
   await ollie(["work", "-g", "g", "--limit-per-id", "3", "--drain", served.path, "--", "true"]);
   assert.match(await succeed("jobs", served.path), /3 at once per id/);
   for (const topic of ["a:ann", "b:ann", "a:bob"]) await served.bus.publish(topic, topic);

@@ -25,11 +25,13 @@ for (const [store, create] of Object.entries(STORES)) {
   Deno.test(`${store}: a worker logs where its new filter begins`, async () => {
     await using stack = new AsyncDisposableStack();
     const address = await create(stack);
+    const bus = stack.use(await openBus(address));
+    await bus.publish("a");
     const drain = async (filter: string) =>
       (await ollie(["work", "-g", "g", "-e", filter, "--drain", address, "--", "true"])).stderr;
     assert.doesNotMatch(await drain("a"), /beginning/);
     assert.match(await drain("b"), /the group g now also handles "b", beginning with the next event/);
-    const { time } = await stack.use(await openBus(address)).publish("c");
+    const { time } = await bus.publish("c");
     assert((await drain("c")).includes(`"c", beginning with the stored event of ${time}`));
   });
 }
