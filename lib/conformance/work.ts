@@ -456,6 +456,17 @@ export function testGroupFilters(backend: Backend): void {
     assert.deepEqual([filters, counts], [["a"], NO_JOBS]);
   });
 
+  for (const added of ["a.>", "*.1"]) {
+    test(backend, `the jobs of a removed filter stay if the later filter ${added} matches them`, async (bus) => {
+      await (await awaitReady(bus.work("g", "a.*"))).return();
+      await bus.publish("a.1", "before");
+      await using jobs = await awaitReady(bus.work("g", added));
+      await bus.groups.removeFilter("g", "a.*");
+      await bus.publish("a.1", "after");
+      assert.deepEqual(await acknowledgeJobs(jobs, 1), ["a.1 before"]);
+    });
+  }
+
   test(backend, "the narrower filter of a worker takes the place of a removed one, with its jobs", async (bus) => {
     await (await awaitReady(bus.work("g", "a.*"))).return();
     for (const topic of ["a.1", "a.2", "a.1"]) await bus.publish(topic, "before");
@@ -544,17 +555,16 @@ export function testOrderedWork(backend: Backend): void {
     });
   }
 
-  test(backend, "a worker gives its group an order, which holds for the jobs that wait", async (bus) => {
+  test(backend, "a worker gives its group an order once the jobs that have begun are finished", async (bus) => {
     await using old = await awaitReady(bus.work("g"));
-    for (const topic of ["a:ann", "b:ann", "c:ann", "d:ann", "a:bob"]) await bus.publish(topic, "x");
-    await acknowledgeJobs(old, 1);
+    await bus.publish("a:ann", "x");
     const running = await takeJob(old);
-    await using jobs = await awaitReady(bus.work("g", undefined, { order: "id" }));
-    assert.deepEqual(await acknowledgeJobs(jobs, 1), ["a:bob x"]);
+    await assert.rejects(bus.work("g", undefined, { order: "id" }).ready, /it has unfinished jobs/);
     await running.ack();
-    assert.deepEqual(await acknowledgeJobs(jobs, 2), ["c:ann x", "d:ann x"]);
-    const [{ order, jobs: counts, done }] = await bus.groups.list();
-    assert.deepEqual([order, counts, done], ["id", NO_JOBS, 5]);
+    await old.return();
+    for (const topic of ["b:ann", "c:ann", "a:bob"]) await bus.publish(topic, "x");
+    await using jobs = bus.work("g", undefined, { order: "id" });
+    for (const topic of ["b:ann", "a:bob"]) assert.equal((await takeJob(jobs)).topic, topic);
   });
 
   test(backend, "a limit per id lets the job of another id pass those that wait", async (bus) => {

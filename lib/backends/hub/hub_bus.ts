@@ -15,12 +15,11 @@ import { enforcePayloadLimit, validatePayload } from "../../core/event/payload.t
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { throttleLog } from "../../platform/network/accept.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import { formatEnvelope } from "../../protocols/hub/envelope.ts";
 import { BufferedSubscription } from "./buffered_subscription.ts";
 import { HubDelayedEvents, HubGroups } from "./hub_api.ts";
-import { HubClient } from "./hub_client.ts";
+import { createRetryLog, HubClient } from "./hub_client.ts";
 import { connectWorker } from "./hub_worker.ts";
 import { type ReceivedEvent, toEventParts } from "./incoming.ts";
 import { type HubBusOptions, toTransport, type Transport } from "./transport.ts";
@@ -94,6 +93,7 @@ const clock = createIncreasingClock(systemClock);
 export class HubBus extends AbstractBus {
   readonly #transport: Transport;
   readonly #maxQueueBytes: number | undefined;
+  readonly #log: HubBusOptions["log"];
   readonly #warn: (message: string) => void;
   readonly #workers = new Set<Jobs>();
   /** The work groups of the hub's bus. A hub that is not served by `serveHub` or `ollie hub` does not report them. */
@@ -123,8 +123,8 @@ export class HubBus extends AbstractBus {
     super();
     this.#transport = toTransport(hub, options);
     this.#maxQueueBytes = options.maxQueueBytes;
-    const log = throttleLog((message) => options.log?.(message));
-    this.#warn = (message) => log("connection", `${message}; trying again`);
+    this.#log = options.log;
+    this.#warn = createRetryLog(options.log);
     this.later = new HubDelayedEvents(this.#transport);
     this.groups = new HubGroups(this.#transport);
   }
@@ -229,6 +229,7 @@ export class HubBus extends AbstractBus {
       this.#transport,
       { group, filters, options },
       () => this.#workers.delete(jobs),
+      this.#log,
       this.#warn,
     );
     this.#workers.add(jobs);

@@ -16,7 +16,9 @@ import {
   Wakeup,
 } from "../../platform/async/timers.ts";
 import { BusError, classifyHttpStatus } from "../../platform/errors/bus_error.ts";
+import { throttleLog } from "../../platform/network/accept.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
+import type { Log } from "../../platform/runtime/callbacks.ts";
 import { MAX_TIMER_MS, realTime } from "../../platform/time/clock.ts";
 import { ANSWERS, type ClientPayload, formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
 import {
@@ -64,6 +66,12 @@ export const DEFAULT_TIMING: ClientTiming = {
   drainMs: 5000,
   quietMs: 10_000,
 };
+
+/** Returns a {@linkcode HubClientOptions.warn} that logs at most once a minute. */
+export function createRetryLog(log: Log | undefined): Log {
+  const throttled = throttleLog((message) => log?.(message));
+  return (message) => throttled("connection", `${message}; trying again`);
+}
 
 /** Options of a {@linkcode HubClient}. */
 export interface HubClientOptions {

@@ -11,11 +11,12 @@ import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { toSingleLine } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
+import { type Log, logToConsole } from "../../platform/runtime/callbacks.ts";
 import { realTime, type Timer } from "../../platform/time/clock.ts";
 import { splitText } from "../../protocols/hub/framing.ts";
 import { formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
 import type { ClientConnection } from "./connection.ts";
-import { type ClientObserver, DEFAULT_TIMING, HubClient } from "./hub_client.ts";
+import { type ClientObserver, createRetryLog, DEFAULT_TIMING, HubClient } from "./hub_client.ts";
 import { type Incoming, toBusError, toEventParts, toReceivedEnvelope, toReceivedEvent } from "./incoming.ts";
 import type { Transport } from "./transport.ts";
 import { createRequestRefusal } from "./without_extensions.ts";
@@ -35,18 +36,20 @@ const MAX_JSON_BYTES_PER_CHARACTER = 6;
  * Starts a worker on a connection of its own, since a hub has one worker of each group for a connection.
  *
  * @param onLeft called when the worker has left its group
+ * @param log receives the start of a new filter
  * @param warn receives the failures that the worker's client retries
  */
 export function connectWorker(
   transport: Transport,
   request: WorkRequest,
   onLeft: () => void,
-  warn?: (message: string) => void,
+  log: Log = logToConsole,
+  warn: Log = createRetryLog(log),
 ): Jobs {
   const timeoutMs = getIdleTimeoutMs(transport);
   const timing = { idleMs: IDLE_TIMEOUT_FRACTIONS.idle * timeoutMs, pongMs: IDLE_TIMEOUT_FRACTIONS.pong * timeoutMs };
   const client = new HubClient(transport, { timing, failsFast: true, warn });
-  return new HubWorker(client, request, () => client.close().then(onLeft)).jobs;
+  return new HubWorker(client, request, () => client.close().then(onLeft), log).jobs;
 }
 
 function getIdleTimeoutMs({ idleMs = DEFAULT_TIMING.idleMs }: Transport): number {
@@ -71,6 +74,7 @@ export class HubWorker implements ClientObserver {
   readonly group: string;
   readonly #client: HubClient;
   readonly #request: WorkRequest;
+  readonly #log: Log | undefined;
   readonly #joined = Promise.withResolvers<void>();
   readonly #pingTimer: Timer;
   /** The jobs that this worker has not answered, by their names. */
@@ -84,7 +88,8 @@ export class HubWorker implements ClientObserver {
   /** Maximum number of jobs at once, as last sent to the hub. */
   #capacity = 0;
 
-  constructor(client: HubClient, request: WorkRequest, onLeft: () => void | Promise<void>) {
+  constructor(client: HubClient, request: WorkRequest, onLeft: () => void | Promise<void>, log?: Log) {
+    this.#log = log;
     this.group = request.group;
     this.#client = client;
     this.#request = request;
@@ -127,7 +132,7 @@ export class HubWorker implements ClientObserver {
   }
 
   #handleJoin({ max_message_bytes: bytes, notice }: HubPayload<"__working">): void {
-    this.jobs.reportNotice(notice && toSingleLine(notice));
+    this.jobs.reportNotice(notice && toSingleLine(notice), this.#log);
     this.#maxTextLength = Math.max(2, Math.floor((bytes - ACTION_OVERHEAD_BYTES) / MAX_JSON_BYTES_PER_CHARACTER));
     this.#joined.resolve();
   }

@@ -67,7 +67,7 @@ export interface Transport {
   explain?(reason: string, status: number | undefined): Promise<string>;
   /**
    * Asks with which HTTP status the hub, or a proxy in its place, answers this client. No `WebSocket` reports which of
-   * them has answered, and those of browsers and of Node hide the status. Without this method, each status is the hub's.
+   * them has answered, and those of browsers and of Node hide the status. Without it, each status is the hub's.
    */
   fetchStatus?(): Promise<{ readonly status: number; readonly isHubError: boolean }>;
   /**
@@ -106,7 +106,7 @@ export interface HubBusOptions {
    * @default {16_777_216}
    */
   readonly maxQueueBytes?: number | undefined;
-  /** Receives a warning, at most once a minute, while the bus retries to connect or to get a token. */
+  /** Receives messages for the operator, such as a warning each minute while the bus retries to connect. */
   readonly log?: ((message: string) => void) | undefined;
 }
 

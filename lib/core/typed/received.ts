@@ -48,7 +48,7 @@ type ParsedArray<List extends readonly unknown[]> = List[number][] extends Requi
  * @internal
  */
 type ParsedObject<Value> = Value extends unknown
-  ? { [Key in keyof Value as KeptKey<Key, Value[Key]>]: Parsed<Value[Key], undefined> }
+  ? { [Key in keyof Value as KeptKey<Key, Value[Key]>]: Parsed<Required<Value>[Key], undefined> }
   : never;
 
 /**

@@ -57,8 +57,8 @@ export function toLeaseStatus(since: number, expires: number, leaseMs: number): 
 }
 
 /**
- * Returns the order and the settings of a group once a worker has joined. An order replaces a limit per id, so that a
- * rollback needs no change of the older program. A limit never ends an order by itself.
+ * Returns the order and the settings of a group once a worker has joined. An order replaces a limit per id, since
+ * the program of a rollback may not know that. A limit never ends an order by itself.
  *
  * @throws {BusError} If the worker names a limit per id, and the group would have an order.
  */

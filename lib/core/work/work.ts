@@ -37,7 +37,7 @@ export interface GroupSettings {
   /**
    * Concurrency limit for each id of `type:id`, such as a customer: the maximum number of its jobs that all workers
    * together run at once. The jobs of other ids pass its backlog. A topic without an id has a limit of its own. `null`
-   * removes the limit, and so does an `order`. A group with an order refuses it, unless the worker sets `order: "none"`.
+   * removes the limit, and so does an `order`. To replace an order with a limit, add `order: "none"`.
    *
    * @default {null}
    */
@@ -81,9 +81,9 @@ export interface WorkerSettings extends GroupSettings {
   /**
    * `"topic"`: the events of one topic are handled in their order, one at a time. `"id"`: so are all events
    * that share the id of `type:id`. Order goes before priority. A worker that names an order changes it for the whole
-   * group.
+   * group. While the group has unfinished jobs, it refuses a new order other than `"none"`.
    *
-   * @default {"none"}
+   * @default the group's order, and `"none"` for a new group
    */
   readonly order?: WorkOrder | undefined;
   /**
@@ -387,7 +387,7 @@ export interface RawWorkGroups extends WorkGroups {
     state: JobState,
     order: "oldest" | "newest",
     limit: number,
-  ): Promise<readonly (JobStatus & { readonly preview?: string })[]>;
+  ): Promise<readonly (JobStatus & { readonly preview?: string | undefined })[]>;
   /**
    * Performs an action on a job under a lease. The result is `lost` if the lease has ended, or has never existed.
    *

@@ -41,7 +41,7 @@ export class WorkerJobs implements Jobs {
    * that a group can claim them together. Unlike more calls of `next()`, this demand can fall again.
    */
   countSpareCapacity: (() => number) | undefined;
-  /** Says where the filters begin that the worker has added to its group. A hub passes it on to its client. */
+  /** The message about the start of the worker's new filters. A hub passes it on to its client. */
   notice: string | undefined;
   readonly #source: JobSource;
   /** The jobs that the caller has received, unless it is a proxy. Each new one removes those that have ended. */

@@ -31,10 +31,14 @@ export interface AsyncStorage<Store> {
   run<Result>(store: Store, task: () => Result): Result;
 }
 
+type RunInContext = <Result>(task: () => Result) => Result;
+
 interface NodeProcess {
   env: object;
   nextTick(callback: () => void): void;
-  getBuiltinModule(name: "node:async_hooks"): { AsyncLocalStorage: new <Store>() => AsyncStorage<Store> };
+  getBuiltinModule(name: "node:async_hooks"): {
+    AsyncLocalStorage: { new <Store>(): AsyncStorage<Store>; snapshot(): RunInContext };
+  };
   getBuiltinModule(name: "node:stream"): { Duplex: new (options: DuplexOptions) => Duplex };
   getBuiltinModule(name: "node:buffer"): { Buffer: BufferConstructor };
   getBuiltinModule(name: "node:crypto"): { hash(algorithm: string, text: string, encoding: "hex"): string };
@@ -47,6 +51,13 @@ interface NodeProcess {
 /** Returns the global `process`. A browser has none. */
 export function getNodeProcess(): NodeProcess {
   return Reflect.get<object, string>(globalThis, "process");
+}
+
+/** Returns a function that runs a task in the present async context. A browser has none. */
+export function captureAsyncContext(): RunInContext {
+  // A bundler may give a page a `process` with only its `env`.
+  if (!("process" in globalThis && "getBuiltinModule" in getNodeProcess())) return (task) => task();
+  return getNodeProcess().getBuiltinModule("node:async_hooks").AsyncLocalStorage.snapshot();
 }
 
 /** Settles when the last import has restored `process.env`. */

@@ -78,7 +78,7 @@ export class JobSession {
     return this.#jobs.ready;
   }
 
-  /** Says where the filters begin that the client has added to its group, once it has joined. */
+  /** The message about the start of the client's new filters, once it has joined. */
   get notice(): string | undefined {
     return this.#jobs instanceof WorkerJobs ? this.#jobs.notice : undefined;
   }

@@ -4,7 +4,9 @@ import { HubClient } from "../../../lib/backends/hub/hub_client.ts";
 import { toTransport, type Transport } from "../../../lib/backends/hub/transport.ts";
 import { HubBus, MemoryBus } from "../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { openBus } from "../../../mod.ts";
+import { captureConsole } from "../../support/console.ts";
 import { until, within } from "../../support/deadline.ts";
 import { startTcpProxy } from "../../support/tcp_proxy.ts";
 
@@ -109,3 +111,12 @@ for (const fault of ["a proxy", "the token function"]) {
     assert.match(warnings.join("\n"), new RegExp(`^.*${fault}.*; trying again$`));
   });
 }
+
+Deno.test("the worker of a Spoke warns of a proxy's answer", async () => {
+  using log = captureConsole("error");
+  await using hub = await startProxiedHub();
+  await using spoke = new Spoke(hub.url, { token });
+  await spoke.work("g", "n", () => {}).ready;
+  hub.setFault(403);
+  await until("the warning", () => log.messages.some((message) => /a proxy .*; trying again$/.test(message)));
+});

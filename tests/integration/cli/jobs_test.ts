@@ -4,7 +4,7 @@ import { DirectoryBus, openRawBus } from "../../../lib/backends/mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { jobs, threeJobs } from "../../cli/commands/three_jobs.ts";
-import { ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
+import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
 import { takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../backends/nats/nats_server.ts";
@@ -38,6 +38,24 @@ Deno.test("ollie jobs --watch continues when its hub is back", async () => {
   await waitForText("trying again");
   await using _ = await serveHub(bus, { port: Number(new URL(hub.url).port) });
   await waitForText("GROUP");
+});
+
+Deno.test("ollie jobs logs --follow continues when its hub is back", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", "");
+  await using worker = bus.work("g");
+  const job = await takeJob(worker);
+  job.log("before\n");
+  await using hub = await serveHub(bus, { port: 0 });
+  await using logs = new Running([...OLLIE, "jobs", "logs", "-f", hub.url]);
+  assert.equal(await logs.stdout.next(), "before");
+  await hub.close();
+  while (!(await logs.stderr.next() ?? assert.fail("it has exited")).endsWith("trying again"));
+  job.log("after\n");
+  await job.ack();
+  await using _ = await serveHub(bus, { port: Number(new URL(hub.url).port) });
+  assert.deepEqual(await logs.stdout.rest(), ["after"]);
 });
 
 Deno.test("ollie jobs list shows the start of each payload on a terminal, and only there", async () => {

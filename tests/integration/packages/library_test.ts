@@ -29,13 +29,14 @@ const SPECIFIERS = Object.keys(LIBRARY.exports).map((name) => posix.join(LIBRARY
 
 const TYPED_PROGRAM = `
 ${SPECIFIERS.map((specifier, index) => `export * as module${index} from "${specifier}";`).join("\n")}
-import type { Bus } from "@ollie/ollie";
+import type { Bus, Received } from "@ollie/ollie";
 import { Spoke } from "@ollie/ollie/spoke";
 import { bus } from "./bus.ts";
 import type { Events } from "./shop.ts";
 // @ts-expect-error -- an order has cents
 await bus.publish("order.placed:7", "red");
 bus satisfies Bus;
+export const keepOptional = (value: Received<{ at: Date; n?: number }>): { at: string; n?: number } => value;
 new Spoke<Events>("/bus/", { token: undefined }) satisfies Bus & Spoke;
 `;
 
@@ -57,6 +58,30 @@ Deno.test("the guide to programs compiles with the settings of tsc --init", asyn
 
 Deno.test("the package does not install fast-check or the NATS client", () => {
   for (const name of ["fast-check", "@nats-io"]) assert(!exists(`${project}/node_modules/${name}`), name);
+});
+
+const TENANT_PROGRAM = `
+import { AsyncLocalStorage } from "node:async_hooks";
+import { openBus } from "@ollie/ollie";
+const tenant = new AsyncLocalStorage();
+const bus = await openBus("mem:");
+const worker = bus.work("g", "n", async (job) => {
+  console.log(tenant.getStore() ?? "nobody");
+  await null;
+  tenant.enterWith(job.text());
+});
+for (const name of ["ann", "bob", "eve"]) await bus.publish("n", name);
+await worker.drain();
+await bus.close();
+`;
+
+// Node 22 tracks the contexts of promises only from that call on.
+Deno.test("no job inherits the tenant of a process's first call of enterWith", async () => {
+  Deno.writeTextFileSync(`${project}/tenant.mjs`, TENANT_PROGRAM);
+  for (const [name, executable] of Object.entries(RUNTIMES)) {
+    await using program = new Running([executable, `${project}/tenant.mjs`]);
+    assert.deepEqual(await program.stdout.rest(), ["nobody", "nobody", "nobody"], name);
+  }
 });
 
 /** Starts hub_service.js. Returns its first line, which is the hub's URL or an error. */

@@ -19,6 +19,7 @@ import type { ConnectionListener } from "../server_connection.ts";
 import { listConsumerNames } from "../stream/consumers.ts";
 import { FORMAT_DESCRIPTION } from "../stream/format.ts";
 import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } from "../stream/stream.ts";
+import { subjectsOverlap } from "../subject.ts";
 import type { JobRecords } from "./job_records.ts";
 
 /**
@@ -50,7 +51,7 @@ const DESCRIPTION_PATTERN = /^Ollie's work group .*?on (\S+) for (\[.*\])$/;
 const FILTERS_CHANGED_AT = "ollie-filters-changed-at";
 
 /**
- * The member of a consumer's metadata with the number of the last event before each filter, as a JSON array. JetStream
+ * The member of a consumer's metadata with the number of the last event before each filter, as JSON pairs. JetStream
  * would apply a new subject from where it has last searched, which may be the last job of weeks ago.
  */
 const FILTER_STARTS = "ollie-filter-starts";
@@ -88,12 +89,9 @@ export class GroupConsumer {
     this.name = info.name;
     this.filters = filters;
     this.matches = compileFilters(filters);
-    const starts: readonly number[] = JSON.parse(info.config.metadata?.[FILTER_STARTS] ?? "[]");
-    this.#starts = filters.map((filter, index) => ({
-      filter,
-      after: starts.at(index) ?? 0,
-      matches: compileFilter(filter),
-    }));
+    const stored: [string, number][] | null = JSON.parse(info.config.metadata?.[FILTER_STARTS] ?? "null");
+    this.#starts = (stored ?? filters.map((filter) => [filter, 0] as const))
+      .map(([filter, after]) => ({ filter, after, matches: compileFilter(filter) }));
     this.ackWaitMs = (info.config.ack_wait ?? ACK_WAIT_MS * 1e6) / 1e6;
   }
 
@@ -214,13 +212,17 @@ export class GroupConsumer {
     });
   }
 
-  /** Returns the metadata for other filters. Those that no present filter covers begin after the event `last`. */
+  /** Returns the metadata for other filters. The new ones begin after the event `last`. */
   #formatMetadata(filters: readonly string[], last: number): Record<string, string> {
-    const starts = filters.map((filter) => {
-      const covering = this.#starts.filter((start) => filterCovers(start.filter, filter));
-      return Math.min(last, ...covering.map(({ after }) => after));
-    });
-    return { [FILTERS_CHANGED_AT]: `${last}`, [FILTER_STARTS]: JSON.stringify(starts) };
+    const starts = new Map(filters.map((filter) => [filter, last]));
+    for (const { filter, after } of this.#starts) {
+      // The jobs of a removed filter stay if another one matches them, so its start must stay, too.
+      const isCovered = filters.some((other) => filterCovers(other, filter));
+      for (const heir of isCovered ? [filter] : filters.filter((other) => mayOverlap(this.stream, other, filter))) {
+        starts.set(heir, Math.min(after, starts.get(heir) ?? after));
+      }
+    }
+    return { [FILTERS_CHANGED_AT]: `${last}`, [FILTER_STARTS]: JSON.stringify([...starts]) };
   }
 
   /** Stops the deliveries until an operator resumes them. */
@@ -407,6 +409,12 @@ export function listConsumerSubjects({ config }: ConsumerInfo): string[] {
  */
 export function findBacklogStart({ delivered, num_pending, config }: ConsumerInfo): number {
   return Math.max(delivered.stream_seq, num_pending === 0 ? Number(config.metadata?.[FILTERS_CHANGED_AT] ?? 0) : 0);
+}
+
+/** Whether two filters may match the same topic. */
+function mayOverlap(stream: Stream, one: string, other: string): boolean {
+  const subjects = stream.toFilterSubjects([other]);
+  return stream.toFilterSubjects([one]).some((left) => subjects.some((right) => subjectsOverlap(left, right)));
 }
 
 /** Returns the options of a consumer that its filters decide. An update must clear the form of subjects that it had. */

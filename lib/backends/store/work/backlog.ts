@@ -4,7 +4,7 @@
  * Before a job begins, a search looks ahead for events with a higher priority, and makes jobs of these alone. Each
  * search remembers how far it has come, so it reads no part of the log twice.
  *
- * The events of a lane must become jobs in their order. So in a group with an order, a search only marks the lane of such
+ * The events of a lane must become jobs in their order. So in an ordered group, a search only marks the lane of such
  * an event. The lane is then read ahead, a page whenever it has no job left.
  *
  * While jobs of other filters wait, a worker with a subset of the group searches for its own events in the same way.
@@ -18,7 +18,7 @@ import { compileSelector } from "../../../core/work/announcements.ts";
 import type { WorkOrder } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_host.ts";
-import { chooseQueueState, ID_LANE_PREFIX, toLane } from "./lanes.ts";
+import { chooseQueueState, ID_LANE_PREFIX, toLane, toQueueRank } from "./lanes.ts";
 import { type Bookmarks, IS_BOOKMARK, IS_PROGRESS, type Subset } from "./subsets.ts";
 
 /** A group, with its rule for lanes. */
@@ -94,7 +94,7 @@ export class JobBacklog {
     return this.#host.readNextPage(cursor, { after })?.events.at(0);
   }
 
-  /** Starts each search for priorities again at the group's position, after its filters or its lanes have changed. */
+  /** Starts each search and each scan of a queue again, after the filters or the order of a group have changed. */
   restartSearches({ name, position }: GroupCursor): void {
     this.#sql.run("UPDATE searches SET position = ? WHERE name = ?", position, name);
     this.#sql.run(`DELETE FROM lanes WHERE name = ? AND NOT ${IS_PROGRESS}`, name);
@@ -176,11 +176,6 @@ export function addJobs(sql: Sqlite, group: OrderedGroup, events: readonly Backl
 /** Keeps a group from making jobs of some events that it may still read. */
 export function addForgotten(sql: Sqlite, name: string, ids: readonly string[]): void {
   sql.run("INSERT OR IGNORE INTO forgotten SELECT value, ? FROM json_each(?)", name, JSON.stringify(ids));
-}
-
-/** Returns the column `at` of a waiting job. So the index `by_state` has the highest priority first. */
-export function toQueueRank(priority: number): number {
-  return 0 - priority;
 }
 
 /**

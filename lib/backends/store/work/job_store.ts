@@ -6,7 +6,7 @@
  * time.
  *
  * ```
- * event → (blocked →) waiting → running → done ─────────────────→ forgotten
+ * event → (blocked ⇄) waiting → running → done ─────────────────→ forgotten
  *                                ↑  ├──→ dead                         ↑
  *                                │  ├──→ cancelling → cancelled ──────┘
  *                                └──┴──→ retrying
@@ -59,9 +59,9 @@ import {
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
-import { addForgotten, addJobs, JobBacklog, toQueueRank } from "./backlog.ts";
+import { addForgotten, addJobs, JobBacklog } from "./backlog.ts";
 import type { BacklogEvent, GroupCursor, GroupDatabase, GroupHost } from "./group_host.ts";
-import { chooseQueueState, findNextInLane, reassignLanes, tryEnterLane } from "./lanes.ts";
+import { chooseQueueState, clearLanes, enterLane, listNextInLane, toQueueRank, tryEnterLane } from "./lanes.ts";
 import { Bookmarks, type QueueState, type Subset, toSubset } from "./subsets.ts";
 
 const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
@@ -143,10 +143,10 @@ const MAX_SEARCH_STEPS = 8;
 /** Maximum number of jobs that one claim blocks or postpones. */
 const MAX_DEFERRED_JOBS = 256;
 
-/** Maximum time for which a suspect is postponed, in milliseconds. With jitter, the next of many is due soon. */
+/** Maximum delay of a suspected poison job while another runs, in milliseconds. With jitter, one is due soon. */
 const SUSPECT_DELAY_MS = 1000;
 
-/** Lists the reasons of the jobs with `?2` failures or more that run in the group or the process of the worker `?1`. */
+/** Lists the reasons of running jobs with `?2` failures or more, in the groups of the process of the worker `?1`. */
 const LIST_RUNNING_FAILURES = `SELECT reason FROM jobs
   WHERE state IN ('running', 'cancelling') AND failures >= ?2 AND name IN (
     SELECT other.name FROM workers AS own, workers AS other WHERE own.number = ?1 AND (other.number = ?1 OR (
@@ -426,14 +426,36 @@ export class JobStore {
     const { order, settings } = mergeGroupSettings(name, existing ?? { order: "none", settings: {} }, request);
     const group = existing ?? this.#createGroup(name, filters ?? [">"], order, position);
     const added = widenFilters(group, filters).slice(group.filters.length);
+    if (order !== group.order) this.#prepareOrder(group, order);
     const notice = added.length > 0 ? this.#addFilters(name, added) : undefined;
     this.#writeDefinition({ ...this.getGroup(name), order, settings });
-    if (order !== group.order || (settings.limitPerId ?? null) !== (group.settings.limitPerId ?? null)) {
-      reassignLanes(this.#sql, this.getGroup(name));
-      this.#backlog.restartSearches(this.getGroup(name));
-    }
+    if (settings.limitPerId !== group.settings.limitPerId) this.#applyLimitPerId(name);
     const worker = replaceNuls(options.worker?.slice(0, MAX_WORKER_NAME_LENGTH) ?? "");
     return { member: this.#addWorker(name, process, { ...options, worker, filters }), notice };
+  }
+
+  /** @throws {BusError} If the group has jobs that may have left the new order already. */
+  #prepareOrder(group: Group, order: WorkOrder): void {
+    const { name } = group;
+    const states = ["blocked", "waiting", "running", "cancelling", "retrying"] as const;
+    if (order !== "none" && states.some((state) => this.#hasJobs(name, state))) {
+      throw new BusError(
+        "conflict",
+        `cannot give the group ${name} the order "${order}": it has unfinished jobs in the order "${group.order}"; ` +
+          "let a worker without this option finish them (--drain), and then start this one again",
+      );
+    }
+    clearLanes(this.#sql, name);
+    this.#backlog.restartSearches(group);
+  }
+
+  /** Lets a new limit per id count the running jobs, and fills the slots that it adds beside them. */
+  #applyLimitPerId(name: string): void {
+    const sql = "SELECT * FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
+    for (const job of this.#sql.all<JobRow>(sql, name)) {
+      enterLane(this.#sql, job);
+      this.#unblockLane(job);
+    }
   }
 
   /** Records how far some live workers have come. It writes nothing unless events have been published. */
@@ -606,7 +628,7 @@ export class JobStore {
       state[list] = state[list]?.length === 1 ? undefined : state[list]?.slice(1);
       if (this.#isSecondSuspect(job, demand)) {
         this.#updateJob({ ...job, state: "retrying", at: this.#computeDeadline(Math.random() * SUSPECT_DELAY_MS) });
-      } else if (!limitPerId || tryEnterLane(this.#sql, job, limitPerId)) return job;
+      } else if (!limitPerId || tryEnterLane(this.#sql, group, job)) return job;
     }
     return this.#now;
   }
@@ -762,7 +784,7 @@ export class JobStore {
     const { limitPerId } = this.getGroup(job.name).settings;
     const remainingTtlMs = (job.expires ?? Infinity) - this.#now;
     const at = this.#computeDeadline(Math.max(Math.min((delayMs || 0) - elapsedMs, remainingTtlMs), graceMs));
-    const leavesLane = Boolean(limitPerId) && graceMs === 0;
+    const leavesLane = limitPerId !== undefined && graceMs === 0;
     this.#updateJob({ ...ended, state: "retrying", at, lane: leavesLane ? null : job.lane });
     if (leavesLane) this.#unblockLane(job);
     // An immediate retry must not starve new jobs.
@@ -805,13 +827,13 @@ export class JobStore {
     if (count > this.#getHistoryLimit(name) / 10) this.#trimHistory(name);
   }
 
-  /** Lets the next job of a lane begin, once one that has left its lane has had the time to stop. */
+  /** Lets the next jobs of a lane begin, once one that has left its lane has had the time to stop. */
   #unblockLane(job: JobRow, graceMs = 0): void {
-    const next = job.state === "blocked" ? undefined : findNextInLane(this.#sql, this.getGroup(job.name), job);
-    if (next === undefined) return;
-    this.#updateJob(
-      graceMs > 0 ? { ...next, state: "retrying", at: this.#computeDeadline(graceMs) } : { ...next, state: "waiting" },
-    );
+    if (job.state === "blocked") return;
+    for (const next of listNextInLane(this.#sql, this.getGroup(job.name), job)) {
+      if (graceMs > 0) this.#updateJob({ ...next, state: "retrying", at: this.#computeDeadline(graceMs) });
+      else this.#updateJob({ ...next, state: "waiting" });
+    }
   }
 
   #computeDeadline(delayMs: number): number {

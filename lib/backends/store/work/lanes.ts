@@ -6,13 +6,15 @@
  * | an order | until it ends | from the start, if the lane has another job |
  * | a limit per id | while it may be running | when a worker would take it, if the lane is full |
  *
- * Under a limit, a blocked job waits in a queue beside its lane. A lane has one queue for each priority, and their names
- * sort by it. So the index `by_lane` both counts a lane and finds its next job, however many are blocked.
+ * Under a limit, a blocked job waits in a queue beside its lane. Its column `lane` has the lane, the number of its
+ * filter and the rank of its priority. So the index `by_lane` both counts a lane and finds its next jobs. Each filter
+ * has its own queue, since it may lack a worker.
  *
  * @module
  */
 import { MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic, encodeTopic, topicToTypeAndId } from "../../../core/event/topic.ts";
+import { filterCovers } from "../../../core/filter/filter.ts";
 import type { WorkOrder } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import type { Group, JobRow } from "./job_store.ts";
@@ -20,10 +22,13 @@ import type { Group, JobRow } from "./job_store.ts";
 /** The prefix of the lane of an id. No encoded topic has a slash, so an id never shares the lane of a topic. */
 export const ID_LANE_PREFIX = "/";
 
-/** Separates the name of a lane from the rank of one of its queues. No encoded topic has a control character. */
-const QUEUE_SEPARATOR = "\t";
+/** Separates the parts of a place in a queue. No encoded topic has a control character. */
+const SEPARATOR = "\t";
 
-/** Returns the lane of a topic; `null` without an order. */
+/** Maximum number of jobs that leave a queue at once, after a limit was raised or removed. */
+const MAX_UNBLOCKED_JOBS = 16;
+
+/** Returns the lane of a topic, by its id or as a whole; `null` for `"none"`. */
 export function toLane(order: WorkOrder, decodedTopic: string): string | null {
   if (order === "none") return null;
   const topic = encodeTopic(decodedTopic);
@@ -39,46 +44,64 @@ export function chooseQueueState(sql: Sqlite, { name, order }: Pick<Group, "name
 }
 
 /** Takes a slot in the lane of a job's id, or blocks the job if the lane is full. Returns whether the job may run. */
-export function tryEnterLane(sql: Sqlite, { name, number, topic, priority }: JobRow, limitPerId: number): boolean {
-  const lane = toLane("id", decodeTopic(topic));
-  const countOthers = "SELECT count(*) AS number FROM jobs WHERE name = ? AND lane = ? AND number != ?";
-  if ((sql.getNumber(countOthers, name, lane, number) ?? 0) < limitPerId) {
-    sql.run("UPDATE jobs SET lane = ? WHERE number = ?", lane, number);
+export function tryEnterLane(sql: Sqlite, group: Group, job: JobRow): boolean {
+  const topic = decodeTopic(job.topic);
+  if (countFreeSlots(sql, group, job) > 0) {
+    enterLane(sql, job);
     return true;
   }
-  const queue = lane + QUEUE_SEPARATOR + `${MAX_PRIORITY - priority}`.padStart(3, "0");
-  sql.run("UPDATE jobs SET state = 'blocked', lane = ?, at = -priority WHERE number = ?", queue, number);
+  const filterNumber = group.filters.findIndex((filter) => filterCovers(filter, topic));
+  const place = [toLane("id", topic), filterNumber, `${MAX_PRIORITY - job.priority}`.padStart(3, "0")].join(SEPARATOR);
+  const block = "UPDATE jobs SET state = 'blocked', lane = ?, at = ? WHERE number = ?";
+  sql.run(block, place, toQueueRank(job.priority), job.number);
   return false;
 }
 
-/** Finds the blocked job that may begin, now that another has left its lane. It has the `lane` with which it waits. */
-export function findNextInLane(sql: Sqlite, { name, settings }: Group, left: JobRow): JobRow | undefined {
-  if (settings.limitPerId) {
-    const select = "SELECT * FROM jobs WHERE name = ?1 AND lane BETWEEN ?2 AND ?2 || '~' ORDER BY lane, number LIMIT 1";
-    const next = sql.get<JobRow>(select, name, toLane("id", decodeTopic(left.topic)) + QUEUE_SEPARATOR);
-    return next && { ...next, lane: null };
-  }
-  if (left.lane === null) return undefined;
-  const first = sql.get<JobRow>("SELECT * FROM jobs WHERE name = ? AND lane = ? ORDER BY number", name, left.lane);
-  // Several jobs of a lane may have begun before the group had its order.
-  return first?.state === "blocked" ? first : undefined;
+/** Takes a slot in the lane of a job's id, even if it is full. */
+export function enterLane(sql: Sqlite, { number, topic }: JobRow): void {
+  sql.run("UPDATE jobs SET lane = ? WHERE number = ?", toLane("id", decodeTopic(topic)), number);
 }
 
-/** Puts the jobs of a group into lanes again, after its order or its limit per id has changed. */
-export function reassignLanes(sql: Sqlite, group: Group): void {
+/** Counts the slots in the lane of a job's id that no other job has. */
+function countFreeSlots(sql: Sqlite, { name, settings }: Group, { number, topic }: JobRow): number {
+  const countOthers = "SELECT count(*) AS number FROM jobs WHERE name = ? AND lane = ? AND number != ?";
+  const others = sql.getNumber(countOthers, name, toLane("id", decodeTopic(topic)), number) ?? 0;
+  return (settings.limitPerId ?? Infinity) - others;
+}
+
+/**
+ * Lists the blocked jobs that may follow one which has left its lane, each with the `lane` with which it waits. Under
+ * a limit, they may be more than fit: a claim blocks the rest again.
+ */
+export function listNextInLane(sql: Sqlite, group: Group, left: JobRow): JobRow[] {
   const { name, order, settings } = group;
-  const clear = "UPDATE jobs SET lane = NULL, state = iif(state = 'blocked', 'waiting', state)";
-  sql.run(`${clear} WHERE name = ? AND lane NOT NULL`, name);
-  const listJobs = (condition: string) =>
-    sql.allArrays<[number, string]>(`SELECT number, topic FROM jobs WHERE name = ? AND ${condition} ORDER BY 1`, name);
-  for (const [number, topic] of listJobs("state IN ('running', 'cancelling')")) {
-    const lane = toLane(settings.limitPerId ? "id" : order, decodeTopic(topic));
-    sql.run("UPDATE jobs SET lane = ? WHERE number = ?", lane, number);
+  if (order !== "none") {
+    return sql.all("SELECT * FROM jobs WHERE name = ? AND lane = ? ORDER BY number LIMIT 1", name, left.lane);
   }
-  if (order === "none") return;
-  for (const [number, topic] of listJobs("state IN ('waiting', 'retrying')")) {
-    const { state, lane } = chooseQueueState(sql, group, decodeTopic(topic));
-    const block = state === "blocked" ? ", state = 'blocked', at = -priority" : "";
-    sql.run(`UPDATE jobs SET lane = ?${block} WHERE number = ?`, lane, number);
+  // A limit that was removed is `null`, and its queues may still have jobs.
+  if (settings.limitPerId === undefined) return [];
+  const count = Math.min(countFreeSlots(sql, group, left), MAX_UNBLOCKED_JOBS);
+  const select = "SELECT * FROM jobs WHERE name = ? AND lane BETWEEN ? AND ? ORDER BY lane, number LIMIT ? + 0";
+  const prefix = toLane("id", decodeTopic(left.topic)) + SEPARATOR;
+  const next: JobRow[] = [];
+  for (let after = prefix; count > 0;) {
+    const jobs = sql.all<JobRow & { lane: string }>(select, name, after, `${prefix}~`, count);
+    const last = jobs.at(-1);
+    if (last === undefined) break;
+    next.push(...jobs.map((job) => ({ ...job, lane: null })));
+    // Continue with the queue of the next filter.
+    after = last.lane.replace(/\d+$/, "~");
   }
+  return next;
+}
+
+/** Ends the order of a group's jobs. */
+export function clearLanes(sql: Sqlite, name: string): void {
+  const unblock = "state = iif(state = 'blocked', 'waiting', state)";
+  sql.run(`UPDATE jobs SET lane = NULL, ${unblock} WHERE name = ? AND lane NOT NULL`, name);
+}
+
+/** Returns the column `at` of a waiting job. So the index `by_state` has the highest priority first. */
+export function toQueueRank(priority: number): number {
+  return 0 - priority;
 }

@@ -28,6 +28,9 @@ const POLL_INTERVAL_MS = 100;
 /** Time between two records of the workers' progress, in milliseconds. After a kill, a new filter goes back so far. */
 const PROGRESS_INTERVAL_MS = 30_000;
 
+/** Maximum time that a leaving worker waits for the latest events, in milliseconds. */
+const UPDATE_TIMEOUT_MS = 1000;
+
 /** Time until another attempt if an event could not be read because of too many open files, in milliseconds. */
 const READ_RETRY_DELAY_MS = 1000;
 
@@ -192,7 +195,9 @@ export class Workers {
   }
 
   async #leave(worker: Worker): Promise<void> {
-    const { group } = worker;
+    const { group, member } = worker;
+    // The worker has passed the events that a directory has yet to index, too. A hub's worker may leave after each job.
+    const updated = member && !member.options.proxy && waitAtMost(UPDATE_TIMEOUT_MS, this.#host.update());
     group.workers.delete(worker);
     if (group.workers.size === 0) {
       this.#groups.delete(group.name);
@@ -207,7 +212,8 @@ export class Workers {
     }
     try {
       // Ignore a failure to join, which `ready` has already reported.
-      await waitAtMost(LEAVE_TIMEOUT_MS, worker.jobs.ready.catch(() => {}).then(() => this.#releaseJobs(worker)));
+      const settled = Promise.allSettled([worker.jobs.ready, updated]);
+      await waitAtMost(LEAVE_TIMEOUT_MS, settled.then(() => this.#releaseJobs(worker)));
     } finally {
       this.#activeWorkers.delete(worker);
       if (this.#activeWorkers.size === 0) await this.#releaseResources();

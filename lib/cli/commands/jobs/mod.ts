@@ -6,7 +6,13 @@
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
 import { formatAttemptResult, hasEnded, lacksAttempts } from "../../../core/work/format.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
-import { type Attempt, JOB_STATES, type JobState, type RawWorkGroups } from "../../../core/work/work.ts";
+import {
+  type Attempt,
+  JOB_STATES,
+  type JobDetails,
+  type JobState,
+  type RawWorkGroups,
+} from "../../../core/work/work.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { toPrintable, toSingleLine } from "../../../platform/encoding/printable.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -290,7 +296,7 @@ async function printLog(group: ChosenGroup, id: string, follow: boolean): Promis
   const name = toSingleLine(id);
   const printer = new AttemptPrinter(name);
   for (let isFirst = true;; isFirst = false) {
-    const job = await group.job(id);
+    const job = await (isFirst ? group.job(id) : awaitJob(group, id));
     if (job === undefined) return false;
     if (lacksAttempts(job)) {
       logLine(
@@ -307,6 +313,19 @@ async function printLog(group: ChosenGroup, id: string, follow: boolean): Promis
   }
   await printer.endLine();
   return true;
+}
+
+/** Looks a job up, and waits with one warning while its bus is unavailable. */
+async function awaitJob(group: ChosenGroup, id: string): Promise<JobDetails | undefined> {
+  for (let attempt = 0;; attempt++) {
+    try {
+      return await group.job(id);
+    } catch (error) {
+      if (!(error instanceof BusError && error.retryable)) throw error;
+      if (attempt === 0) logLine(COMMAND_NAME, `${error.message}; trying again`);
+      await sleep(POLL_INTERVAL_MS);
+    }
+  }
 }
 
 /** Prints the parts of a job's attempts that it has not printed yet. */

@@ -15,7 +15,6 @@ import {
   spawn,
   SystemError,
 } from "./system.ts";
-import { trackWorkingDirectory } from "./working_directory.ts";
 
 const ENOENT = 2;
 const ENOEXEC = 8;
@@ -64,7 +63,6 @@ export class ChildProcesses implements Disposable {
   readonly #wakePipe = openPipe();
   /** The read buffer, as large as a pipe on Linux. */
   readonly #buffer = new Uint8Array(65_536);
-  readonly #findNewDirectory = trackWorkingDirectory();
   /** How each program has last started. */
   readonly #started = new Map<string, "directly" | "by a shell">();
   #isPolling = false;
@@ -81,7 +79,7 @@ export class ChildProcesses implements Disposable {
    */
   start(command: readonly string[], environment: readonly EnvironmentEntry[], descriptors: Descriptors): ChildProcess {
     try {
-      const pid = spawn(command, environment, descriptors, this.#findNewDirectory());
+      const pid = spawn(command, environment, descriptors);
       this.#started.set(command[0], "directly");
       return { pid, status: new Promise((resolve) => this.#running.set(pid, resolve)) };
     } catch (error) {

@@ -120,7 +120,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const finished = Promise.withResolvers<Deno.Signal>();
   const finish = () => finished.resolve(stopped.reason ?? "SIGTERM");
   const runHandlers = async () => {
-    dropPermissionsExcept("run", "ffi", "read");
+    dropPermissionsExcept("run", "ffi", ..."directory" in handler ? ["read"] as const : []);
     try {
       if ("directory" in handler) await runHandlerFiles(handler.directory, runHandler, stopped);
       else failureStatus = await runCommandLine(handler, address, runHandler, stopped);

@@ -50,7 +50,6 @@ const SYMBOLS = {
   posix_spawnattr_setsigdefault: { parameters: ["buffer", "buffer"], result: "i32" },
   posix_spawn_file_actions_init: { parameters: ["buffer"], result: "i32" },
   posix_spawn_file_actions_adddup2: { parameters: ["buffer", "i32", "i32"], result: "i32" },
-  posix_spawn_file_actions_addchdir_np: { parameters: ["buffer", "buffer"], result: "i32", optional: true },
   posix_spawn_file_actions_destroy: { parameters: ["buffer"], result: "i32" },
   posix_spawnp: { parameters: ["buffer", "buffer", "buffer", "buffer", "buffer", "buffer"], result: "i32" },
 } as const;
@@ -223,7 +222,6 @@ export type Descriptors = Readonly<Record<number, Descriptor | undefined>>;
  *
  * @param command the program's name or path, and its arguments
  * @param environment the program's complete environment
- * @param directory the program's working directory; glibc before 2.29 ignores it
  * @returns the process id
  * @throws {SystemError} If the program cannot be started.
  */
@@ -231,14 +229,12 @@ export function spawn(
   command: readonly string[],
   environment: readonly EnvironmentEntry[],
   descriptors: Descriptors,
-  directory?: string,
 ): number {
   const actions = new Uint8Array(new ArrayBuffer(OPAQUE_STRUCT_BYTES));
   libc().posix_spawn_file_actions_init(actions);
   for (const [target, source] of Object.entries(descriptors)) {
     if (source !== undefined) libc().posix_spawn_file_actions_adddup2(actions, source.number, Number(target));
   }
-  if (directory !== undefined) libc().posix_spawn_file_actions_addchdir_np?.(actions, toCString(directory));
   const pid = new Int32Array(1);
   const argv = command.map(toCString);
   const error = libc().posix_spawnp(

@@ -57,12 +57,23 @@ Deno.test("a job that waits for a retry leaves its slot, and needs one again", a
 
 Deno.test("a lost attempt keeps its slot while it may still run", async () => {
   await using bus = new MemoryBus();
-  const lost = await awaitReady(bus.work("g", ">", { limitPerId: 1, graceMs: HOUR_MS }));
+  const lost = await awaitReady(bus.work("g", ">", { limitPerId: 2, graceMs: HOUR_MS }));
   await publishNumbers(bus, "a:ann", 2);
   await takeJob(lost);
   await lost.return();
-  await using jobs = bus.work("g");
+  await using jobs = bus.work("g", ">", { limitPerId: 1 });
   assert.deepEqual(await takeRunnable(bus, jobs), []);
+});
+
+Deno.test("after a rollback, the blocked jobs of a filter without a worker hold no others back", async () => {
+  await using bus = new MemoryBus();
+  const newer = await awaitReady(bus.work("g", ["a:*", "b:*", "end"], { limitPerId: 1 }));
+  for (const topic of ["b:ann", "a:ann"]) await publishNumbers(bus, topic, 5);
+  await (await takeRunnable(bus, newer))[0].ack();
+  await newer.return();
+  await using jobs = bus.work("g", "a:*");
+  for (let count = 0; count < 5; count++) await (await takeJob(jobs)).ack();
+  assert.equal((await bus.groups.list())[0].jobs.waiting, 4);
 });
 
 Deno.test("an urgent job gets the next slot of its id", async () => {
@@ -108,14 +119,14 @@ Deno.test("a limit per id does not end an order by itself, and an order replaces
   await using bus = new MemoryBus();
   await using jobs = await awaitReady(bus.work("g", ">", { order: "id" }));
   await publishNumbers(bus, "a:ann", 4);
+  const first = await takeJob(jobs);
   await assert.rejects(bus.work("g", ">", { limitPerId: 2 }).ready, /set the order to "none"/);
   await bus.work("g", ">", { order: "none", limitPerId: 2 }).ready;
-  const [first, second] = await takeRunnable(bus, jobs);
+  for (const job of [first, ...await takeRunnable(bus, jobs)]) await job.ack();
+  const last = await takeRunnable(bus, jobs);
+  assert.deepEqual(listTexts(last), ["2", "3"]);
+  for (const job of last) await job.ack();
   await bus.work("g", ">", { order: "id" }).ready;
-  await first.ack();
-  assert.deepEqual(await takeRunnable(bus, jobs), []);
-  await second.ack();
-  assert.deepEqual(listTexts(await takeRunnable(bus, jobs)), ["2"]);
   assert.equal((await bus.groups.list())[0].limitPerId, undefined);
 });
 

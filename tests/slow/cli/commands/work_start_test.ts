@@ -30,15 +30,15 @@ for (const [fault, reason] of FAULTS) {
     deploy("old");
     await using bus = new DirectoryBus(`${path}/bus`);
     await bus.publish("n", "");
-    const work = [...OLLIE, "work", "-g", "g", `${path}/bus`, "--", "./run"];
-    await using worker = runIn(`${path}/current`, 'exec "$@"', ...work);
+    const work = [...OLLIE, "work", "-g", "g", `${path}/bus`, "--", "current/run"];
+    await using worker = runIn(path, 'exec "$@"', ...work);
     assert.equal(await worker.stdout.next(), "old 1");
 
     await using deployment = runIn(path, `${fault}; echo broken; exec sleep 1000`);
     await deployment.stdout.next();
     await bus.publish("n", "");
     const [, warning = ""] = await worker.stderr.take(2);
-    assert.match(warning, new RegExp(`^ollie work: cannot run ./run: ${reason}.*; trying again$`));
+    assert.match(warning, new RegExp(`^ollie work: cannot run current/run: ${reason}.*; trying again$`));
     deploy("new");
     assert.equal(await worker.stdout.next(), "new 1");
   });
