@@ -460,8 +460,9 @@ export function testGroupFilters(backend: Backend): void {
     test(backend, `the jobs of a removed filter stay if the later filter ${added} matches them`, async (bus) => {
       await (await awaitReady(bus.work("g", "a.*"))).return();
       await bus.publish("a.1", "before");
-      await using jobs = await awaitReady(bus.work("g", added));
+      await (await awaitReady(bus.work("g", added))).return();
       await bus.groups.removeFilter("g", "a.*");
+      await using jobs = await awaitReady(bus.work("g", added));
       await bus.publish("a.1", "after");
       assert.deepEqual(await acknowledgeJobs(jobs, 1), ["a.1 before"]);
     });

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { waitForOwnMacrotask } from "../../platform/async/event_loop.ts";
 import { sleep, waitForAbort } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { captureAsyncContext } from "../../platform/runtime/node.ts";
 import { REPLY_TO } from "../bus/request.ts";
 import { isExpired } from "../event/headers.ts";
+import { runInTurn } from "./handler_turns.ts";
 import { isLost, type JobAnswer, type RawJob } from "./job.ts";
 import { computeJobBackoffMs, type Jobs, type WorkerSettings } from "./work.ts";
 
@@ -134,19 +134,21 @@ export class JobWorker {
   }
 
   async #answerJob(job: RawJob): Promise<void> {
-    await waitForOwnMacrotask();
-    const { signal: closing } = this.#closing;
-    // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
-    const result = closing.aborted || job.signal.aborted || isExpired(job)
-      ? { answer: RELEASE }
-      // The callback gets a copy of the context. In Node 22, a handler's `enterWith` would change the captured one.
-      : await this.#runInContext(() => Promise.resolve().then(() => this.#options.handle(job, closing)));
+    // The callback gets a copy of the context. In Node 22, a handler's `enterWith` would change the captured one.
+    const result = await runInTurn(() => this.#runInContext(() => Promise.resolve(job).then(this.#handleJob)));
     const answer = REPLY_TO in (job.headers ?? {}) ? await this.#answerRequest(job, result) : result.answer;
     // Ask before answering: the claim of the next job then shares the answer's commit, or its message to a hub.
     this.#takeJob();
     // The group gives a lost job to another worker.
     if (!isLost(job)) await job.perform(job.answer ?? answer).catch((error) => job.signal.aborted || this.#fail(error));
   }
+
+  readonly #handleJob = (job: RawJob): JobResult | Promise<JobResult> => {
+    const { signal: closing } = this.#closing;
+    // A call of `next()` cannot be cancelled, so a job may still arrive while the worker closes.
+    if (closing.aborted || job.signal.aborted || isExpired(job)) return { answer: RELEASE };
+    return this.#options.handle(job, closing);
+  };
 
   /**
    * Answers the request of a job that is done or dead. In any other state, a later attempt may still answer it.

@@ -35,7 +35,7 @@ const hasSetImmediate = "setImmediate" in globalThis;
  * Schedules a macrotask. `setTimeout` would wait a millisecond longer, in which a hub can serve a thousand
  * sockets.
  */
-function scheduleImmediate(callback: () => void): void {
+export function scheduleImmediate(callback: () => void): void {
   if (hasSetImmediate) return realTime.setImmediate(callback);
   if (channel === undefined) {
     channel = new MessageChannel();
@@ -95,29 +95,6 @@ const deliveryQueue = /* @__PURE__ */ new MacrotaskQueue(20);
 /** Calls a function in a macrotask, ahead of the waiting tasks. Use it for short steps that deliver live events. */
 export function queueMacrotask(callback: () => void): void {
   deliveryQueue.enqueue(callback);
-}
-
-/** Time for which a program's handlers may follow each other without a turn of the event loop, in milliseconds. */
-const HANDLER_TURN_MS = 20;
-
-const handlerQueue = /* @__PURE__ */ new MacrotaskQueue(HANDLER_TURN_MS);
-
-/** When the first handler of this turn of the event loop began. */
-let handlerTurnStartedAt: number | undefined;
-
-/**
- * Waits for a macrotask in which a program's handler may begin. The handler before it has then run all its microtasks.
- * Quick handlers share a turn of the event loop, and so their results share a commit. After one that has blocked,
- * timers and I/O come first.
- */
-export async function waitForOwnMacrotask(): Promise<void> {
-  do {
-    await new Promise<void>((resolve) => handlerQueue.enqueue(resolve));
-    if (handlerTurnStartedAt === undefined) {
-      handlerTurnStartedAt = realTime.now();
-      scheduleImmediate(() => handlerTurnStartedAt = undefined);
-    }
-  } while (realTime.now() - handlerTurnStartedAt > HANDLER_TURN_MS);
 }
 
 /** Length of a time slice for resumed tasks, in milliseconds. New tasks get as much, or up to twice that. */

@@ -268,6 +268,18 @@ for (const awaits of [0, 10]) {
   });
 }
 
+test("a later job does not overtake those that wait behind a blocking handler", async (bus) => {
+  const values = [1, 2, 3, 4, 5, 6];
+  const seen: unknown[] = [];
+  await Promise.all(values.map((value) => bus.publish("n", value)));
+  await using worker = bus.work("g", "n", ({ detail }) => {
+    seen.push(detail);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30);
+  }, { concurrency: 3 });
+  await worker.drain();
+  assert.deepEqual(seen, values);
+});
+
 Deno.test("a drain goes on after the bus was unavailable", async () => {
   await using store = await openStore();
   const list = store.groups.list.bind(store.groups);
