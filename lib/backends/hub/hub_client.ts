@@ -16,9 +16,9 @@ import {
   Wakeup,
 } from "../../platform/async/timers.ts";
 import { BusError, classifyHttpStatus } from "../../platform/errors/bus_error.ts";
-import { throttleLog } from "../../platform/network/accept.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import type { Log } from "../../platform/runtime/callbacks.ts";
+import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import { MAX_TIMER_MS, realTime } from "../../platform/time/clock.ts";
 import { ANSWERS, type ClientPayload, formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
 import {

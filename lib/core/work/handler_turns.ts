@@ -60,7 +60,7 @@ class Turn {
 }
 
 /** Calls a handler once those before it have begun. If they have blocked, timers and I/O come first. */
-export async function runInTurn<Result>(handle: () => Promise<Result>): Promise<Result> {
+export async function runHandlerInTurn<Result>(handle: () => Promise<Result>): Promise<Result> {
   for (let earlier; (earlier = Turn.current) !== undefined;) {
     await earlier.join();
     if (!earlier.isOver) break;

@@ -9,7 +9,7 @@ import { errorMessage } from "../../platform/runtime/errors.ts";
 import { captureAsyncContext } from "../../platform/runtime/node.ts";
 import { REPLY_TO } from "../bus/request.ts";
 import { isExpired } from "../event/headers.ts";
-import { runInTurn } from "./handler_turns.ts";
+import { runHandlerInTurn } from "./handler_turns.ts";
 import { isLost, type JobAnswer, type RawJob } from "./job.ts";
 import { computeJobBackoffMs, type Jobs, type WorkerSettings } from "./work.ts";
 
@@ -135,7 +135,7 @@ export class JobWorker {
 
   async #answerJob(job: RawJob): Promise<void> {
     // The callback gets a copy of the context. In Node 22, a handler's `enterWith` would change the captured one.
-    const result = await runInTurn(() => this.#runInContext(() => Promise.resolve(job).then(this.#handleJob)));
+    const result = await runHandlerInTurn(() => this.#runInContext(() => Promise.resolve(job).then(this.#handleJob)));
     const answer = REPLY_TO in (job.headers ?? {}) ? await this.#answerRequest(job, result) : result.answer;
     // Ask before answering: the claim of the next job then shares the answer's commit, or its message to a hub.
     this.#takeJob();

@@ -6,6 +6,7 @@
  */
 import { sleep } from "../async/timers.ts";
 import { errorReason, hasCode, isOutOfDescriptors } from "../runtime/errors.ts";
+import { throttleLog } from "../runtime/throttle_log.ts";
 import { realTime } from "../time/clock.ts";
 
 /** The server that {@linkcode runAcceptLoop} accepts connections for. */
@@ -116,19 +117,4 @@ export async function acceptConnection<Connection extends Deno.Conn>(
     if (error instanceof Deno.errors.BadResource || error instanceof Deno.errors.Interrupted) return undefined;
     throw error;
   }
-}
-
-/**
- * Limits how often a message is logged. Otherwise a client could fill the disk with the log.
- *
- * @returns a function that logs a message, unless it has logged one of the same kind within the last minute
- */
-export function throttleLog(log: (message: string) => void): (kind: string, message: string) => void {
-  const lastLoggedAt = new Map<string, number>();
-  return (kind, message) => {
-    const now = realTime.now();
-    if (now - (lastLoggedAt.get(kind) ?? -Infinity) < MINUTE_MS) return;
-    lastLoggedAt.set(kind, now);
-    log(message);
-  };
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { toPrintable, toSingleLine } from "../encoding/printable.ts";
-import { throttleLog } from "./accept.ts";
+import { throttleLog } from "../runtime/throttle_log.ts";
 
 /** A client, as far as the server knows it. */
 export interface DroppedClient {

@@ -7,9 +7,9 @@
 import type { RawBus } from "../../core/bus/bus.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { throttleLog } from "../../platform/network/accept.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
+import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import { programTime, realTime, type Timer } from "../../platform/time/clock.ts";
 import { readCookieToken, readHeaderToken, readUrlToken, TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import { Access, ANONYMOUS, formatClientName, type TokenVerifier } from "./access.ts";

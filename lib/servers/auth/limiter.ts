@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { throttleLog } from "../../platform/network/accept.ts";
 import { checkOptions, FUNCTION, NUMBER, OBJECT, type OptionRules } from "../../platform/runtime/options.ts";
+import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { type ClientLimits, DEFAULT_CONNECTIONS, Usage } from "./usage.ts";
 

@@ -5,7 +5,7 @@
  */
 import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { EVICTION_REASON, runAcceptLoop, throttleLog } from "../../platform/network/accept.ts";
+import { EVICTION_REASON, runAcceptLoop } from "../../platform/network/accept.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog, formatDrop } from "../../platform/network/drop_log.ts";
@@ -16,6 +16,7 @@ import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import { acceptIntegers, checkOptions, type OptionRules } from "../../platform/runtime/options.ts";
+import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { loadCodec } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";

@@ -8,9 +8,9 @@
  */
 import type { PrunePolicy } from "../../../core/bus/upkeep.ts";
 import { sleep } from "../../../platform/async/timers.ts";
-import { throttleLog } from "../../../platform/network/accept.ts";
 import type { Log } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
+import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { compileFullQuotas, formatRefusal, formatWarning, type FullQuota } from "./full_rules.ts";
 import type { PruneRun, RunOptions } from "./pruning.ts";

@@ -15,9 +15,8 @@
 import { MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic, encodeTopic, topicToTypeAndId } from "../../../core/event/topic.ts";
 import { filterCovers } from "../../../core/filter/filter.ts";
-import type { WorkOrder } from "../../../core/work/work.ts";
+import type { GroupSettings, WorkOrder } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
-import type { Group, JobRow } from "./job_store.ts";
 
 /** The prefix of the lane of an id. No encoded topic has a slash, so an id never shares the lane of a topic. */
 export const ID_LANE_PREFIX = "/";
@@ -28,6 +27,22 @@ const SEPARATOR = "\t";
 /** Maximum number of jobs that leave a queue at once, after a limit was raised or removed. */
 const MAX_UNBLOCKED_JOBS = 16;
 
+/** The members of a group that decide its lanes. */
+interface LaneRules {
+  readonly name: string;
+  readonly filters: readonly string[];
+  readonly order: WorkOrder;
+  readonly settings: GroupSettings;
+}
+
+/** The columns of a job that decide its place in a lane. */
+interface LaneJob {
+  readonly number: number;
+  readonly topic: string;
+  readonly priority: number;
+  readonly lane: string | null;
+}
+
 /** Returns the lane of a topic, by its id or as a whole; `null` for `"none"`. */
 export function toLane(order: WorkOrder, decodedTopic: string): string | null {
   if (order === "none") return null;
@@ -37,14 +52,14 @@ export function toLane(order: WorkOrder, decodedTopic: string): string | null {
 }
 
 /** Returns the state and the lane with which the job of a topic enters the queue. */
-export function chooseQueueState(sql: Sqlite, { name, order }: Pick<Group, "name" | "order">, topic: string) {
+export function chooseQueueState(sql: Sqlite, { name, order }: Pick<LaneRules, "name" | "order">, topic: string) {
   const lane = toLane(order, topic);
   const isBusy = lane !== null && sql.get("SELECT 1 FROM jobs WHERE name = ? AND lane = ?", name, lane);
   return { state: isBusy ? "blocked" : "waiting", lane } as const;
 }
 
 /** Takes a slot in the lane of a job's id, or blocks the job if the lane is full. Returns whether the job may run. */
-export function tryEnterLane(sql: Sqlite, group: Group, job: JobRow): boolean {
+export function tryEnterLane(sql: Sqlite, group: LaneRules, job: LaneJob): boolean {
   const topic = decodeTopic(job.topic);
   if (countFreeSlots(sql, group, job) > 0) {
     enterLane(sql, job);
@@ -58,12 +73,12 @@ export function tryEnterLane(sql: Sqlite, group: Group, job: JobRow): boolean {
 }
 
 /** Takes a slot in the lane of a job's id, even if it is full. */
-export function enterLane(sql: Sqlite, { number, topic }: JobRow): void {
+export function enterLane(sql: Sqlite, { number, topic }: LaneJob): void {
   sql.run("UPDATE jobs SET lane = ? WHERE number = ?", toLane("id", decodeTopic(topic)), number);
 }
 
 /** Counts the slots in the lane of a job's id that no other job has. */
-function countFreeSlots(sql: Sqlite, { name, settings }: Group, { number, topic }: JobRow): number {
+function countFreeSlots(sql: Sqlite, { name, settings }: LaneRules, { number, topic }: LaneJob): number {
   const countOthers = "SELECT count(*) AS number FROM jobs WHERE name = ? AND lane = ? AND number != ?";
   const others = sql.getNumber(countOthers, name, toLane("id", decodeTopic(topic)), number) ?? 0;
   return (settings.limitPerId ?? Infinity) - others;
@@ -73,7 +88,7 @@ function countFreeSlots(sql: Sqlite, { name, settings }: Group, { number, topic 
  * Lists the blocked jobs that may follow one which has left its lane, each with the `lane` with which it waits. Under
  * a limit, they may be more than fit: a claim blocks the rest again.
  */
-export function listNextInLane(sql: Sqlite, group: Group, left: JobRow): JobRow[] {
+export function listNextInLane<Row extends LaneJob>(sql: Sqlite, group: LaneRules, left: Row): Row[] {
   const { name, order, settings } = group;
   if (order !== "none") {
     return sql.all("SELECT * FROM jobs WHERE name = ? AND lane = ? ORDER BY number LIMIT 1", name, left.lane);
@@ -83,9 +98,9 @@ export function listNextInLane(sql: Sqlite, group: Group, left: JobRow): JobRow[
   const count = Math.min(countFreeSlots(sql, group, left), MAX_UNBLOCKED_JOBS);
   const select = "SELECT * FROM jobs WHERE name = ? AND lane BETWEEN ? AND ? ORDER BY lane, number LIMIT ? + 0";
   const prefix = toLane("id", decodeTopic(left.topic)) + SEPARATOR;
-  const next: JobRow[] = [];
+  const next: Row[] = [];
   for (let after = prefix; count > 0;) {
-    const jobs = sql.all<JobRow & { lane: string }>(select, name, after, `${prefix}~`, count);
+    const jobs = sql.all<Row & { lane: string }>(select, name, after, `${prefix}~`, count);
     const last = jobs.at(-1);
     if (last === undefined) break;
     next.push(...jobs.map((job) => ({ ...job, lane: null })));

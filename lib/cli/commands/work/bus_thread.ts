@@ -13,7 +13,7 @@ import { isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts
 import { type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import { throttleLog } from "../../../platform/network/accept.ts";
+import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
 import type { Handler } from "./handler.ts";

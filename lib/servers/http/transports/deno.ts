@@ -6,13 +6,13 @@
  */
 import { Client, runFor } from "../../../platform/async/fair_share.ts";
 import { waitAtMost } from "../../../platform/async/timers.ts";
-import { throttleLog } from "../../../platform/network/accept.ts";
 import type { ByteStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { type Certificate, ReplaceableListener } from "../../../platform/network/listener.ts";
 import { errorReason, isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
 import { isDeno } from "../../../platform/runtime/system.ts";
+import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import {
   type HttpServer,
   type HttpServerOptions,

@@ -6,10 +6,11 @@
  */
 import { Client, runFor } from "../../../platform/async/fair_share.ts";
 import { toPrintable, toSingleLine } from "../../../platform/encoding/printable.ts";
-import { EVICTION_REASON, throttleLog } from "../../../platform/network/accept.ts";
+import { EVICTION_REASON } from "../../../platform/network/accept.ts";
 import type { ByteStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
 import { MemoryBudget, Quota } from "../../../platform/runtime/memory_budget.ts";
+import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import { ServerEndingError } from "../../../protocols/ninep/error.ts";
 import type { Message } from "../../../protocols/ninep/message.ts";
