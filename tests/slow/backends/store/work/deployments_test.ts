@@ -11,7 +11,7 @@ const STORES: Record<string, (stack: AsyncDisposableStack) => string | Promise<s
   "a directory": (stack) => stack.use(temporaryDirectory()).path,
   "a database": (stack) => `sqlite:${stack.use(temporaryDirectory()).path}/bus.db`,
   async "a hub"(stack) {
-    const bus = stack.use(await openBus(await STORES["a database"](stack), { sync: false, log() {} }));
+    const bus = stack.use(await openBus(await STORES["a database"](stack), { log() {} }));
     return stack.use(await serveHub(bus, { port: 0, dashboard: false })).url;
   },
 };
@@ -19,7 +19,7 @@ const STORES: Record<string, (stack: AsyncDisposableStack) => string | Promise<s
 for (const [store, create] of Object.entries(STORES)) {
   testDeployments(store, async (stack) => {
     const address = await create(stack);
-    return () => openBus(address, store === "a hub" ? {} : { sync: false });
+    return () => openBus(address);
   });
 
   Deno.test(`${store}: a worker logs where its new filter begins`, async () => {
