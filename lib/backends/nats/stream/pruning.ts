@@ -12,7 +12,7 @@ import { NOTHING_PRUNED } from "../../../core/bus/upkeep.ts";
 import { isExpired } from "../../../core/event/headers.ts";
 import { compileFilter } from "../../../core/filter/filter.ts";
 import { realTime } from "../../../platform/time/clock.ts";
-import type { FullQuota } from "../../store/retention/full_rules.ts";
+import { formatExceededLimit, type FullQuota } from "../../store/retention/full_rules.ts";
 import type { PruneRun, RuleRun, RunOptions } from "../../store/retention/pruning.ts";
 import { exceedsLimits, hasLimit, type Rule } from "../../store/retention/rules.ts";
 import type { Counts } from "../../store/summaries.ts";
@@ -135,33 +135,30 @@ export class StreamPruning implements PruneRun, CountingRun {
    * @param last the sequence up to which the events have been counted
    */
   async #applyRule(rule: Rule, last: number): Promise<void> {
-    const cutoff = this.now - (rule.olderThanMs ?? Infinity);
-    const isBeyondLimits = (event: EventSummary, fromEvent: Counts) =>
-      exceedsLimits(rule, fromEvent) || Number(event.storedAt) / 1e6 < cutoff;
     const isOfRule = (topic: string) => this.#counts.findRule(topic) === rule;
-    const { chunks } = this.#counts;
+    const { dryRun, force, isQuick, signal } = this.#options;
     const lastRead = this.#findLastRead();
     const before = { ...this.removed };
-    const later = this.#counts.sum(rule);
+    const boundary = await this.#findBoundary(rule);
     let isHeld = false;
+    let blockingGroup: string | undefined;
 
-    for (const [at, chunk] of chunks.entries()) {
-      const counted = chunk.rules.get(rule);
-      if (counted === undefined) continue;
-      if (!isBeyondLimits(counted.first, later)) break;
-      later.events -= counted.events;
-      later.size -= counted.size;
-      const next = chunks.at(at + 1)?.rules.get(rule)?.first;
-      const isAllExcess = next !== undefined && isBeyondLimits(next, later);
+    for (const chunk of this.#counts.chunks.filter(({ rules }) => rules.has(rule))) {
+      if (boundary === undefined || chunk.until > boundary.chunk.until) break;
+      const isAllExcess = chunk !== boundary.chunk;
       if (isAllExcess && chunk.until <= lastRead && await this.#tryPurgeChunk(rule, chunk)) continue;
 
-      // Another process may remove events at the same time, so count from the end, with the chunk's current events.
-      const events = (await Array.fromAsync(this.read(chunk))).flat();
-      const own = events.filter(({ topic }) => isOfRule(topic));
-      const fromEvent = { ...later };
-      const excess = own.slice(0, 1 + own.findLastIndex((event) => isBeyondLimits(event, this.#add(fromEvent, event))));
-
-      const holds = this.#options.force ? undefined : await this.#loadHolds();
+      const events = isAllExcess ? (await Array.fromAsync(this.read(chunk))).flat() : boundary.events;
+      const excess = events.filter(({ topic, sequence }) => sequence <= boundary.until && isOfRule(topic));
+      if (!force && !isHeld) {
+        const live = excess.filter(({ expires }) => expires > this.now);
+        blockingGroup = await (await this.#loadHolds())?.releaseDeadJobs(live, {
+          until: boundary.until,
+          dryRun,
+          signal,
+        });
+      }
+      const holds = force ? undefined : await this.#loadHolds();
       const firstHeld: number = isHeld ? 0 : excess.findIndex((event) => event.expires > this.now && holds?.has(event));
       const finished = firstHeld < 0 ? excess : excess.slice(0, firstHeld);
       const removable = new Set(finished.filter(({ sequence }) => sequence <= lastRead));
@@ -171,17 +168,53 @@ export class StreamPruning implements PruneRun, CountingRun {
       this.hasUnread ||= removable.size < finished.length;
       isHeld = firstHeld >= 0;
       // A server needs no count of the events that stay, which may be millions.
-      if (removable.size < finished.length || (isHeld && this.#options.isQuick)) break;
+      if (removable.size < finished.length || (isHeld && isQuick)) break;
     }
 
     const remaining = this.#counts.sum(rule);
     const total = remaining.events + this.removed.events - before.events;
     this.rules.push({ rule, total, remaining: remaining.events });
-    if (!isHeld || !exceedsLimits(rule, { events: remaining.events / 2, size: remaining.size / 2 })) return;
-    const { signal } = this.#options;
+    const isOverfull = isHeld && exceedsLimits(rule, { events: remaining.events / 2, size: remaining.size / 2 });
+    if (isOverfull && blockingGroup !== undefined) {
+      const hold = { group: blockingGroup, state: "dead" } as const;
+      this.fullQuotas.push({ rule, topic: undefined, limit: formatExceededLimit(rule, remaining), hold });
+      return;
+    }
+    if (!isOverfull && !await this.#mayArchiveExceed(rule)) return;
     const holds = await this.#loadHolds();
-    const quota = holds && await this.#scan(holds.findFullQuota(rule, isOfRule, { until: last, signal }));
+    const until = isOverfull ? last : 0;
+    const quota = holds && await this.#scan(holds.findFullQuota(rule, isOfRule, { until, signal }));
     if (quota !== undefined) this.fullQuotas.push(quota);
+  }
+
+  /** Finds the last chunk with events beyond the limits of a rule, and the sequence up to which events are. */
+  async #findBoundary(rule: Rule): Promise<{ chunk: Chunk; events: EventSummary[]; until: number } | undefined> {
+    const cutoff = this.now - (rule.olderThanMs ?? Infinity);
+    const isBeyondLimits = (event: EventSummary, fromEvent: Counts) =>
+      exceedsLimits(rule, fromEvent) || Number(event.storedAt) / 1e6 < cutoff;
+    const later = this.#counts.sum(rule);
+    let chunk: Chunk | undefined;
+    for (const next of this.#counts.chunks) {
+      const counted = next.rules.get(rule);
+      if (counted === undefined) continue;
+      if (!isBeyondLimits(counted.first, later)) break;
+      later.events -= counted.events;
+      later.size -= counted.size;
+      chunk = next;
+    }
+    if (chunk === undefined) return undefined;
+    // Another process may remove events at the same time, so count from the end, with the chunk's current events.
+    const events = (await Array.fromAsync(this.read(chunk))).flat();
+    const own = events.filter(({ topic }) => this.#counts.findRule(topic) === rule);
+    const lastExcess = own.findLast((event) => isBeyondLimits(event, this.#add(later, event)));
+    return { chunk, events, until: lastExcess?.sequence ?? chunk.after };
+  }
+
+  /** Whether archived jobs may exceed the limits of a rule. To count them exactly, a run must read all records. */
+  async #mayArchiveExceed(rule: Rule): Promise<boolean> {
+    if (this.#records === undefined || (rule.keep ?? rule.maxBytes) === undefined) return false;
+    const { messages, bytes } = await this.#records.measure();
+    return exceedsLimits(rule, { events: messages / 2, size: bytes });
   }
 
   /** Removes all events of a chunk without reading them again, which halves the cost. Returns whether it could. */

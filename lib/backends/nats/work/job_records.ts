@@ -7,9 +7,11 @@
  * The record of a job under a lease describes the failure that its expiry would be, and JetStream delays the job
  * accordingly. So no process has to notice the expiry. Until then, the holder of the lease can replace the record.
  *
+ * Before retention removes the event of a dead job, it archives the job: a second message then has the payload.
+ *
  * @module
  */
-import type { RawEvent } from "../../../core/event/event.ts";
+import type { EventHeaders, RawEvent } from "../../../core/event/event.ts";
 import type { JobAnswer } from "../../../core/work/job.ts";
 import { computeNextAttemptDelay, formatFiniteJson, toExpiredLeaseOutcome } from "../../../core/work/rules.ts";
 import type { OpenJobState, RawWorkOptions } from "../../../core/work/work.ts";
@@ -17,6 +19,7 @@ import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { MAX_DELAY_MS } from "../../../platform/time/parse.ts";
+import { measureStoredEvent } from "../../store/event_table.ts";
 import { parseEventId } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
@@ -35,6 +38,9 @@ const LOCK_SUBJECT_SUFFIX = "lock.consumer";
 /** Time after which a lock expires, and between two attempts to take it, in milliseconds. */
 const LOCK_TIMEOUT_MS = 20_000;
 const LOCK_RETRY_DELAY_MS = 20;
+
+/** Maximum bytes of the records with their copies of payloads, unless the stream of the bus has a `max_bytes`. */
+const MAX_ARCHIVE_BYTES = 256 * 1024 * 1024;
 
 /** A job that workers have tried, or passed on. */
 export interface JobRecord {
@@ -62,6 +68,8 @@ export interface JobRecord {
   readonly lease?: RecordedLease;
   /** How workers without the job's filter have passed it on since its last attempt: see `passed_jobs.ts`. */
   readonly passes?: { readonly rounds: number; readonly workers: readonly string[] };
+  /** The headers and the stored bytes of the event, once the dead job is archived. No worker can have it again. */
+  readonly archived?: { readonly headers?: EventHeaders; readonly size: number };
 }
 
 /** The lease in a record. Times are in milliseconds. */
@@ -84,6 +92,11 @@ export type AttemptedJob = Pick<JobRecord, "id" | "time" | "topic" | "expires" |
 /** Returns the lease of a job, unless it has expired. */
 export function findLease(record: JobRecord | undefined): RecordedLease | undefined {
   return record?.lease !== undefined && record.lease.expires > Date.now() ? record.lease : undefined;
+}
+
+/** Whether a job is dead. The record of a last attempt has that state already while its lease lasts. */
+export function isDead(record: JobRecord): boolean {
+  return record.state === "dead" && findLease(record) === undefined;
 }
 
 /** Returns the record of a job that waits for `delayMs`. Without a delay, the job is dead. */
@@ -177,8 +190,45 @@ export class JobRecords {
     await records?.publisher.publish(subject, new TextEncoder().encode(formatFiniteJson(record)));
   }
 
-  /** Removes the record of a job, or all records of a group. Returns whether there were any, or may have been. */
-  async remove(group: string, job: number | ">"): Promise<boolean> {
+  /**
+   * Keeps a copy of a dead job's event with its record.
+   *
+   * @returns false if there is no room for the copy, or the job is not dead any more
+   */
+  async archive(group: string, sequence: number): Promise<boolean> {
+    const event = await fetchStoredEvent(this.#busStream, { seq: sequence });
+    if (event === undefined) return false;
+    const archived = { headers: event.headers, size: measureStoredEvent(event) };
+    const { max_bytes: maxBytes } = (await this.#busStream.fetchInfo()).config;
+    if ((await this.measure()).bytes + archived.size > (maxBytes > 0 ? maxBytes : MAX_ARCHIVE_BYTES)) return false;
+    const { publisher } = await this.#sideStream.open(true);
+    try {
+      await publisher.publish(this.#formatSubject(group, `payload.${sequence}`), event.payload);
+    } catch {
+      // A server whose storage is full needs retention to go on with the other events.
+      return false;
+    }
+    const markArchived = (record: JobRecord) => isDead(record) ? { ...record, lease: undefined, archived } : undefined;
+    const { after } = await this.update(group, sequence, markArchived);
+    if (after?.archived === undefined) await this.remove(group, `payload.${sequence}`);
+    return after?.archived !== undefined;
+  }
+
+  /** Returns the payload of an archived job. */
+  async readPayload(group: string, sequence: number): Promise<Uint8Array | undefined> {
+    const records = await this.#sideStream.open(false);
+    const subject = this.#formatSubject(group, `payload.${sequence}`);
+    return (await records?.stream.fetchMessage({ last_by_subj: subject }))?.data;
+  }
+
+  /** Returns the size of all records, copies and counts. */
+  async measure(): Promise<{ readonly messages: number; readonly bytes: number }> {
+    const records = await this.#sideStream.open(false);
+    return records === undefined ? { messages: 0, bytes: 0 } : (await records.stream.fetchInfo()).state;
+  }
+
+  /** Removes the record or the copy of a job, or all of a group. Returns whether there were any, or may have been. */
+  async remove(group: string, job: number | `payload.${number}` | ">"): Promise<boolean> {
     const records = await this.#sideStream.open(false);
     return records !== undefined && (await records.stream.purge({ filter: this.#formatSubject(group, job) }) ?? true);
   }
@@ -238,10 +288,10 @@ export class JobRecords {
     this.#sideStream.close();
   }
 
-  /** The subject of a count or a lock has one more token, so a search for the records does not find it. */
+  /** The subject of a payload, a count or a lock has one more token, so a search for the records does not find it. */
   #formatSubject(
     group: string,
-    job: number | "*" | ">" | `count.${CountName}` | typeof LOCK_SUBJECT_SUFFIX,
+    job: number | "*" | ">" | `payload.${number}` | `count.${CountName}` | typeof LOCK_SUBJECT_SUFFIX,
   ): string {
     return `${this.#sideStream.prefix}.${group}.${job}`;
   }

@@ -9,6 +9,7 @@ import { NatsServer } from "./nats_server.ts";
 // Each test file has its own copy of the modules.
 NatsServer.program = "nats-server";
 await import("./conformance_test.ts");
+await import("./dead_jobs_test.ts");
 await import("./expiry_test.ts");
 await import("./period_test.ts");
 await import("./retention_test.ts");

@@ -165,7 +165,7 @@ testOnNats("prune still spares an unfinished job after it has removed a finished
   await publishSix(bus);
   await using jobs = bus.work("g");
   await (await takeJob(jobs)).ack();
-  await (await takeJob(jobs)).fail();
+  await (await takeJob(jobs)).retry({ delayMs: 3_600_000 });
   assert.equal((await bus.prune({ keep: 0 })).events, 1);
   assert.equal((await bus.prune({ keep: 0 })).events, 0);
 });
@@ -327,18 +327,6 @@ testOnNats("waiting jobs fill a rule only once a worker could have finished them
   assert.equal(limited.upkeep?.findFullRule("job"), undefined);
   using _old = secondsLater(2000);
   await until("the warning", () => log.some((line) => line.includes("waiting jobs of the group g hold the events")));
-});
-
-testOnNats("one dead job fills no rule, although it holds all later events", STREAM, async (bus, server) => {
-  await using jobs = bus.work("g", "job");
-  await publishMany(bus, "job", 6);
-  for (let count = 0; count < 6; count++) await (await takeJob(jobs))[count === 0 ? "fail" : "ack"]();
-  const log: string[] = [];
-  using _ = secondsLater(1000);
-  await using limited = await openWithRetention(server, { keep: 2 }, log);
-  await until("the first run", () => log.length > 0);
-  assert.match(log[0], /work groups have not finished them/);
-  assert.equal(limited.upkeep?.findFullRule("job"), undefined);
 });
 
 testOnNats("retention warns of a limit of the stream, which ignores jobs", STREAM, async (bus, server) => {
