@@ -5,7 +5,10 @@
  */
 import { findBackend } from "../../backends/registry.ts";
 import { hasLimit } from "../../backends/store/retention/rules.ts";
+import type { RawBus } from "../../core/bus/bus.ts";
 import type { Pruned } from "../../core/bus/upkeep.ts";
+import { compileFilters } from "../../core/filter/filter.ts";
+import { warn } from "../../platform/runtime/errors.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION } from "../options/args.ts";
 import { parseBusArgs, resolveAddress } from "../options/bus.ts";
@@ -20,7 +23,7 @@ import { toSignalStatus, waitForSignal } from "../signals.ts";
 
 const options = {
   "older-than": { heading: "Limits", value: "DURATION", help: "remove events older than DURATION, such as 12h or 7d" },
-  keep: { value: "N", help: "remove all but the newest N events" },
+  keep: { value: "N", help: "remove all but the newest N events; 0 with -e erases those topics" },
   "max-bytes": { value: "BYTES", help: "remove the oldest events until the rest fits in BYTES, such as 100M or 1G" },
   "keep-per-topic": { value: "N", help: "remove all but the newest N events of each topic" },
   "max-bytes-per-topic": { value: "BYTES", help: "remove the oldest events of each topic until it fits in BYTES" },
@@ -43,9 +46,9 @@ hour ago.
 A subscriber that has not yet received a removed event gets a gap error, also if it resumes later with --cursor. Events
 that a work group has not finished stay, unless you give --force. ollie jobs BUS shows them.
 
-The retained event of a topic (ollie pub --retain) is removed only by a byte limit, after the other events. The latest
-event of a topic stays while an older one does, also if it has expired. Events dated in the future never cause the
-removal of other events.
+The retained event of a topic (ollie pub --retain) is removed only by --keep 0, or by a byte limit after the other
+events. The latest event of a topic stays while an older one does, also if it has expired. Events dated in the future
+never cause the removal of other events.
 
 For the byte limits, the size of an event is that of its payload, topic and headers, plus 256 bytes. On most disks, each
 event of a directory takes 4 KB or more. So if payloads are small, give --keep as well as --max-bytes.`,
@@ -55,6 +58,7 @@ event of a directory takes 4 KB or more. So if payloads are small, give --keep a
     ["ollie prune --keep 100000 --max-bytes 1G /tmp/a", "keep at most 100,000 events, and at most 1 GB"],
     ["ollie prune --older-than 7d --keep-latest /tmp/a", "keep a week, and the last event of each topic"],
     ["ollie prune -e 'sensor.>' --keep 50 /tmp/a", "keep 50 events of the sensors, and all others"],
+    ["ollie prune -e user:ann --keep 0 /tmp/a", "erase a topic from the files of the bus"],
     ["ollie prune --dry-run --older-than 7d /tmp/a", "print what would be removed"],
   ],
 };
@@ -68,7 +72,11 @@ export async function run(args: readonly string[]): Promise<number> {
   if (!PRUNABLE_BACKENDS.includes(findBackend(address).name)) {
     throw new UsageError(`cannot prune ${address}: it is not a directory, a database or NATS`);
   }
-  const limits = parseLimits(values);
+  const isErasure = values.keep === "0";
+  if (isErasure && values.event.length === 0) {
+    throw new UsageError("--keep 0 would remove all events; name the topics to erase with -e FILTER");
+  }
+  const limits = isErasure ? { ...parseLimits({ ...values, keep: undefined }), keep: 0 } : parseLimits(values);
   const filter = parseFilters(values.event);
   checkRules([{ ...limits, filter }]);
   const keepLatest = values["keep-latest"];
@@ -96,7 +104,21 @@ export async function run(args: readonly string[]): Promise<number> {
     });
   }
   await print(`${formatSummary(pruned, dryRun)}\n`);
-  return stop.signal.aborted ? toSignalStatus(stop.signal.reason) : 0;
+  if (stop.signal.aborted) return toSignalStatus(stop.signal.reason);
+  const reasons = isErasure && !dryRun ? await explainKept(bus, filter, pruned) : [];
+  if (pruned.unerasedReason !== undefined) reasons.push(pruned.unerasedReason);
+  for (const reason of reasons) warn({ message: `ollie prune: cannot erase all payloads: ${reason}` });
+  return isErasure && reasons.length > 0 ? 1 : 0;
+}
+
+/** Returns why the bus still has events of the topics that a user has erased. */
+async function explainKept(bus: RawBus, filters: readonly string[], { unfinished }: Pruned): Promise<string[]> {
+  const reasons = unfinished > 0 ? ["work groups have not finished some events; add --force"] : [];
+  const matches = compileFilters(filters);
+  if ((await bus.later?.list())?.some(({ topic }) => matches(topic))) {
+    reasons.push("some events are not due yet; remove them with ollie later cancel");
+  }
+  return reasons;
 }
 
 function formatSummary(pruned: Pruned, dryRun: boolean): string {

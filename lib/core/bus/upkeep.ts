@@ -13,7 +13,7 @@ export interface PruneLimits {
    * So a new copy of an old event stays.
    */
   readonly olderThanMs?: number | undefined;
-  /** Maximum number of events. The newest stay. */
+  /** Maximum number of events. The newest stay. In `prune`, 0 with a `filter` also removes retained events. */
   readonly keep?: number | undefined;
   /**
    * Maximum bytes of all events together. An event counts as its payload, its topic, its headers and `via` as JSON, and
@@ -86,6 +86,8 @@ export interface Pruned {
   readonly retained: number;
   /** Number of events beyond the limits that stay, since they are the latest of a topic in which an older one stays. */
   readonly latest: number;
+  /** Why the files of a directory or a database may still have removed payloads, with a remedy. */
+  readonly unerasedReason?: string | undefined;
 }
 
 /** The counts of a run that has found nothing. */

@@ -61,6 +61,17 @@ const ROLES = {
     }
   },
 
+  /** Backs up 100 events into the file that is the name, and publishes more meanwhile. */
+  async backUp(bus) {
+    let count = 0;
+    while (count < 100) await bus.publish("n", `${count++}`);
+    let isCopying = true;
+    const backup = bus.backup(name).finally(() => isCopying = false);
+    while (isCopying) await bus.publish("n", `${count++}`);
+    await backup;
+    console.log("saved");
+  },
+
   /** Publishes an empty event, and exits without closing the bus. */
   async forget(bus) {
     await bus.publish("n", "");

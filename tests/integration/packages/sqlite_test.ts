@@ -196,3 +196,15 @@ Deno.test("the executable and all runtimes publish to one database at once, and 
   const handled = (await Promise.all(workers.map((worker) => killAfter(worker, 0)))).flat();
   assert.deepEqual(handled.sort(), stored.sort());
 });
+
+for (const [runtime, command] of Object.entries(COMMANDS)) {
+  Deno.test(`${runtime}: a backup under load has the acknowledged events`, async () => {
+    const [address, copy] = [createAddress(), createAddress()];
+    // Without all permissions, Deno refuses some features of SQLite.
+    const scoped = command.flatMap((word) => word === "-qA" ? ["-q", `-R=${project}`, `-W=${project}`] : word);
+    await using service = new Running([...scoped, "backUp", address, copy.slice("sqlite:".length)]);
+    assert.deepEqual(await service.stdout.rest(), ["saved"]);
+    const saved = await readPayloads(copy);
+    assert.deepEqual(saved, (await readPayloads(address)).slice(0, Math.max(100, saved.length)));
+  });
+}

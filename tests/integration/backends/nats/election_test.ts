@@ -56,7 +56,8 @@ Deno.test("no call fails when the leader is killed", async (t) => {
       const events = moved.subscribe("job.dead", { from: "start", until: "now" });
       assert.deepEqual(await Array.fromAsync(events, (event) => event.text()), ["dead"]);
     },
-    "pruning": async () => assert.equal((await bus.prune({ filter: "state.a", keep: 0, force: true })).events, 1),
+    "pruning": async () =>
+      assert.equal((await bus.prune({ filter: "state.a", olderThanMs: 0, force: true })).events, 1),
     "extending and finishing a job": () => busyJob.extend().then(() => busyJob.ack()),
     "waiting for a job": async () => {
       await bus.publish("job.idle", "idle");

@@ -57,6 +57,7 @@ Deno.test("the documented permissions of a NATS user are enough for events", asy
 
 Deno.test("the documented permissions of a NATS user are enough to prune", async () => {
   const subjects = ["PURGE", "MSG.DELETE", "UPDATE"].map((request) => `$JS.API.STREAM.${request}.EVENTS`);
+  subjects.push("$JS.API.STREAM.*.EVENTS-retained");
   for (const subject of subjects) assert(documentation.includes(`\`${subject}\``), subject);
   await tryWith(forWork.replace("[", `[${subjects.map((subject) => `"${subject}", `).join("")}`), async (bus) => {
     await work(bus);

@@ -152,6 +152,14 @@ testOnNats("prune limits the bytes of the headers and the retained events of a s
   assert.deepEqual((await Array.fromAsync(retained, ({ topic }) => topic)).sort(), ["d", "e"]);
 });
 
+testOnNats("keep: 0 with a filter also removes the copy of a retained event", STREAM, async (bus) => {
+  for (const topic of ["user:bob", "user:ann"]) await bus.publish(topic, topic, { headers: { retain: "true" } });
+  await bus.prune({ filter: "user:ann", keep: 0 });
+  const retained = bus.subscribe(">", { from: "retained", until: "now" });
+  assert.deepEqual(await Array.fromAsync(retained, ({ topic }) => topic), ["user:bob"]);
+  assert.deepEqual(await storedTexts(bus), ["user:bob"]);
+});
+
 testOnNats("prune spares the unfinished jobs of a stream unless it is forced", STREAM, async (bus) => {
   await publishSix(bus);
   await using jobs = bus.work("g");

@@ -268,3 +268,16 @@ Deno.test("prune makes room on a full disk while a publisher retries", async () 
   ]);
   assert.equal(events, 199);
 });
+
+Deno.test("a backup to a full disk fails, and leaves the earlier one as it was", async () => {
+  using disk = smallDisk("size=1m");
+  using database = temporaryDatabase();
+  await using bus = new SqliteBus(database.path);
+  const copy = `${disk.path}/copy.db`;
+  await bus.backup(copy);
+  const earlier = Deno.readFileSync(copy);
+  await publishMany(bus, 20, 100_000);
+  await assert.rejects(bus.backup(copy), /cannot back up .*disk is full/);
+  assert.deepEqual(Deno.readFileSync(copy), earlier);
+  assert.deepEqual(Array.from(Deno.readDirSync(disk.path), ({ name }) => name), ["copy.db"]);
+});

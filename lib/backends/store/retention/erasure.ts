@@ -1,0 +1,49 @@
+/**
+ * Overwrites the stale copies of deleted rows.
+ *
+ * `secure_delete` overwrites a row where it is deleted. But when SQLite balances its pages, it can leave a copy of a row
+ * in the unused part of the page that the row has left. `VACUUM` would drop these copies, but it locks publishers out
+ * until its end, and Deno allows it only with all permissions.
+ *
+ * @module
+ */
+import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+
+/** Maximum time for which a prune waits to empty a WAL, in milliseconds. */
+export const EMPTY_WAL_TIMEOUT_MS = 2000;
+
+/** Maximum rows and bytes of payloads that one transaction rewrites. */
+const BATCH = { rows: 1024, bytes: 2 * 1024 * 1024 } as const;
+
+/** Number of rows on each side of a range that are rewritten with it. A row moves only to a neighbouring page. */
+const MARGIN_ROWS = 256;
+
+/** The first and the last rowid of some rows. */
+export type RowRange = readonly [first: number, last: number];
+
+/** The range of a whole table. */
+export const ALL_ROWS: RowRange = [0, Number.MAX_SAFE_INTEGER];
+
+/**
+ * Deletes the rows in and around a range and inserts them again, so that SQLite frees and overwrites their pages.
+ * Yields the changes, each of which needs its own transaction.
+ */
+export function* rewriteRows(sql: Sqlite, table: "log" | "schedules", [first, last]: RowRange): Generator<() => void> {
+  const selectIds = `SELECT rowid AS number FROM ${table}`;
+  const start = sql.getNumber(`${selectIds} WHERE rowid < ? ORDER BY rowid DESC LIMIT 1 OFFSET ?`, first, MARGIN_ROWS);
+  const end = sql.getNumber(`${selectIds} WHERE rowid > ? ORDER BY rowid LIMIT 1 OFFSET ?`, last, MARGIN_ROWS) ??
+    sql.getNumber(`SELECT max(rowid) AS number FROM ${table}`) ?? -1;
+  const select = `SELECT rowid, ifnull(length(payload), 0) FROM ${table}
+    WHERE rowid BETWEEN ? AND ? ORDER BY rowid LIMIT ${BATCH.rows}`;
+  sql.exec("PRAGMA temp_store = MEMORY");
+  for (let next = start ?? 0; next <= end;) {
+    const rows = sql.allArrays<[number, number]>(select, next, end);
+    let bytes = 0;
+    const [batchEnd] = rows.find(([, size]) => (bytes += size) > BATCH.bytes) ?? rows.at(-1) ?? [end];
+    const batch = `FROM ${table} WHERE rowid BETWEEN ${next} AND ${batchEnd}`;
+    yield () =>
+      sql.exec(`CREATE TEMP TABLE batch AS SELECT * ${batch}; DELETE ${batch};
+        INSERT INTO ${table} SELECT * FROM temp.batch; DROP TABLE temp.batch`);
+    next = batchEnd + 1;
+  }
+}

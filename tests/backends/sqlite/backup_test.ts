@@ -1,0 +1,78 @@
+/** `backup` of a database. */
+import assert from "node:assert/strict";
+import { SqliteBus } from "../../../lib/backends/mod.ts";
+import { openBus } from "../../../mod.ts";
+import { takeJob } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { changeUmask } from "../../support/umask.ts";
+import { publishMany, readTexts, testOnDatabase as test } from "./database.ts";
+
+test("a backup that was taken under load restores its events, jobs and schedules", async (bus, path) => {
+  for (const text of ["done", "running", "waiting"]) await bus.publish("mail", text);
+  await using jobs = bus.work("send", "mail", { backoffMs: [1, 1] });
+  await (await takeJob(jobs)).ack();
+  await takeJob(jobs);
+  await bus.publish("report", "", { due: new Date(Date.now() + 3_600_000).toISOString() });
+  await publishMany(bus, 200, 10_000);
+
+  const acknowledged: string[] = [];
+  const publishNext = async () => {
+    await bus.publish("load", `${acknowledged.length}`);
+    acknowledged.push(`${acknowledged.length}`);
+  };
+  await publishNext();
+  let isCopying = true;
+  const backup = bus.backup(`${path}.copy`).finally(() => isCopying = false);
+  while (isCopying) await publishNext();
+  await backup;
+
+  await using restored = new SqliteBus(`${path}.copy`);
+  const texts = await readTexts(restored, {}, "load");
+  assert.deepEqual(texts, acknowledged.slice(0, Math.max(1, texts.length)));
+  assert.deepEqual(await restored.later.list(), await bus.later.list());
+  await using resumed = restored.work("send", "mail", { backoffMs: [1, 1] });
+  const left = new Set(["running", "waiting"]);
+  while (left.size > 0) {
+    const job = await takeJob(resumed);
+    assert(left.delete(job.text()));
+    await job.ack();
+  }
+});
+
+test("a backup replaces an earlier one by a single private file", async (bus) => {
+  using _umask = changeUmask(0);
+  using directory = temporaryDirectory();
+  const copy = `${directory.path}/it's a copy`;
+  Deno.writeTextFileSync(copy, "earlier", { mode: 0o644 });
+  await bus.backup(copy);
+  assert.equal(Deno.statSync(copy).mode, 0o100600);
+  assert.deepEqual(Array.from(Deno.readDirSync(directory.path), ({ name }) => name), ["it's a copy"]);
+});
+
+test("closing a bus waits for its backup", async (bus, path) => {
+  await bus.publish("a", "1");
+  const backup = bus.backup(`${path}.copy`);
+  await bus[Symbol.asyncDispose]();
+  assert(Deno.statSync(`${path}.copy`).isFile);
+  await backup;
+});
+
+test("a backup refuses to replace a file of the bus, a link, or a database with a log", async (bus, path) => {
+  await bus.publish("a", "1");
+  for (const suffix of ["", "-wal", "-shm", "-journal", "-run", "-run/lock", "-run/../bus.db-wal"]) {
+    await assert.rejects(bus.backup(path + suffix), { code: "invalid", message: /belongs to the bus/ });
+  }
+  Deno.symlinkSync(path, `${path}.link`);
+  await assert.rejects(bus.backup(`${path}.link`), /that is a link/);
+  Deno.writeTextFileSync(`${path}.copy-wal`, "stale");
+  await assert.rejects(bus.backup(`${path}.copy`), /remove .*copy-wal/);
+  await bus.ping();
+});
+
+Deno.test("other stores reject a backup, and name the guide", async () => {
+  using directory = temporaryDirectory();
+  for (const address of ["mem:", directory.path]) {
+    await using bus = await openBus(address);
+    await assert.rejects(bus.backup(`${directory.path}/copy`), { code: "unsupported", message: /guides\/backup\.md/ });
+  }
+});
