@@ -1,7 +1,9 @@
 /** An answer is for its requester alone, which needs no permission to subscribe. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { HubBus, MemoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { irohTransport, serveIroh } from "../../../lib/servers/iroh/mod.ts";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
@@ -162,6 +164,32 @@ Deno.test("each server refuses a request whose answer would go to another client
     const properties = { responseTopic: topic.replace(".", "/") };
     await assert.rejects(mqtt.client.publishAsync("double", "0", { qos: 1, properties }), /Not authorized/);
   }
+});
+
+Deno.test("an MQTT server refuses a will whose answer would go outside the inbox", async () => {
+  await using hub = await startHub();
+  const { url } = hub.use(await serveMqtt(hub.bus, SERVER_OPTIONS));
+  const will = { topic: "double", payload: Buffer.from("0"), properties: { responseTopic: "door/front" } };
+  const connecting = TestClient.connect(url, { protocolVersion: 5, username: "any", password: "eve-t0ken", will });
+  await assert.rejects(connecting.then((client) => hub.use(client)), /Not authorized/);
+});
+
+Deno.test("a client over Iroh gets answers only in its inbox", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, SERVER_OPTIONS);
+  await using iroh = await serveIroh(hub, { hostname: "127.0.0.1" });
+  await using eve = new Spoke(irohTransport(iroh.address.replace("@", ":eve-t0ken@")));
+  await exchange(eve, bus);
+  await assert.rejects(eve.publish("double", 0, { headers: { "reply-to": "door.front" } }), FORBIDDEN);
+});
+
+Deno.test("a client of ntfy cannot name a topic for an answer", async () => {
+  await using hub = await startHub();
+  const { url } = hub.use(serveNtfy(hub.bus, SERVER_OPTIONS));
+  const headers = { ...bearer("eve-t0ken"), "reply-to": "door.front", "ollie-header-reply-to": "door.front" };
+  await ask(`${url}/double`, { method: "POST", headers, body: "0" });
+  const [event] = await take(hub.use(hub.bus.subscribe("double", { from: "start" })), 1);
+  assert.equal(event.headers?.["reply-to"], undefined);
 });
 
 Deno.test("a batch loses only the line whose answer would go to another client", async () => {

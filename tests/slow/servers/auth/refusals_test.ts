@@ -130,6 +130,8 @@ interface PublishRule {
 
 const CHAT = { publish: ["chat"] };
 const REMINDERS = { publish: ["chat"], schedule: ["chat"] };
+const GUEST = { ...REMINDERS, subscribe: ["door.>"] };
+const replyTo = (topic: string, name = "reply-to") => ({ headers: { [name]: topic } });
 const LATER = { due: new Date(Math.floor(Date.now() / 1000) * 1000 + 3_600_000).toISOString() };
 const recur = (cron: string) => ({ cron, timeZone: "UTC" });
 
@@ -171,6 +173,24 @@ const PUBLISH_RULES: Record<string, PublishRule> = {
   },
   "an unlisted priority": { permissions: CHAT, options: { headers: { "job-priority": "1" } }, outcome: "forbidden" },
   "another's reply topic": { permissions: CHAT, options: { headers: { "reply-to": "reply.1" } }, outcome: "forbidden" },
+  "its own reply topic": {
+    permissions: GUEST,
+    options: replyTo(`${new Access({ name: "eve" }).inbox}1`),
+    outcome: "allowed",
+  },
+  "a readable reply topic": { permissions: GUEST, options: replyTo("door.front"), outcome: "forbidden" },
+  "a private reply topic": { permissions: GUEST, options: replyTo("direct:eve"), outcome: "forbidden" },
+  "a readable Reply-To": { permissions: GUEST, options: replyTo("door.front", "Reply-To"), outcome: "forbidden" },
+  "a delay and a readable reply topic": {
+    permissions: GUEST,
+    options: { ...LATER, ...replyTo("door.front") },
+    outcome: "forbidden",
+  },
+  "a cron and a readable reply topic": {
+    permissions: GUEST,
+    options: { ...recur("0 0 1 1 *"), ...replyTo("door.front") },
+    outcome: "forbidden",
+  },
   "a full retention rule": { permissions: CHAT, isRuleFull: true, outcome: "overloaded" },
   "a full retention rule and a full token": { permissions: ALL_PERMISSIONS, isRuleFull: true, outcome: "allowed" },
   "payloads beyond the rate": {
