@@ -93,7 +93,7 @@ test("the topics of removed events leave the database, and their gaps stay", asy
   using other = runSql(path, "");
   assert.equal(other.prepare("SELECT count(*) AS count FROM topics").get()?.count, 100_000);
   await bus.publish("t.0", "again");
-  for (const [topic, texts] of [["t.0", ["GAP", "again"]], ["t.100999", ["GAP"]]] as const) {
+  for (const [topic, texts] of [["t.0", ["GAP", "again"]], ["t.100999", ["GAP"]], ["other", ["GAP"]]] as const) {
     const found: string[] = [];
     const onGap = () => found.push("GAP");
     for await (const event of bus.subscribe(topic, { from: { after: id }, until: "now", onGap })) {
