@@ -9,7 +9,7 @@ import { TopicError } from "../../mod.ts";
 import { make, nameAt } from "../backends/directory/bus_files.ts";
 import { ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { ServedDirectory } from "../servers/hub/served_directory.ts";
-import { within } from "../support/deadline.ts";
+import { until, within } from "../support/deadline.ts";
 import { pruneDirectory } from "../support/prune.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { details, next } from "./reading.ts";
@@ -212,7 +212,8 @@ Deno.test("a Spoke has one socket, however many subscriptions and states begin w
   for (const [i, subscription] of stored.entries()) {
     assert.deepEqual(await details(subscription, 3 + i % 3), [1, 2, 3, 4, 5].slice(2 - i % 3));
   }
-  assert.deepEqual([await details(live, 2), state.get("n")?.detail, sockets], [[4, 5], 5, 1]);
+  await until("the last change", () => state.get("n")?.detail === 5);
+  assert.deepEqual([await details(live, 2), sockets], [[4, 5], 1]);
 });
 
 Deno.test("a Spoke receives the stored events of a hub over a port", async () => {

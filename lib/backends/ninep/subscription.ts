@@ -92,7 +92,7 @@ export class NinepSubscription extends RemoteSubscription {
 
   /** Reads events, on one connection after another, until the subscription ends. */
   async follow(): Promise<void> {
-    while (this.#state !== "released" && await this.#readFromConnection());
+    while (this.#state !== "released" && await this.#readFromConnection()) this.#options.options.onInterrupted?.();
   }
 
   /** Opens the file, asks for the events, and reads them. Returns whether to resume on another connection. */

@@ -134,8 +134,9 @@ export async function followStream(
   const reader = new StreamReader(server, keys, signal);
   let after = (await reader.fetchState()).last;
   listener.start(after);
+  const onRetry = () => listener.reportInterruption();
   while (!signal.aborted) {
-    const { gap, entries, reached } = await reader.read(after, { waits: true });
+    const { gap, entries, reached } = await reader.read(after, { waits: true, onRetry });
     listener.append({ entries: gap === undefined ? entries : [gap, ...entries], reached });
     after = reached;
   }
