@@ -35,7 +35,7 @@ export async function benchNats(scratch: string): Promise<Row[]> {
   await using server = await NatsServer.start(scratch);
   return [
     ...await compareClients(server.address),
-    await compareWithMemory(wsload, "--stream", "HUB", "--create-stream", `nats://${server.address}/hub`),
+    await compareWithMemory(wsload, "--stream", "HUB", `nats://${server.address}/hub`),
     ...await measureSelectiveHubs(server.address),
     await measureLink(server.address, scratch),
   ];
@@ -47,9 +47,9 @@ export async function benchNats(scratch: string): Promise<Row[]> {
 async function measureSelectiveHubs(address: string): Promise<Row[]> {
   await using stack = new AsyncDisposableStack();
   const url = `nats://${address}/segments`;
-  const bus = stack.use(new NatsBus(url, { createStream: true }));
+  const bus = stack.use(new NatsBus(url));
   const start = async (filter?: string) => {
-    const hub = stack.use(await startHub("--create-stream", url));
+    const hub = stack.use(await startHub(url));
     if (filter === undefined) return { hub };
     const client = stack.use(await RawWebSocket.connect(hub.port));
     await client.subscribe(filter);
@@ -94,44 +94,13 @@ async function measureLink(address: string, scratch: string): Promise<Row> {
 }
 
 async function compareClients(address: string): Promise<Row[]> {
-  const [sender, receiver] = [
-    await connect({ servers: address, noAsyncTraces: true }),
-    await connect({ servers: address }),
-  ];
+  const sender = await connect({ servers: address, noAsyncTraces: true });
   const manager = await jetstreamManager(sender);
   await manager.streams.add({ name: STREAM, subjects: ["kept.>"] });
-  await using live = new NatsBus(`nats://${address}/live`);
-  await using liveSubscriber = new NatsBus(`nats://${address}/live`);
   await using streamBus = new NatsBus(`nats://${address}/kept`, { stream: STREAM });
   let idCount = 0;
   const nextMessageId = () => `2026-11-30T12:34:56.${String(++idCount).padStart(9, "0")}Z-0123456789abc`;
 
-  const throughBus = async () => {
-    const events = liveSubscriber.subscribe("color.*");
-    await events.ready;
-    return await measureMs(() => Promise.all([publishAll(live), receiveAll(events)]));
-  };
-  const throughLibrary = async () => {
-    const messages = receiver.subscribe("live.color.*", { max: EVENTS });
-    await receiver.flush();
-    return await measureMs(() =>
-      Promise.all([
-        (async () => {
-          for (let sent = 0; sent < EVENTS;) {
-            for (const until = sent + BATCH_SIZE; sent < until; sent++) {
-              const messageHeaders = createHeaders();
-              messageHeaders.set("Nats-Msg-Id", nextMessageId());
-              sender.publish("live.color.red", PAYLOAD, { headers: messageHeaders });
-            }
-            await sender.flush();
-          }
-        })(),
-        (async () => {
-          for await (const { headers, subject, data } of messages) void [headers?.get("Nats-Msg-Id"), subject, data];
-        })(),
-      ])
-    );
-  };
   const storeByBus = () => measureMs(() => publishAll(streamBus));
   const storeByLibrary = () => measureMs(() => publishByLibrary(sender, nextMessageId));
   const replayByBus = async () => {
@@ -149,12 +118,11 @@ async function compareClients(address: string): Promise<Row[]> {
     });
   };
   const rows = await compareWithLibrary([
-    ["events from publisher to subscriber", throughBus, throughLibrary],
     ["events into a stream, each acknowledged", storeByBus, storeByLibrary],
     ["replay of a stream", replayByBus, replayByLibrary],
   ]);
   await manager.streams.delete(STREAM);
-  await Promise.all([sender.close(), receiver.close()]);
+  await sender.close();
   return rows;
 }
 

@@ -43,7 +43,7 @@ export async function benchNatsCluster(scratch: string): Promise<Row[]> {
 async function startCluster(stack: AsyncDisposableStack, directory: string) {
   const nodes = (await NatsServer.startCluster(directory)).map((node) => stack.use(node));
   const open = async ({ address }: NatsServer) => {
-    const bus = stack.use(new NatsBus(`nats://${address}/app`, { createStream: true }));
+    const bus = stack.use(new NatsBus(`nats://${address}/app`));
     await poll(() => bus.ping());
     return bus;
   };

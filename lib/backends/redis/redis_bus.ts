@@ -84,7 +84,7 @@ export class RedisBus extends AbstractBus {
   readonly #stream: StreamParts | undefined;
   readonly #publisher: RedisPublisher | ChannelPublisher;
   readonly #subscriptions = new LogSubscriptions();
-  readonly #channels: LiveSubscriptions<void>;
+  readonly #channels: LiveSubscriptions;
   readonly #stopRetention: (() => void) | undefined;
   #hasConnected = false;
   #connected: Promise<void> | undefined;
@@ -104,7 +104,7 @@ export class RedisBus extends AbstractBus {
     const backlog = new Backlog(options.maxQueueBytes);
     this.#channels = new LiveSubscriptions(backlog, {
       connect: () => this.#connect(),
-      openSource: (_, onEnd) => new ChannelReader(this.#server.duplicate(), onEnd),
+      openSource: (onEnd) => new ChannelReader(this.#server.duplicate(), onEnd),
     });
     const { key, redacted } = this.#address;
     const { retention: policy, channels = false } = options;

@@ -39,7 +39,7 @@ export const command: Command = {
   description: `Copy (replicate) new events from the bus FROM to the bus TO, until SIGINT or SIGTERM. With --cursor,
 copy the stored events, too.
 
-ollie creates a missing database. It creates TO if that is a missing directory, and waits for FROM if that is one.
+ollie creates a missing database or stream. It creates a missing directory as TO, and waits for one as FROM.
 
 TO receives each event at least once, and ollie retries while TO is unreachable. If TO is a directory or a database, the
 event keeps its time. With --cursor, no event is missed between two runs. After a crash, ollie sends a few events again.
@@ -55,7 +55,7 @@ Links may form a loop: each event records the buses that it has been on, and is 
       "copy the events that scripts publish in /tmp/a to a hub",
     ],
     [
-      "ollie link --cursor ~/.sent --create-stream /tmp/a nats://h/app",
+      "ollie link --cursor ~/.sent /tmp/a nats://h/app",
       "also store all events of /tmp/a in a stream of NATS",
     ],
     ["ollie link -e 'session.>' unix:/run/ollie /tmp/b", "copy some topics from a 9P server"],
@@ -87,12 +87,13 @@ export async function run(args: readonly string[]): Promise<number> {
     );
   }
   const stop = new AbortController();
-  const signalled = waitForSignal().then((signal) => stop.abort(signal));
+  waitForSignal().then((signal) => stop.abort(signal));
   const getExitStatus = () => stop.signal.aborted ? toServiceStatus(stop.signal.reason) : 0;
-  // To open a bus on NATS waits for its server.
-  const opening = Promise.all([openAnyBus(from, fromOptions), openAnyBus(to, { ...toOptions, sync })]);
-  const buses = await Promise.race([opening, signalled]);
-  if (buses === undefined) return getExitStatus();
+  const log = (message: string) => logLine("ollie link", message);
+  const buses = await Promise.all([
+    openAnyBus(from, { ...fromOptions, log }),
+    openAnyBus(to, { ...toOptions, sync, log }),
+  ]);
   warnIfCreatingBus("ollie link", location);
   const source = { bus: buses[0], name: from, exists: location && (() => mayExist(location)) };
   const target = { bus: buses[1], name: to };
@@ -107,17 +108,17 @@ export async function run(args: readonly string[]): Promise<number> {
     filter,
     cursor: values.cursor,
     signal: stop.signal,
-    log: (message) => logLine("ollie link", message),
+    log,
     onLoss: (message) => {
-      logLine("ollie link", message);
+      log(message);
       isComplete = false;
     },
   });
   if (!stop.signal.aborted) {
     warnIfWaitingForBus("ollie link", location);
-    logLine("ollie link", `copying from ${from} to ${to}`);
+    log(`copying from ${from} to ${to}`);
     const warning = formatMissingStream(target.bus.capabilities);
-    if (warning !== undefined) logLine("ollie link", warning);
+    if (warning !== undefined) log(warning);
   }
   await activeLink.finished;
   return isComplete ? getExitStatus() : 1;

@@ -60,8 +60,9 @@ export const command: Command = {
   description: `Print the first event that matches, and exit. With --monitor, print all events, and wait for new ones.
 With --since, --last, --latest or --retained, print those events and exit, unless you add --monitor.
 
-ollie waits for a missing directory, and creates a missing database. TOPICS AND FILTERS, below, explains FILTER. A
-template may have {id}, {time}, {topic}, {payload}, {headers.NAME}, and the escapes \\n, \\t, \\0, \\\\ and \\{.
+ollie waits for a missing directory, and creates a missing database or stream. TOPICS AND FILTERS, below, explains
+FILTER. A template may have {id}, {time}, {topic}, {payload}, {headers.NAME}, and the escapes \\n, \\t, \\0, \\\\
+and \\{.
 
 If an event was removed before ollie could print it, or cannot be read, ollie reports that on standard error. It prints
 the other events, and then exits with status 1. An event of more than 10 MiB is printed only with -f raw, and only from

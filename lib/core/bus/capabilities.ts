@@ -44,7 +44,7 @@ export interface Capabilities {
   readonly priority: boolean;
   /** Whether `select` can change the filters of a running subscription. */
   readonly select: boolean;
-  /** Present if a bus on NATS or Redis would store events, but has no stream. */
+  /** Present if a bus on Redis would store events, but has no stream. */
   readonly missingStream?: {
     /** The address of the bus, without secrets. */
     readonly address: string;

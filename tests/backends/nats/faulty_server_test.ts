@@ -1,9 +1,9 @@
 /** A server that does not keep to the protocol. */
 import assert from "node:assert/strict";
-import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
+import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
+import { ServerConnection } from "../../../lib/backends/nats/server_connection.ts";
 import { captureConsole } from "../../support/console.ts";
 import { within } from "../../support/deadline.ts";
-import { takeTexts } from "../../support/reading.ts";
 
 Deno.test("a subscriber reconnects at once when it cannot parse the server's bytes", async () => {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
@@ -27,12 +27,13 @@ Deno.test("a subscriber reconnects at once when it cannot parse the server's byt
   {
     // nats.js prints the error of its parser.
     using _log = captureConsole("log");
-    await using bus = new NatsBus(`nats://127.0.0.1:${listener.addr.port}/ollie`);
-    let gaps = 0;
-    await using events = bus.subscribe("n", { onGap: () => gaps++ });
+    await using stack = new AsyncDisposableStack();
+    const connection = await ServerConnection.open(parseNatsAddress(`nats://127.0.0.1:${listener.addr.port}/ollie`));
+    stack.defer(() => connection.close());
+    const texts = Array.fromAsync(connection.nats.subscribe("ollie.n", { max: 1 }), (message) => message.string());
     // If the subscriber only noticed that answers are missing, it would reconnect after 20 s.
-    assert.deepEqual(await within(takeTexts(events, 1), "an event", 15_000), ["1"]);
-    assert.deepEqual([connections, gaps], [2, 1]);
+    assert.deepEqual(await within(texts, "an event", 15_000), ["1"]);
+    assert.equal(connections, 2);
   }
   listener.close();
   await serving;

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import {
   encodeHeaders,
   encodeName,
+  type MessageHeaders,
   parseHeaders,
   readHeaders,
-  type ReceivedHeaders,
   toMsgHdrs,
 } from "../../../lib/backends/nats/headers.ts";
 import { headers, type MsgHdrs } from "../../../lib/backends/nats/library.ts";
@@ -15,7 +15,7 @@ const TIME = "2026-05-08T12:34:56.123456789Z";
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
 /** Reads headers as another NATS client sends them. */
-function read(members: Readonly<Record<string, string>>): Partial<ReceivedHeaders> {
+function read(members: Readonly<Record<string, string>>): Partial<MessageHeaders> {
   const made = headers() as MsgHdrs & { encode(): Uint8Array };
   for (const [name, value] of Object.entries(members)) made.set(name, value);
   const received = readHeaders(parseHeaders(made.encode()));
@@ -43,7 +43,7 @@ Deno.test("headers for the client encode to the same bytes", () => {
 
 Deno.test("a dated message id gives the time of an event", () => {
   const messageId = `${TIME}-k3x9q2`;
-  assert.deepEqual(read({ "Nats-Msg-Id": messageId }), { messageId, time: TIME });
+  assert.deepEqual(read({ "Nats-Msg-Id": messageId }), { time: TIME });
 });
 
 Deno.test("a message id of another program gives no time", () => {

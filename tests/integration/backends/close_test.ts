@@ -30,7 +30,7 @@ Deno.test("close() sends the whole backlog to a slow hub", async () => {
 
 Deno.test("close() sends the whole backlog to a slow NATS server", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await checkClose(server.port, (host) => NatsBus.open(`nats://${host}/app`, { stream: "APP", createStream: true }));
+  await checkClose(server.port, (host) => NatsBus.open(`nats://${host}/app`, { stream: "APP" }));
 });
 
 Deno.test("close() sends the whole backlog to a slow Redis server", async () => {

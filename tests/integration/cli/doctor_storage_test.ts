@@ -43,13 +43,12 @@ Deno.test("doctor reports how NATS stores a stream", async () => {
   await assertReport([...monitors, server.url("file")], 0, /ok +storage/, /note +sync .*last 120 s.*\nok +sync/);
   await assertReport([server.url("memory")], 0, /note +storage .*in memory/);
   await assertReport([server.url("async")], 0, /note +storage .*persist_mode async/);
-  await assertReport([server.url("none")], 0, /note +storage .*--create-stream/);
 });
 
 Deno.test("doctor reports a single replica, an offline one and a missing leader in a NATS cluster", async () => {
   await using nodes = await NatsServer.startJetStreamCluster();
   const bus = nodes[0].url("app");
-  await until("the cluster", async () => (await ollie(["pub", "--create-stream", "-d", "1", bus, "n"])).code === 0);
+  await until("the cluster", async () => (await ollie(["pub", "-d", "1", bus, "n"])).code === 0);
   await nodes[0].administer(({ streams }) => streams.add({ name: "one", subjects: ["one.>"] }));
   await assertReport([nodes[0].url("one")], 0, /note +replicas .*one replica.*nats stream edit one --replicas 3/);
   await NatsServer.awaitReplicas(nodes);

@@ -62,7 +62,7 @@ Deno.test("ollie jobs list shows the start of each payload on a terminal, and on
   using directory = temporaryDirectory();
   await using server = await NatsServer.start({ jetStream: true });
   for (const store of [`${directory.path}/bus`, `sqlite:${directory.path}/bus.db`, server.url()]) {
-    await using bus = await openRawBus(store, { createStream: true });
+    await using bus = await openRawBus(store);
     await using hub = await serveHub(bus, { port: 0 });
     await using worker = bus.work("g", ">");
     for (const payload of ["a.mov", "\x1b[2J\nb", Uint8Array.of(255, 0), "€".repeat(100_000)]) {
@@ -93,7 +93,7 @@ Deno.test("ollie jobs logs escapes control characters on a terminal, and only th
 
 Deno.test("ollie jobs shows a dead job on NATS, and reports that NATS keeps no output", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await using bus = new NatsBus(server.url(), { createStream: true });
+  await using bus = new NatsBus(server.url());
   const { id } = await bus.publish("a", "the payload");
   await (await takeJob(bus.work("g", ">"))).fail("no disk");
   assert.match(

@@ -46,7 +46,7 @@ Deno.test({
   await using servers = await startServers(directory.path);
   await using nats = await NatsServer.start({ jetStream: true });
   await using redis = await TestRedis.start();
-  await succeed("pub", "--create-stream", "-d", "x", nats.url("a"), "t");
+  await ollie(["pub", "-d", "x", nats.url("a"), "t"]);
   const [hub, ninep] = [parsePort(servers.hub), parsePort(servers.ninep)];
   const atOnce = /^/;
   const cases: readonly (readonly [address: string, port: number, from: RegExp, subcommands: string])[] = [

@@ -2,25 +2,18 @@
 import assert from "node:assert/strict";
 import { ollie, OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { NatsServer } from "../backends/nats/nats_server.ts";
 import { TestRedis } from "../backends/redis/redis_server.ts";
 
 Deno.test("pub and link say once that a bus keeps no events, and how to keep them", async () => {
   using directory = temporaryDirectory();
   await using redis = await TestRedis.start();
-  await using nats = await NatsServer.start({ jetStream: true });
-  const buses = [
-    [redis.url("0"), "keeps no events, since it has only channels; name a stream, as in redis://HOST:PORT/KEY"],
-    [nats.url("a"), "keeps no events, since no stream stores a.>; create one with --create-stream"],
-  ];
-  for (const [bus, warning] of buses) {
-    const { code, stderr } = await ollie(["pub", "--lines", bus, "n"], { stdin: "1\n2\n" });
-    assert.deepEqual([code, stderr], [0, `ollie pub: published, but ${bus} ${warning}\n`]);
-    await using link = await Running.link(directory.path, bus);
-    assert.equal(await link.stderr.next(), `ollie link: ${bus} ${warning}`);
-  }
+  const bus = redis.url("0");
+  const warning = "keeps no events, since it has only channels; name a stream, as in redis://HOST:PORT/KEY";
+  const { code, stderr } = await ollie(["pub", "--lines", bus, "n"], { stdin: "1\n2\n" });
+  assert.deepEqual([code, stderr], [0, `ollie pub: published, but ${bus} ${warning}\n`]);
+  await using link = await Running.link(directory.path, bus);
+  assert.equal(await link.stderr.next(), `ollie link: ${bus} ${warning}`);
   assert.equal((await ollie(["pub", "-d", "1", redis.url("a"), "n"])).stderr, "");
-  assert.equal((await ollie(["pub", "-d", "1", "--create-stream", nats.url("a"), "n"])).stderr, "");
 });
 
 Deno.test("with TZ=:/etc/localtime in Berlin, pub and a hub read a local time as date does", async () => {

@@ -144,7 +144,7 @@ Deno.test("a bundled program has schedules, jobs, requests, cursors and a hub on
 });
 
 Deno.test("a bundled program opens NATS and Redis once it imports their subpaths", async () => {
-  await using nats = await NatsServer.start();
+  await using nats = await NatsServer.start({ jetStream: true });
   await using redis = await TestRedis.start();
   await checkBundled("drivers.ts", [nats.url(), redis.url()], ["red", "red"]);
 });

@@ -76,7 +76,8 @@ Deno.test("the examples print the same on a hub", async () => {
 Deno.test("the examples print the same on a stream of NATS", async () => {
   using directory = temporaryDirectory();
   await using server = await NatsServer.start({ jetStream: true });
-  await publish(`--create-stream ${server.url()}`);
+  await server.administer(({ streams }) => streams.add({ name: "EVENTS", subjects: ["ollie.>"] }));
+  await publish(server.url());
   assert.deepEqual(await outputs(`${server.url()}`, directory.path), await expected());
 });
 

@@ -18,7 +18,7 @@ Deno.test("clients behind nginx get no error and miss no event while each hub re
   const [port, ...hubPorts] = await Array.fromAsync({ length: 4 }, () => freePort());
   // A process might start so slowly that nginx would forget the last failure even without the page's settings.
   const startHub = async (port: number) => {
-    const bus = stack.use(await openRawBus(nats.url(), { createStream: true }));
+    const bus = stack.use(await openRawBus(nats.url()));
     return stack.use(await serveHub(bus, { port, anonymous: true, trustedProxies: ["127.0.0.1"] }));
   };
   const hubs = await Array.fromAsync(hubPorts, startHub);

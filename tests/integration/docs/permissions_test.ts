@@ -58,7 +58,7 @@ async function stage(use: string): Promise<Stage> {
   if (use.includes("nats:")) {
     const { port } = all.use(await NatsServer.start({ jetStream: true }));
     there["HOST:4222"] = `127.0.0.1:${port}`;
-    await ollie(["pub", "-d", "red", "--stream", "EVENTS", "--create-stream", `nats://127.0.0.1:${port}/app`]);
+    await ollie(["pub", "-d", "red", "--stream", "EVENTS", `nats://127.0.0.1:${port}/app`]);
   }
   if (use.includes("redis:")) {
     const server = all.use(await TestRedis.start());

@@ -22,7 +22,7 @@ async function useShop() {
 }
 
 async function passLongEvents(address, caFile) {
-  const bus = await openBus(address, { ca: caFile && readFileSync(caFile, "utf8") });
+  const bus = await openBus(address, { ca: caFile && readFileSync(caFile, "utf8"), log() {} });
   const events = bus.subscribe("text");
   await events.ready;
   let length = 0;

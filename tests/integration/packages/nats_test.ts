@@ -21,7 +21,7 @@ Deno.test("a program of the npm package uses NATS", async (t) => {
   await using plain = await NatsServer.start({ jetStream: true });
   // By default, the server gives a handshake two seconds, which a busy machine can exceed.
   const startWithTls = (cert: string, key: string) =>
-    NatsServer.start({ config: `tls { cert_file: "${cert}", key_file: "${key}", timeout: 120 }` });
+    NatsServer.start({ jetStream: true, config: `tls { cert_file: "${cert}", key_file: "${key}", timeout: 120 }` });
   await using encrypted = await startWithTls(cert, key);
   const subject = "-subj /CN=localhost -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE";
   await succeed(project, `openssl req -x509 -key ${key} -days 2 ${subject} -out name.pem`);
@@ -52,7 +52,7 @@ Deno.test("a program of the npm package uses NATS", async (t) => {
   await succeed(project, INSTALL_COMMAND);
   await stepInEach("runs the shop of the guide", async (run) => {
     const output = await run("", `OLLIE_BUS=${plain.url(crypto.randomUUID())}`);
-    assert.equal(output, "true\n1250\ntrue\nred\nred\ntrue\n");
+    assert.match(output, /^ollie: there is no bus at .*\ntrue\n1250\ntrue\nred\nred\ntrue\n$/);
   });
 
   await stepInEach("speaks TLS to a name and to an IP address", async (run) => {

@@ -1,6 +1,6 @@
 /**
- * Reference-counted server subscriptions of a bus without a stream. Each has a name, such as a subject
- * of NATS or a channel of Redis. The bus subscribes to a name once, however many readers use it.
+ * Reference-counted server subscriptions of a bus without a stream. Each has a name, such as a channel of Redis.
+ * The bus subscribes to a name once, however many readers use it.
  *
  * @module
  */
@@ -14,9 +14,6 @@ const UNUSED_TTL_MS = 10_000;
 
 /** Maximum number of names that are kept without readers. Each answer to a request has a name that is used once. */
 const MAX_UNUSED_NAMES = 1000;
-
-/** Time until a busy backend is asked again to drop a name, in milliseconds. */
-const BUSY_RETRY_DELAY_MS = 10;
 
 /** The state of the server subscription to one name. */
 export interface InterestEntry {
@@ -70,7 +67,7 @@ export abstract class Interest<Entry extends InterestEntry> {
     if (entry.refusal !== undefined) return this.dropUnused(name);
     this.scheduleDrop(name);
     const [oldest] = this.#unused.keys();
-    if (this.#unused.size > MAX_UNUSED_NAMES && !this.isBusy) this.dropUnused(oldest);
+    if (this.#unused.size > MAX_UNUSED_NAMES) this.dropUnused(oldest);
   }
 
   /** Stops the expiry timer. */
@@ -83,11 +80,6 @@ export abstract class Interest<Entry extends InterestEntry> {
 
   /** Drops a name without readers, by {@linkcode deleteEntry}, or keeps it for a while by {@linkcode scheduleDrop}. */
   protected abstract dropUnused(name: string): void;
-
-  /** Whether the backend is too busy to unsubscribe now. */
-  protected get isBusy(): boolean {
-    return false;
-  }
 
   /** Starts or restarts the expiry time of an unused name. */
   protected scheduleDrop(name: string): void {
@@ -113,7 +105,7 @@ export abstract class Interest<Entry extends InterestEntry> {
 
   readonly #dropExpired = () => {
     for (const [name, expiresAt] of this.#unused) {
-      const remainingMs = this.isBusy ? BUSY_RETRY_DELAY_MS : expiresAt - realTime.now();
+      const remainingMs = expiresAt - realTime.now();
       if (remainingMs > 0) {
         this.#timer = realTime.setTimeout(this.#dropExpired, remainingMs);
         return;

@@ -99,13 +99,9 @@ export abstract class LiveSource {
     notifyInBatches(this.#readers.match(topic), (reader, timeSlice) => reader.deliver(queued, timeSlice));
   }
 
-  /**
-   * Reports to all readers that events may be lost.
-   *
-   * @param cause what the server did
-   */
-  protected reportGap(cause?: string): void {
-    const gap = new QueuedEvent(createOutageGap(this.#address, cause));
+  /** Reports to all readers that events may be lost. */
+  protected reportGap(): void {
+    const gap = new QueuedEvent(createOutageGap(this.#address));
     notifyInBatches(this.#readers, (reader, timeSlice) => reader.deliver(gap, timeSlice));
   }
 
@@ -117,15 +113,11 @@ export abstract class LiveSource {
   }
 }
 
-/**
- * Returns the error for events that may have been published while a server did not send them.
- *
- * @param cause what the server did, as a phrase that follows its address
- */
-function createOutageGap(address: string, cause = "was away"): GapError {
+/** Returns the error for events that may have been published while a server did not send them. */
+function createOutageGap(address: string): GapError {
   const time = formatTime(systemClock());
   const gap = new GapError(address, { after: undefined, until: { id: createFallbackId(time), time } });
-  gap.message = `${address} ${cause}, and events that were published meanwhile are lost: only a stream keeps them`;
+  gap.message = `${address} was away, and events that were published meanwhile are lost: only a stream keeps them`;
   return gap;
 }
 
@@ -155,23 +147,21 @@ export class LiveSelection extends QueuedSubscription implements Selection {
 }
 
 /** How a bus without a stream reaches its server. */
-export interface LiveBackend<Connection> {
-  /**
-   * Returns a connection to the server. If that is not a promise, a subscription begins before the caller can publish.
-   */
-  connect(purpose: "subscription" | "selection"): Connection | Promise<Connection>;
+export interface LiveBackend {
+  /** Connects to the server. */
+  connect(): Promise<void>;
   /** @param onEnd called once when the source has ended */
-  openSource(connection: Connection, onEnd: () => void): LiveSource;
+  openSource(onEnd: () => void): LiveSource;
 }
 
 /** The subscriptions of a bus without a stream. They share one source, and each selection has its own. */
-export class LiveSubscriptions<Connection> {
-  readonly #backend: LiveBackend<Connection>;
+export class LiveSubscriptions {
+  readonly #backend: LiveBackend;
   readonly #backlog: Backlog;
   readonly #subscriptions = new Set<QueuedSubscription>();
   #sharedSource: LiveSource | undefined;
 
-  constructor(backlog: Backlog, backend: LiveBackend<Connection>) {
+  constructor(backlog: Backlog, backend: LiveBackend) {
     this.#backlog = backlog;
     this.#backend = backend;
   }
@@ -182,8 +172,8 @@ export class LiveSubscriptions<Connection> {
       this.#subscriptions.delete(subscription);
       source?.leave(subscription, filters);
     });
-    this.#begin(subscription, "subscription", (connection) => {
-      source = this.#sharedSource ??= this.#backend.openSource(connection, () => this.#sharedSource = undefined);
+    this.#begin(subscription, () => {
+      source = this.#sharedSource ??= this.#backend.openSource(() => this.#sharedSource = undefined);
       return source.join(subscription, filters);
     });
     if (options.signal?.aborted) subscription.end();
@@ -195,8 +185,8 @@ export class LiveSubscriptions<Connection> {
       this.#subscriptions.delete(selection);
       selection.leave();
     });
-    this.#begin(selection, "selection", (connection) => {
-      const source = this.#backend.openSource(connection, () => {});
+    this.#begin(selection, () => {
+      const source = this.#backend.openSource(() => {});
       selection.join(source);
       return source.checkAccess();
     });
@@ -209,17 +199,12 @@ export class LiveSubscriptions<Connection> {
   }
 
   /** Begins a subscription when the bus is connected, unless it has ended by then. */
-  async #begin(
-    subscription: QueuedSubscription,
-    purpose: "subscription" | "selection",
-    join: (connection: Connection) => Promise<unknown>,
-  ): Promise<void> {
+  async #begin(subscription: QueuedSubscription, join: () => Promise<unknown>): Promise<void> {
     this.#subscriptions.add(subscription);
     try {
-      const connecting = this.#backend.connect(purpose);
-      const connection = connecting instanceof Promise ? await connecting : connecting;
+      await this.#backend.connect();
       if (!this.#subscriptions.has(subscription)) return;
-      await join(connection);
+      await join();
       subscription.begin();
     } catch (error) {
       subscription.fail(error);

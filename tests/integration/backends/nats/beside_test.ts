@@ -2,7 +2,6 @@
 import { connect, type NatsConnection, wsconnect } from "@nats-io/transport-node";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import type { RawSubscription } from "../../../../lib/backends/mod.ts";
-import { GapError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { freePort } from "../../../support/ports.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
@@ -43,6 +42,7 @@ for (const way of WAYS) {
     Deno.test(`NatsBus and nats.js over ${way.name} reconnect, each by its own transport, when ${first} connected first`, async () => {
       const webSocketPort = await freePort();
       await using server = await NatsServer.start({
+        jetStream: true,
         config: `websocket { listen: "127.0.0.1:${webSocketPort}", no_tls: true }`,
       });
       await using bus = new NatsBus(server.url());
@@ -61,12 +61,11 @@ for (const way of WAYS) {
         for await (const { type } of program.status()) if (type === "reconnect") return;
       })();
       await server.kill();
-      // After a reconnect, a bus without a stream reports a gap.
-      const gap = assert.rejects(within(events.next(), "the bus's reconnection"), GapError);
       await server.restart();
-      await Promise.all([within(reconnected, "the program's reconnection"), gap]);
-      assert.deepEqual((await server.connections()).map(({ lang }) => lang).sort(), [way.lang, "ollie"]);
+      await within(reconnected, "the program's reconnection");
+      await program.flush();
       await bus.publish("color", "after");
+      assert.deepEqual((await server.connections()).map(({ lang }) => lang).sort(), [way.lang, "ollie"]);
       assert.deepEqual([await takeTexts(events, 1), await next()], [["after"], "after"]);
     });
   }

@@ -10,7 +10,7 @@ import { temporaryDirectory } from "../../../support/temporary.ts";
 import { makeCredentials } from "./nats_credentials.ts";
 import { NatsServer, type NatsServerOptions } from "./nats_server.ts";
 
-const STREAM = ["--stream", "EVENTS", "--create-stream"];
+const STREAM = ["--stream", "EVENTS"];
 
 function testOnNats(name: string, options: NatsServerOptions, run: (server: NatsServer) => Promise<void>): void {
   Deno.test({
@@ -22,15 +22,62 @@ function testOnNats(name: string, options: NatsServerOptions, run: (server: Nats
   });
 }
 
-testOnNats("pub and sub use a NATS server without a stream", {}, async (server) => {
-  await using sub = await Running.sub("-m", "-f", "text", "-e", "color", "-e", "session.>", server.url());
-  const { code, stdout } = await shell(
-    `echo red | ollie pub -v ${server.url()} color; ollie pub -d up ${server.url()} session.a`,
-  );
-  assert.equal(code, 0);
-  assert.match(stdout, /^\d{4}-\S+Z-\w+\n$/);
-  await shell(`ollie pub -d one ${server.url()} number; printf 'a\\nb\\n' | ollie pub -l ${server.url()} color`);
-  assert.deepEqual(await sub.stdout.take(4), ["color red", "session.a up", "color a", "color b"]);
+testOnNats("a subcommand that creates a missing database creates a missing stream, and says so once", {
+  jetStream: true,
+}, async (server) => {
+  using directory = temporaryDirectory();
+  const commands = [
+    ["pub", "-d", "x", "BUS", "n"],
+    ["request", "-d", "x", "BUS", "n"],
+    ["sub", "BUS"],
+    ["link", directory.path, "BUS"],
+    ["work", "--group", "g", "BUS", "--", "true"],
+    ["hub", "--listen", "0", "BUS"],
+  ];
+  for (const [name, ...args] of commands) {
+    const bus = server.url(name);
+    await using running = new Running([...OLLIE, name, ...args.with(args.indexOf("BUS"), bus)]);
+    const line = await running.stderr.next();
+    assert(line?.endsWith(`: there is no bus at ${bus} yet: creating the stream "${name}"`), line);
+    const { code, stderr } = await ollie(["pub", "-d", "x", bus, "n"]);
+    assert.deepEqual([code, stderr], [0, ""]);
+  }
+});
+
+testOnNats(
+  "a subcommand that refuses a missing database refuses a missing stream",
+  { jetStream: true },
+  async (server) => {
+    const commands = ["events", "sub --last 1", "stat", "topics", "jobs", "later", "prune --keep 1", "doctor"];
+    for (const command of [...commands.map((start) => `${start} BUS`), "work --drain --group g BUS -- true"]) {
+      const { code, stdout, stderr } = await ollie(command.replace("BUS", server.url()).split(" "));
+      assert.match(
+        stdout + stderr,
+        /it does not exist[;:] check the address, or publish an event to create it/,
+        command,
+      );
+      assert.equal(code, 1, command);
+    }
+    await server.administer(async ({ streams }) => assert.deepEqual(await streams.names().next(), []));
+  },
+);
+
+testOnNats("each subcommand fails with the remedy on a server without JetStream", {}, async (server) => {
+  using directory = temporaryDirectory();
+  const bus = server.url();
+  const commands = [
+    ["pub", "-d", "x", bus],
+    ["sub", bus],
+    ["link", directory.path, bus],
+    ["work", "--group", "g", bus, "--", "true"],
+    ["hub", "--listen", "0", bus],
+    ["serve9p", "--listen", "tcp:127.0.0.1:0", bus],
+  ];
+  for (const command of commands) {
+    const { code, stderr } = await ollie(command);
+    assert.match(stderr, /no JetStream for this user; start it with -js/, command[0]);
+    assert.equal(code, 1, command[0]);
+  }
 });
 
 testOnNats(
@@ -97,22 +144,20 @@ testOnNats("serve9p on NATS publishes lines written to the file pub, and shows e
   assert.deepEqual(await reader.stdout.take(2), ["color red", "color blue"]);
 });
 
-for (const [kind, args] of [["without a stream", []], ["with a stream", STREAM]] as const) {
-  testOnNats(`a client of one hub receives events from another hub on the same NATS server, ${kind}`, {
-    jetStream: args.length > 0,
-  }, async (server) => {
-    await using here = await HubProcess.start(...args, server.url());
-    await using there = await HubProcess.start(...args, server.url());
-    using listener = await RawWebSocket.connect(here.port);
-    using publisher = await RawWebSocket.connect(there.port);
-    await listener.subscribe("color", "message.sent:*");
-    await publisher.say({ type: "color", payload: "red" }, { type: "message.sent", id: "5", payload: { text: "hi" } });
-    assert.deepEqual(await listener.take(2), [
-      { type: "color", id: "", payload: "red" },
-      { type: "message.sent", id: "5", payload: { text: "hi" } },
-    ]);
-  });
-}
+testOnNats("a client of one hub receives events from another hub on the same NATS server", {
+  jetStream: true,
+}, async (server) => {
+  await using here = await HubProcess.start(server.url());
+  await using there = await HubProcess.start(server.url());
+  using listener = await RawWebSocket.connect(here.port);
+  using publisher = await RawWebSocket.connect(there.port);
+  await listener.subscribe("color", "message.sent:*");
+  await publisher.say({ type: "color", payload: "red" }, { type: "message.sent", id: "5", payload: { text: "hi" } });
+  assert.deepEqual(await listener.take(2), [
+    { type: "color", id: "", payload: "red" },
+    { type: "message.sent", id: "5", payload: { text: "hi" } },
+  ]);
+});
 
 testOnNats(
   "a spoke loses no event when its hub is killed and it connects to another",
@@ -214,7 +259,7 @@ testOnNats("ollie logs in with a password, and never prints it", {
       ["pub", "-d", "x", withLogin.replace(/\/ollie$/, "")],
       ["pub", "-d", "x", "/tmp", "color", withLogin],
       ["sub", "color", withLogin],
-      ["sub", "-H", withLogin.replace(/ollie$/, "live")],
+      ["events", withLogin.replace(/ollie$/, "live")],
       ["sub", "--stream", "NONE", withLogin],
       ["sub", "--cursor", "/dev/null/x", withLogin],
       ["hub", "-l", "127.0.0.1:0", withLogin.replace("me:", "you:")],
@@ -233,11 +278,12 @@ testOnNats("ollie logs in with a password, and never prints it", {
 Deno.test("ollie logs in with a credentials file, named by an option or by the environment", async () => {
   using directory = temporaryDirectory();
   const { config, credentials } = makeCredentials();
-  await using server = await NatsServer.start({ config });
+  await using server = await NatsServer.start({ jetStream: true, config });
   const file = `${directory.path}/me.creds`;
   Deno.writeTextFileSync(file, credentials);
   Deno.writeTextFileSync(`${directory.path}/garbage`, "SUSECRET\n");
   const bus = server.url();
+  await ollie(["pub", "-d", "x", "--nats-creds", file, bus]);
   for (const [args, env] of [[["--nats-creds", file], {}], [[], { NATS_CREDS: file }]] as const) {
     await using hub = await startWith(["hub", "--listen", "127.0.0.1:0", ...args, bus], env);
     await using sub = await startWith(["sub", "-v", "-m", "-f", "text", ...args, bus], env);
@@ -268,16 +314,6 @@ Deno.test("ollie logs in with a credentials file, named by an option or by the e
   }
 });
 
-Deno.test("the first line of a server reports that NATS keeps no events without a stream", async () => {
-  await using server = await NatsServer.start({ jetStream: true });
-  const address = `nats://127.0.0.1:${server.port}/app`;
-  const withoutStream = ", but it keeps no events, since no stream stores app.>; create one with --create-stream";
-  for (const [remark, ...args] of [[withoutStream], ["", "--create-stream"]]) {
-    await using hub = new Running([...OLLIE, "hub", "--listen", "0", ...args, address]);
-    assert.equal(await hub.stderr.next(), `ollie hub: serving ${address}${remark}`);
-  }
-});
-
 /** Starts ollie and waits until it listens or has subscribed. */
 async function startWith(args: readonly string[], env: Record<string, string>): Promise<Running> {
   const words = Object.entries(env).map(([name, value]) => `${name}=${value}`);
@@ -305,6 +341,7 @@ Deno.test("ollie checks the server's name when it uses TLS", async () => {
   const hosts = ["localhost", "127.0.0.1"];
   for (const name of hosts) {
     await using server = await NatsServer.start({
+      jetStream: true,
       // By default, the server gives a handshake two seconds, which a busy machine can exceed.
       config: `tls { cert_file: "${path}/${name}.pem", key_file: "${path}/${name}.key", timeout: 120 }`,
     });
@@ -329,7 +366,7 @@ testOnNats("wrong options for NATS are refused before anything is done", {}, asy
         ["pub", "-d", "x", "--nats-creds", "f", "/tmp"],
         "--nats-creds needs nats://HOST:PORT/PREFIX, not /tmp",
       ],
-      [["hub", "--create-stream"], "--create-stream needs nats://HOST:PORT/PREFIX, not mem:"],
+      [["hub", "--replicas", "1"], "--replicas needs nats://HOST:PORT/PREFIX, not mem:"],
       [
         ["serve9p", "-l", "tcp:127.0.0.1:0", "--stream", "X"],
         "--stream needs nats://HOST:PORT/PREFIX, not mem:",
@@ -341,12 +378,6 @@ testOnNats("wrong options for NATS are refused before anything is done", {}, asy
     assert.equal(code, 2, stderr);
     assert(stderr.includes(reason), stderr);
   }
-  const { code, stderr } = await ollie(["sub", "-H", server.url()]);
-  assert.equal(code, 1);
-  assert.match(
-    stderr,
-    /cannot replay events: .* keeps no events, since the server has no JetStream/,
-  );
 });
 
 Deno.test("ollie sub --timeout exits with 124 when the server does not answer the search for a stream", async () => {

@@ -23,7 +23,7 @@ async function publishBehind(server: NatsServer, topic: string, payload: string,
 
 Deno.test("a client that reconnects to a hub misses no event of a publisher whose clock is behind", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+  await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
   await bus.publish("n", "before");
   await using hub = await serveHub(bus, { port: 0 });
   const port = Number(new URL(hub.url).port);
@@ -42,7 +42,7 @@ Deno.test("a client that reconnects to a hub misses no event of a publisher whos
 
 Deno.test("a cursor returns an unacknowledged event again if a clock is behind", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+  await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
   using directory = temporaryDirectory();
   const run = async (...handled: readonly string[]) => {
     const cursor = `${directory.path}/cursor`;
@@ -63,7 +63,7 @@ Deno.test("a cursor returns an unacknowledged event again if a clock is behind",
 
 Deno.test("a state holds the last event of a stream, even if an earlier one has a later date", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+  await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
   await bus.publish("light", JSON.stringify("on"));
   await using hub = await serveHub(bus, { port: 0 });
   await using spoke = new Spoke(hub.url);
@@ -76,7 +76,7 @@ Deno.test("a state holds the last event of a stream, even if an earlier one has 
 
 Deno.test("a client of a hub gets an unacknowledged event again, if a clock is behind", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+  await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
   await using hub = await serveHub(bus, { port: 0 });
   await using client = new HubBus(hub.url.replace("http", "ws"));
   using directory = temporaryDirectory();
@@ -101,7 +101,7 @@ Deno.test("a client of a hub gets an unacknowledged event again, if a clock is b
 
 Deno.test("a cursor returns no event again if a clock is an hour ahead", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+  await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
   await using hub = await serveHub(bus, { port: 0 });
   await using client = new HubBus(hub.url.replace("http", "ws"));
   await bus.publish("n", "1");

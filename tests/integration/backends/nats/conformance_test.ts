@@ -18,7 +18,7 @@ const jetStream = defineStoringBackend("a NATS stream", async (stack) => {
   let buses = 0;
   return () => {
     const stream = `bus${++buses}`;
-    const open = () => new NatsBus(server.url(stream), { stream, createStream: true });
+    const open = () => new NatsBus(server.url(stream), { stream });
     return {
       open,
       async remove({ length }, count) {
@@ -29,7 +29,6 @@ const jetStream = defineStoringBackend("a NATS stream", async (stack) => {
   };
 });
 
-testEvents({ name: "NATS", open: async (stack) => stack.use(new NatsBus(stack.use(await NatsServer.start()).url())) });
 testEvents(jetStream);
 testPeriods(jetStream);
 testGaps(jetStream);

@@ -6,7 +6,7 @@ import { testDeployments } from "../../../slow/backends/store/work/deployments.t
 import { captureConsole } from "../../../support/console.ts";
 import { NatsServer } from "./nats_server.ts";
 
-const openStream = (server: NatsServer) => new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+const openStream = (server: NatsServer) => new NatsBus(server.url(), { stream: "EVENTS" });
 
 testDeployments("NATS", async (stack) => {
   const server = stack.use(await NatsServer.start({ jetStream: true }));
@@ -14,9 +14,10 @@ testDeployments("NATS", async (stack) => {
 });
 
 Deno.test("a worker on NATS logs its new filter", async () => {
-  using log = captureConsole("error");
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = openStream(server);
+  await bus.ping();
+  using log = captureConsole("error");
   for (const filter of ["a", "b", "a"]) await bus.work("g", filter).ready;
   assert.match(log.messages.join("\n"), /^ollie: the group g now also handles "b", beginning with .*$/);
 });

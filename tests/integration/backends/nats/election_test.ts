@@ -15,7 +15,7 @@ Deno.test("no call fails when the leader is killed", async (t) => {
   const victim = await NatsServer.findLeader(nodes);
   const [survivor] = nodes.filter((node) => node !== victim);
   // One bus loses its connection, too. It then knows the other nodes only from the cluster.
-  const [moved, bus] = [victim, survivor].map((node) => stack.use(new NatsBus(node.url(), { createStream: true })));
+  const [moved, bus] = [victim, survivor].map((node) => stack.use(new NatsBus(node.url())));
   const { later, groups } = bus;
   assert(later !== undefined && groups !== undefined);
   for (const key of ["cancelled", "kept"]) await moved.publish("reminder", key, { ...LATER, key });
@@ -90,7 +90,7 @@ Deno.test("a bus makes its first reminder and its first retained event while the
   await using nodes = await NatsServer.startJetStreamCluster();
   const victim = await NatsServer.findLeader(nodes);
   const [survivor] = nodes.filter((node) => node !== victim);
-  await using bus = new NatsBus(survivor.url(), { createStream: true });
+  await using bus = new NatsBus(survivor.url());
   await bus.publish("color", "red");
   await NatsServer.awaitReplicas(nodes);
   await victim.takeLeadership("ollie");
@@ -101,7 +101,7 @@ Deno.test("a bus makes its first reminder and its first retained event while the
 
 Deno.test("a bus keeps its capabilities while it reconnects", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await using bus = await NatsBus.open(server.url(), { createStream: true });
+  await using bus = await NatsBus.open(server.url());
   await bus.ping();
   const { capabilities } = bus;
   await server.kill();

@@ -9,7 +9,7 @@ import { awaitReady, REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../../s
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true };
+const STREAM = { stream: "EVENTS" };
 const ttlMs = 600_000;
 
 function readStored(bus: NatsBus, from: RawSubscribeOptions["from"]) {

@@ -7,24 +7,25 @@ import { NatsServer } from "./nats_server.ts";
 Deno.test("a new stream has three replicas in a cluster, unless the options name a number", async () => {
   await using nodes = await NatsServer.startJetStreamCluster();
   for (const [prefix, replicas, expected] of [["a", undefined, 3], ["b", 1, 1]] as const) {
-    await using bus = new NatsBus(nodes[0].url(prefix), { createStream: true, replicas });
+    await using bus = new NatsBus(nodes[0].url(prefix), { replicas });
     await bus.publish("color", "red");
     await nodes[0].administer(async ({ streams }) => {
       assert.equal((await streams.info(prefix)).config.num_replicas, expected);
     });
   }
-  await assert.rejects(NatsBus.open(nodes[0].url("b"), { replicas: 3 }), /with 3 replicas: it has 1; run nats stream/);
+  await using refused = await NatsBus.open(nodes[0].url("b"), { replicas: 3 });
+  await assert.rejects(refused.identity(), /with 3 replicas: it has 1; run nats stream/);
 });
 
 Deno.test("a single server refuses three replicas with a remedy", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await using bus = new NatsBus(server.url(), { createStream: true, replicas: 3 });
+  await using bus = new NatsBus(server.url(), { replicas: 3 });
   await assert.rejects(bus.publish("color", "red"), /with 3 replicas: .*name fewer with --replicas/);
 });
 
 Deno.test("a bus leaves its only seed when that node is paused", async () => {
   await using nodes = await NatsServer.startJetStreamCluster();
-  await using bus = new NatsBus(nodes[0].url(), { createStream: true });
+  await using bus = new NatsBus(nodes[0].url());
   await using events = bus.subscribe("color", REJECT_ON_LOSS);
   await events.ready;
   await bus.publish("color", "red");
@@ -36,7 +37,7 @@ Deno.test("a bus leaves its only seed when that node is paused", async () => {
 
 Deno.test("a subscriber that resumes at a deposed leader gets no gap and no repeat", async () => {
   await using nodes = await NatsServer.startJetStreamCluster();
-  await using bus = new NatsBus(nodes[0].url(), { createStream: true });
+  await using bus = new NatsBus(nodes[0].url());
   await bus.publish("color", "red");
   await NatsServer.awaitReplicas(nodes);
   let leader: string | undefined;
@@ -52,14 +53,15 @@ Deno.test("a subscriber that resumes at a deposed leader gets no gap and no repe
   stale.goOn();
 
   await using events = bus.subscribe("color", { ...REJECT_ON_LOSS, from: { after: id } });
-  await assert.rejects(NatsBus.open(stale.url()), /no leader|unavailable|does not answer/);
+  await using refused = await NatsBus.open(stale.url());
+  await assert.rejects(refused.identity(), /no leader|unavailable|does not answer/);
   await Promise.all(others.map((node) => node.restart()));
   assert.deepEqual(await takeTexts(events, 1), ["blue"]);
 });
 
 Deno.test("a worker that joins without a quorum waits for one, and retries a job on two nodes", async () => {
   await using nodes = await NatsServer.startJetStreamCluster();
-  await using bus = new NatsBus(nodes[0].url(), { createStream: true });
+  await using bus = new NatsBus(nodes[0].url());
   await bus.publish("color", "red");
   {
     await using first = bus.work("paint");

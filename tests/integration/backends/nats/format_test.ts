@@ -8,7 +8,7 @@ import { temporaryDirectory } from "../../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true };
+const STREAM = { stream: "EVENTS" };
 const EVENTS = { name: "EVENTS", subjects: ["ollie.>"] };
 const TIME = "2026-05-08T12:34:56.000000000Z";
 
@@ -143,7 +143,8 @@ for (const [sign, format, create] of OTHER_STREAMS) {
     await create(server);
     await assert.rejects(bus.ping(), expectRefusal(format));
     await assert.rejects(bus.subscribe(">").ready, expectRefusal(format));
-    await assert.rejects(NatsBus.open(server.url()), expectRefusal(format));
+    await using fresh = new NatsBus(server.url());
+    await assert.rejects(fresh.identity(), expectRefusal(format));
   });
 }
 
@@ -163,7 +164,7 @@ Deno.test("each command refuses a NATS stream of format 1, and leaves it unchang
   const before = await dumpStreams(server);
   const url = server.url();
   const commands = [
-    ["pub", "--create-stream", "-d", "x", url, "a"],
+    ["pub", "-d", "x", url, "a"],
     ["sub", url],
     ["work", "--group", "g", url, "--", "true"],
     ["later", url],

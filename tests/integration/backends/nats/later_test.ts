@@ -9,7 +9,7 @@ import { storedTexts, takeTexts } from "../../../support/reading.ts";
 import { cancelWhenDue } from "./delayed_races.ts";
 import { NatsServer } from "./nats_server.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true };
+const STREAM = { stream: "EVENTS" };
 const FAR = "2999-12-24T18:00:00.000000000Z";
 
 const soon = (ms = 100) => ({ due: new Date(Date.now() + ms).toISOString() });

@@ -40,7 +40,7 @@ async function fetchPayloads(server: NatsServer, stream: string, count: number):
   return (await take(events, count)).map(({ payload }) => new TextDecoder().decode(payload));
 }
 
-const TO_STREAM = ["--stream", "EVENTS", "--create-stream"];
+const TO_STREAM = ["--stream", "EVENTS"];
 
 testOnNats(
   "a stream has each event once, in order, when the link is killed again and again",
@@ -89,42 +89,39 @@ testOnNats(
 );
 
 testOnNats(
-  "links in a circle through a stream, or through a server without one, copy each event once",
+  "links in a circle through a stream copy each event once",
   { jetStream: true },
   async (server, directory) => {
-    const args = [TO_STREAM, []];
-    for (const [i, options] of args.entries()) {
-      const a = `${directory}/${i}`;
-      const address = server.url(`circle${i}`);
-      await using there = await Running.link(...options, a, address);
-      await using back = await Running.link(...options, address, a);
-      await using bus = new DirectoryBus(a);
-      await using nats = new NatsBus(address, { stream: options.at(1) });
-      await using events = nats.subscribe(">");
-      await events.ready;
-      for (let n = 0; n < 50; n++) await Promise.all([bus.publish("n", `a ${n}`), nats.publish("n", `nats ${n}`)]);
-      await bus.publish("n", "last");
-      const seen = (await take(events, 101)).map(({ payload }) => new TextDecoder().decode(payload));
-      await nats.publish("n", "the very last");
-      await until("the very last", () => readPayloads(a).includes("the very last"));
-      for (const link of [there, back]) {
-        link.signal("SIGTERM");
-        await link.status;
-        assert.deepEqual((await link.stderr.rest()).filter((line) => !line.includes("keeps no events")), []);
-      }
-      const expected = Array.from({ length: 50 }, (_, n) => [`a ${n}`, `nats ${n}`]).flat();
-      assert.deepEqual(seen.sort(), [...expected, "last"].sort());
-      assert.deepEqual(readPayloads(a).sort(), [...expected, "last", "the very last"].sort());
-      // This event was published after the others, so those have arrived.
-      const { value } = await events.next();
-      assert.equal(new TextDecoder().decode(value?.payload), "the very last");
+    const a = `${directory}/a`;
+    const address = server.url();
+    await using there = await Running.link(a, address);
+    await using back = await Running.link(address, a);
+    await using bus = new DirectoryBus(a);
+    await using nats = new NatsBus(address);
+    await using events = nats.subscribe(">");
+    await events.ready;
+    for (let n = 0; n < 50; n++) await Promise.all([bus.publish("n", `a ${n}`), nats.publish("n", `nats ${n}`)]);
+    await bus.publish("n", "last");
+    const seen = (await take(events, 101)).map(({ payload }) => new TextDecoder().decode(payload));
+    await nats.publish("n", "the very last");
+    await until("the very last", () => readPayloads(a).includes("the very last"));
+    for (const link of [there, back]) {
+      link.signal("SIGTERM");
+      await link.status;
+      assert.deepEqual(await link.stderr.rest(), []);
     }
+    const expected = Array.from({ length: 50 }, (_, n) => [`a ${n}`, `nats ${n}`]).flat();
+    assert.deepEqual(seen.sort(), [...expected, "last"].sort());
+    assert.deepEqual(readPayloads(a).sort(), [...expected, "last", "the very last"].sort());
+    // This event was published after the others, so those have arrived.
+    const { value } = await events.next();
+    assert.equal(new TextDecoder().decode(value?.payload), "the very last");
   },
 );
 
 testOnNats("a link between two streams copies each event once", { jetStream: true }, async (server, directory) => {
   await ollie(["pub", "-d", "red", ...TO_STREAM, server.url("a"), "color"]);
-  const args = ["--stream", "COPY", "--create-stream", server.url("a"), server.url("ollie")];
+  const args = ["--stream", "COPY", server.url("a"), server.url("ollie")];
   await using link = await Running.link("--cursor", `${directory}/cursor`, ...args);
   await until("the event", async () => await countMessages(server, "COPY") === 1);
   assert.deepEqual(await fetchPayloads(server, "COPY", 1), ["red"]);
@@ -133,15 +130,10 @@ testOnNats("a link between two streams copies each event once", { jetStream: tru
 });
 
 testOnNats(
-  "a link from a NATS server without a stream refuses a cursor, and one to NATS reports events that are too long",
-  {
-    config: "max_payload: 2000",
-  },
+  "a link to NATS reports events that are too long",
+  { jetStream: true, config: "max_payload: 2000" },
   async (server, directory) => {
     const cursor = ["--cursor", `${directory}/cursor`];
-    const { code, stderr } = await ollie(["link", ...cursor, server.url(), `${directory}/b`]);
-    assert.equal(code, 1);
-    assert.match(stderr, /^ollie link: [^\n]*keeps no events[^\n]*\n$/);
     const a = `${directory}/a`;
     await using bus = new DirectoryBus(a);
     await using link = await Running.link(...cursor, a, server.url());
@@ -151,7 +143,6 @@ testOnNats(
     await bus.publish("n", "x".repeat(3000));
     await bus.publish("n", "short");
     assert.equal((await take(events, 1))[0].payload.length, 5);
-    assert.match(await link.stderr.next() ?? "", /keeps no events/);
     assert.match(
       await link.stderr.next() ?? "",
       /is not copied: the event has 3000 bytes: nats:\S+ takes at most 2000/,

@@ -13,7 +13,7 @@ Deno.test("links to a stream and on to a directory keep times and headers", asyn
   await using server = await NatsServer.start({ jetStream: true });
   using directory = temporaryDirectory();
   await using source = new DirectoryBus(`${directory.path}/source`);
-  await using stream = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+  await using stream = new NatsBus(server.url(), { stream: "EVENTS" });
   await using target = new DirectoryBus(`${directory.path}/target`);
   const headers = { "content-type": "text/plain" };
   const time = "2020-01-01T00:00:00.000000001Z";
@@ -29,7 +29,7 @@ Deno.test("links to a stream and on to a directory keep times and headers", asyn
 Deno.test("links that read a stream through a hub or a 9P server keep the times of originals", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   using directory = temporaryDirectory();
-  await using stream = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+  await using stream = new NatsBus(server.url(), { stream: "EVENTS" });
   await using hub = await serveHub(stream, { port: 0, dashboard: false });
   await using ninep = await serveNinep(stream, { listen: "tcp:127.0.0.1:0" });
   await using hubClient = new HubBus(hub.url.replace("http", "ws"));

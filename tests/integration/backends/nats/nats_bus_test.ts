@@ -1,9 +1,9 @@
-/** A NATS bus on a real server, with a stream and without one, and together with other NATS clients. */
+/** A NATS bus on a real server, and together with other NATS clients. */
 import { headers, jetstreamManager } from "../../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import type { NatsOptions } from "../../../../lib/backends/nats/options.ts";
-import { OversizedEventError, type RawEvent } from "../../../../lib/backends/mod.ts";
-import { BusError, FilterError, SlowConsumerError, TopicError } from "../../../../mod.ts";
+import { OversizedEventError } from "../../../../lib/backends/mod.ts";
+import { BusError, FilterError, TopicError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -11,15 +11,9 @@ import { testOnNats } from "./test_on_nats.ts";
 import assert from "node:assert/strict";
 import fc from "fast-check";
 
-const STREAM = { stream: "EVENTS", createStream: true } as const;
-const KINDS: readonly (readonly [string, NatsOptions])[] = [["without a stream", {}], ["with a stream", STREAM]];
+const STREAM = { stream: "EVENTS" } as const;
 
-/** Runs a test on two new servers: with a stream, and without one. */
-function testBoth(name: string, run: (bus: NatsBus, server: NatsServer, options: NatsOptions) => Promise<void>): void {
-  for (const [kind, options] of KINDS) testOnNats(`${name}, ${kind}`, options, run);
-}
-
-testBoth("each subscriber receives the events that match, once, in order", async (bus, server, options) => {
+testOnNats("each subscriber receives the events that match, once, in order", STREAM, async (bus, server, options) => {
   const all = bus.subscribe(">", REJECT_ON_LOSS);
   const some = bus.subscribe(["color", "*", "c.*"], REJECT_ON_LOSS);
   const colors = bus.subscribe("color", REJECT_ON_LOSS);
@@ -35,37 +29,36 @@ testBoth("each subscriber receives the events that match, once, in order", async
   assert.deepEqual(await takeTexts(overlapping, 2), ["hi", "x"]);
 });
 
-for (const [kind, options] of KINDS) {
-  Deno.test(`an event of another client that is longer than 10 MiB is reported, and the next one is delivered, ${kind}`, async () => {
-    await using server = await NatsServer.start({
-      jetStream: options.stream !== undefined,
-      config: "max_payload: 33554432\nmax_pending: 67108864",
-    });
-    await using bus = new NatsBus(server.url(), options);
-    const live = bus.subscribe(">", REJECT_ON_LOSS);
-    const others = bus.subscribe("small", REJECT_ON_LOSS);
-    await Promise.all([live.ready, others.ready]);
-    const nats = await server.connect();
-    nats.publish("ollie.large", new Uint8Array(20_000_000));
-    nats.publish("ollie.small", "next");
-    await nats.flush();
-    const past = options.stream === undefined ? [] : [bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" })];
-    for (const events of [live, ...past]) {
-      await assert.rejects(within(events.next(), "the report"), (error) => {
-        assert(error instanceof OversizedEventError);
-        assert.deepEqual([error.event.topic, error.bytes], ["large", 20_000_000]);
-        assert.match(error.message, /its payload has 20000000 bytes, and 10485760 are allowed/);
-        return true;
-      });
-      assert.deepEqual(await takeTexts(events, 1), ["next"]);
-    }
-    assert.deepEqual(await takeTexts(others, 1), ["next"]);
-    await nats.close();
+Deno.test("an event of another client that is longer than 10 MiB is reported, and the next one is delivered", async () => {
+  await using server = await NatsServer.start({
+    jetStream: true,
+    config: "max_payload: 33554432\nmax_pending: 67108864",
   });
-}
+  await using bus = new NatsBus(server.url(), STREAM);
+  const live = bus.subscribe(">", REJECT_ON_LOSS);
+  const others = bus.subscribe("small", REJECT_ON_LOSS);
+  await Promise.all([live.ready, others.ready]);
+  const nats = await server.connect();
+  nats.publish("ollie.large", new Uint8Array(20_000_000));
+  nats.publish("ollie.small", "next");
+  await nats.flush();
+  const past = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
+  for (const events of [live, past]) {
+    await assert.rejects(within(events.next(), "the report"), (error) => {
+      assert(error instanceof OversizedEventError);
+      assert.deepEqual([error.event.topic, error.bytes], ["large", 20_000_000]);
+      assert.match(error.message, /its payload has 20000000 bytes, and 10485760 are allowed/);
+      return true;
+    });
+    assert.deepEqual(await takeTexts(events, 1), ["next"]);
+  }
+  assert.deepEqual(await takeTexts(others, 1), ["next"]);
+  await nats.close();
+});
 
-testBoth(
+testOnNats(
   "all subscribers receive the same event, with the id and the time that its publisher received",
+  STREAM,
   async (bus, server, options) => {
     await using other = new NatsBus(server.url(), options);
     const here = bus.subscribe(">", REJECT_ON_LOSS);
@@ -84,7 +77,7 @@ testBoth(
   },
 );
 
-testBoth("property: every topic and every payload arrives unchanged", async (bus) => {
+testOnNats("property: every topic and every payload arrives unchanged", STREAM, async (bus) => {
   const events = bus.subscribe(">", REJECT_ON_LOSS);
   await events.ready;
   const segment = fc.oneof(
@@ -110,13 +103,13 @@ testBoth("property: every topic and every payload arrives unchanged", async (bus
   );
 });
 
-testBoth("an aborted signal leaves nothing behind, even before there is a connection", async (bus) => {
+testOnNats("an aborted signal leaves nothing behind, even before there is a connection", STREAM, async (bus) => {
   const already = bus.subscribe(">", { ...REJECT_ON_LOSS, signal: AbortSignal.abort() });
   assert.deepEqual(await within(already.next(), "the end"), { done: true, value: undefined });
   await already.ready;
 });
 
-testBoth("invalid input is refused with the reason", async (bus, server) => {
+testOnNats("invalid input is refused with the reason", STREAM, async (bus, server) => {
   await assert.rejects(bus.publish("a..b", ""), TopicError);
   assert.throws(() => bus.subscribe(["a", "b..c"], REJECT_ON_LOSS), FilterError);
   await assert.rejects(
@@ -141,43 +134,6 @@ testBoth("invalid input is refused with the reason", async (bus, server) => {
   await using stranger = new NatsBus(server.url("other"));
   await stranger.publish("a", "not for us");
 });
-
-// Without a stream.
-
-testOnNats(
-  "without a stream there are no stored events, and a subscriber that asks for them gets the remedy",
-  {},
-  async (bus) => {
-    for (const from of ["start", { after: "1-a" }, { last: 1 }] as const) {
-      await assert.rejects(
-        bus.subscribe(">", { ...REJECT_ON_LOSS, from }).next(),
-        (error) => error instanceof BusError && /--create-stream/.test(error.message),
-      );
-    }
-    const now = bus.subscribe(">", { ...REJECT_ON_LOSS, resumable: true });
-    await now.ready;
-    assert.equal(now.position, undefined);
-  },
-);
-
-testOnNats("a slow reader receives the queued events, then an error, and does not delay others", {
-  maxQueueBytes: 100_000,
-}, async (bus) => {
-  const slow = bus.subscribe(">", REJECT_ON_LOSS);
-  const fast = bus.subscribe(">", REJECT_ON_LOSS);
-  await Promise.all([slow.ready, fast.ready]);
-  for (let i = 0; i < 200; i++) {
-    await bus.publish("a", new Uint8Array(1000));
-    await take(fast, 1);
-  }
-  const events: RawEvent[] = [];
-  await assert.rejects(async () => {
-    for await (const event of slow) events.push(event);
-  }, (error) => error instanceof SlowConsumerError && error.message.includes(events.at(-1)?.id ?? "?"));
-  assert.equal(events.length, Math.floor(100_000 / 1256));
-});
-
-// With a stream.
 
 testOnNats(
   "a subscription delivers stored events in order, then live ones, from where it asks",
@@ -290,19 +246,19 @@ Deno.test("a bus needs a stream that exists and stores its subjects", async () =
   const refusals: readonly (readonly [string, NatsOptions, RegExp])[] = [
     [
       server.url(),
-      { stream: "NONE" },
-      /the stream "NONE" at \S+ does not exist; create it with --create-stream/,
+      { stream: "NONE", mustExist: true },
+      /the stream "NONE" at \S+ it does not exist; check the address/,
     ],
-    [plain.url(), { stream: "X", createStream: true }, /the server has no JetStream/],
+    [plain.url(), { stream: "X" }, /the server has no JetStream/],
     [
       server.url("other"),
       { stream: "EVENTS" },
       /cannot use the stream "EVENTS" at \S+: it stores ollie\.>, not other\.>; name another one/,
     ],
-    [server.url(), { stream: "a.b", createStream: true }, /cannot use the stream "a\.b"/],
+    [server.url(), { stream: "a.b" }, /cannot use the stream "a\.b"/],
     [
       server.url("ollie.deeper"),
-      { stream: "DEEPER", createStream: true },
+      { stream: "DEEPER" },
       /cannot use the stream "DEEPER" .*overlap/,
     ],
   ];
@@ -336,9 +292,10 @@ testOnNats("a stream stores a long key or producer as a hash, and recognizes it"
 
 // Other NATS clients.
 
-testBoth(
+testOnNats(
   "other NATS clients receive what the bus publishes, and the bus what they publish",
-  async (bus, server, options) => {
+  STREAM,
+  async (bus, server) => {
     const nats = await server.connect();
     const events = bus.subscribe(">", REJECT_ON_LOSS);
     await events.ready;
@@ -361,11 +318,9 @@ testBoth(
       assert.deepEqual([message.subject, message.string()], ["ollie.number", "one"]);
       assert(message.headers?.get("Nats-Msg-Id").startsWith(time));
     }
-    if (options.stream !== undefined) {
-      const manager = await jetstreamManager(nats);
-      const { config } = await manager.streams.info("EVENTS");
-      assert.deepEqual([config.subjects, config.storage, config.retention], [["ollie.>"], "file", "limits"]);
-    }
+    const manager = await jetstreamManager(nats);
+    const { config } = await manager.streams.info("EVENTS");
+    assert.deepEqual([config.subjects, config.storage, config.retention], [["ollie.>"], "file", "limits"]);
     await nats.close();
   },
 );
@@ -401,26 +356,3 @@ testOnNats(
     await nats.close();
   },
 );
-
-Deno.test("all of many clients that create a stream at the same time can use it", async () => {
-  await using server = await NatsServer.start({ jetStream: true });
-  await Promise.all(Array.from({ length: 20 }, async (_, i) => {
-    await using bus = new NatsBus(server.url(), STREAM);
-    await bus.publish("n", `${i}`);
-  }));
-  await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
-  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
-  assert.deepEqual((await takeTexts(events, 20)).sort(), Array.from({ length: 20 }, (_, i) => `${i}`).sort());
-});
-
-testOnNats("a subscriber without a stream does not take a publisher's probe for an event", {}, async (bus, server) => {
-  await using events = bus.subscribe("n", REJECT_ON_LOSS);
-  await events.ready;
-  const nats = await server.connect();
-  const condition = headers();
-  condition.set("Nats-Expected-Last-Sequence", `${Number.MAX_SAFE_INTEGER}`);
-  nats.publish("ollie.n", "probe", { headers: condition });
-  nats.publish("ollie.n", "event");
-  await nats.drain();
-  assert.deepEqual(await takeTexts(events, 1), ["event"]);
-});

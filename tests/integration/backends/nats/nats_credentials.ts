@@ -12,13 +12,17 @@ export interface Credentials {
 /** Creates new credentials. */
 export function makeCredentials(): Credentials {
   const [operator, account, user] = [createOperator(), createAccount(), createUser()];
-  const accountToken = token(operator, account, { type: "account", limits: UNLIMITED });
+  const accountToken = token(operator, account, { type: "account", limits: { ...UNLIMITED, ...STORAGE } });
+  // JetStream needs a system account.
+  const system = createAccount();
+  const systemToken = token(operator, system, { type: "account", limits: UNLIMITED });
   const userToken = token(account, user, { type: "user", subs: -1, data: -1, payload: -1 });
   const seed = new TextDecoder().decode(user.getSeed());
   return {
     config: `operator: ${token(operator, operator, { type: "operator" })}
+system_account: ${system.getPublicKey()}
 resolver: MEMORY
-resolver_preload: { ${account.getPublicKey()}: ${accountToken} }`,
+resolver_preload: { ${account.getPublicKey()}: ${accountToken}, ${system.getPublicKey()}: ${systemToken} }`,
     credentials: `-----BEGIN NATS USER JWT-----
 ${userToken}
 ------END NATS USER JWT------
@@ -30,6 +34,7 @@ ${seed}
   };
 }
 
+const STORAGE = { mem_storage: -1, disk_storage: -1, streams: -1, consumer: -1 };
 const UNLIMITED = { subs: -1, data: -1, payload: -1, imports: -1, exports: -1, wildcards: true, conn: -1, leaf: -1 };
 
 /** Signs claims about an account or a user. */

@@ -92,16 +92,6 @@ export class NatsServer extends ServerProcess {
     }
   }
 
-  /** Starts two servers that are a cluster. */
-  static async startCluster(): Promise<NatsServer[]> {
-    const route = `127.0.0.1:${await freePort()}`;
-    const first = await NatsServer.start({ config: `cluster { name: test, listen: '${route}' }` });
-    const second = await NatsServer.start({
-      config: `cluster { name: test, listen: '127.0.0.1:-1', routes: ['nats://${route}'] }`,
-    });
-    return [first, second];
-  }
-
   /** Starts three servers with JetStream that are a cluster, and waits until each knows the leader. */
   static async startJetStreamCluster(): Promise<readonly NatsServer[] & AsyncDisposable> {
     const ports = await Array.fromAsync({ length: 3 }, () => freePort());

@@ -9,7 +9,7 @@ import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true } as const;
+const STREAM = { stream: "EVENTS" } as const;
 
 async function copy(from: string, to: string): Promise<void> {
   await Deno.remove(to, { recursive: true }).catch(() => {});

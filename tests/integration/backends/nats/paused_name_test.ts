@@ -2,6 +2,6 @@
 import { checkPausedName } from "../../../servers/auth/paused_name.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true } as const;
+const STREAM = { stream: "EVENTS" } as const;
 
 testOnNats("a name that sits out delays no other name on NATS", STREAM, (bus) => checkPausedName(bus));

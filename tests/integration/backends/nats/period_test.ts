@@ -13,7 +13,7 @@ import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../../suppor
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true } as const;
+const STREAM = { stream: "EVENTS" } as const;
 
 /** Publishes events one after another. Each is given as `TOPIC=PAYLOAD`. */
 async function publishAll(bus: RawBus, ...events: string[]): Promise<Published[]> {
@@ -205,21 +205,15 @@ testOnNats("a subscription until a time in the past ends after the events dated 
   assert.deepEqual(await before("1970-01-01T00:00Z"), []);
 });
 
-for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {}]] as const) {
-  testOnNats(`a subscription until a time in the future ends then, ${kind}`, options, async (bus) => {
-    const before = formatEpochMs(Date.now() + 500);
-    const events = bus.subscribe("a", { ...REJECT_ON_LOSS, until: { before } });
-    await events.ready;
-    await publishAll(bus, "a=1", "b=2", "a=3");
-    const all = await take(events, Infinity);
-    assert.deepEqual(decodePayloads(all.filter(({ time }) => time < before)), decodePayloads(all));
-    assert.deepEqual(decodePayloads(all), ["1", "3"].slice(0, all.length));
-    assert(Date.now() >= parseEpochMs(before));
-  });
-}
-
-testOnNats("without a stream, a subscription until now ends at once", {}, async (bus) => {
-  assert.deepEqual(await readAll(bus, ">", { until: "now" }), []);
+testOnNats("a subscription until a time in the future ends then", STREAM, async (bus) => {
+  const before = formatEpochMs(Date.now() + 500);
+  const events = bus.subscribe("a", { ...REJECT_ON_LOSS, until: { before } });
+  await events.ready;
+  await publishAll(bus, "a=1", "b=2", "a=3");
+  const all = await take(events, Infinity);
+  assert.deepEqual(decodePayloads(all.filter(({ time }) => time < before)), decodePayloads(all));
+  assert.deepEqual(decodePayloads(all), ["1", "3"].slice(0, all.length));
+  assert(Date.now() >= parseEpochMs(before));
 });
 
 testOnNats("a cursor returns the events since the last run, and ends", STREAM, async (bus) => {

@@ -17,7 +17,7 @@ async function tryWith(permissions: string, run: (bus: NatsBus, server: NatsServ
     config: `authorization { users = [{ user: admin, password: x }, { user: me, password: x, ${rights} }] }`,
   });
   const url = (user: string) => server.url("app").replace("//", `//${user}:x@`);
-  await using admin = new NatsBus(url("admin"), { stream: "EVENTS", createStream: true });
+  await using admin = new NatsBus(url("admin"), { stream: "EVENTS" });
   await admin.publish("a", "1");
   await using bus = await NatsBus.open(url("me"));
   await run(bus, server);

@@ -8,7 +8,7 @@ import { startTcpProxy } from "../../../support/tcp_proxy.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true };
+const STREAM = { stream: "EVENTS" };
 
 /** Publishes each word to the topic of its first letter, and returns the ids. */
 async function publish(bus: NatsBus, words: string): Promise<string[]> {

@@ -148,7 +148,7 @@ Deno.test("an event with a forbidden subject fails, and does not hold up the nex
   const config =
     `authorization { users: [{ user: u, password: p, permissions: { publish: { deny: "ollie.secret" } } }] }`;
   await using server = await NatsServer.start({ jetStream: true, config });
-  await using bus = await NatsBus.open(server.url().replace("//", "//u:p@"), { createStream: true });
+  await using bus = await NatsBus.open(server.url().replace("//", "//u:p@"));
   await assert.rejects(bus.publish("secret", "a"), /did not take the event/);
   await bus.publish("n", "b");
 });

@@ -11,7 +11,7 @@ import { awaitReady, REJECT_ON_LOSS, storedTexts, takeJob, takeTexts } from "../
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true };
+const STREAM = { stream: "EVENTS" };
 
 async function publishSix(bus: NatsBus): Promise<void> {
   for (const text of ["a1", "b1", "a2", "b2", "a3", "b3"]) await bus.publish(text[0], text);

@@ -7,7 +7,7 @@ import { takeTexts } from "../../../support/reading.ts";
 import { startTcpProxy } from "../../../support/tcp_proxy.ts";
 import { NatsServer } from "./nats_server.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true };
+const STREAM = { stream: "EVENTS" };
 
 /** Starts a proxy for a server. After an outage, it acts as a cluster does that cannot place consumers yet. */
 async function startProxy(serverPort: number) {

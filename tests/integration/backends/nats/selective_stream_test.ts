@@ -8,7 +8,7 @@ import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { until } from "../../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true };
+const STREAM = { stream: "EVENTS" };
 
 /** Starts a server, a hub on its stream, and a publisher. */
 async function startScene(stack: AsyncDisposableStack) {

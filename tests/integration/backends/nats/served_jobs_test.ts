@@ -6,7 +6,7 @@ import { NatsServer } from "./nats_server.ts";
 testServedJobs("NATS", async () => {
   await using stack = new AsyncDisposableStack();
   const server = stack.use(await NatsServer.start({ jetStream: true }));
-  const bus = stack.use(new NatsBus(server.url(), { stream: "EVENTS", createStream: true }));
+  const bus = stack.use(new NatsBus(server.url(), { stream: "EVENTS" }));
   // The jobs of a killed hub wait for the consumer's ack-wait.
   await using jobs = bus.work("g");
   await jobs.ready;

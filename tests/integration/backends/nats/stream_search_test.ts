@@ -1,18 +1,16 @@
-/** A bus whose options name no stream finds the one that stores its prefix when it is opened. */
+/** A bus whose options name no stream finds the one that stores its prefix, or creates it. */
 import assert from "node:assert/strict";
 import { RetentionPolicy, type StreamConfig } from "../../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { HubBus, openRawBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
-import { RefusedEventError } from "../../../../mod.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../../support/reading.ts";
 import { NatsServer, type NatsServerOptions } from "./nats_server.ts";
 
 const FAR = "2999-12-24";
 const STORED_ID = /^\d+-[0-9a-z]+$/;
 
-/** Runs a test on a new server, with a bus that has the prefix `app` and was opened before any stream existed. */
+/** Runs a test on a new server, with a bus that has the prefix `app` and has yet to connect. */
 function test(
   name: string,
   run: (bus: RawBus, server: NatsServer) => Promise<void>,
@@ -33,13 +31,11 @@ async function storedTexts(bus: RawBus): Promise<(string | undefined)[]> {
   return decodePayloads(await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start", until: "now" }), Infinity));
 }
 
-/** Checks that a bus passes on live events, and refuses a replay with a reason. */
-async function checkOnlyLive(bus: RawBus, reason: RegExp): Promise<void> {
-  await using events = bus.subscribe(">", REJECT_ON_LOSS);
-  await events.ready;
-  await bus.publish("a.b", "live");
-  assert.deepEqual([await takeTexts(events, 1), events.position], [["live"], undefined]);
-  await assert.rejects(storedTexts(bus), reason);
+/** Checks that a bus refuses to publish and to subscribe. */
+async function checkRefused(address: string, code: string, message: RegExp): Promise<void> {
+  await using bus = await openRawBus(address);
+  await assert.rejects(bus.publish("a.b", "x"), { code, message });
+  await assert.rejects(bus.subscribe(">").ready, { code, message });
 }
 
 test("a bus finds its stream for each call that is its first", async (_, server) => {
@@ -82,7 +78,7 @@ test("the first subscription of a bus reads the stream that it found, with posit
 });
 
 test("a subscription that is cancelled before the bus has connected stays cancelled", async (_, server) => {
-  await using bus = new NatsBus(server.url("app"), { createStream: true });
+  await using bus = new NatsBus(server.url("app"));
   const stop = new AbortController();
   const [returned, aborted] = [bus.subscribe("n"), bus.subscribe("n", { signal: stop.signal })];
   const asked = [returned.next(), aborted.next()];
@@ -105,10 +101,10 @@ test("a hub finds the stream, and joins its replay to live events", async (_, se
   assert(events.position?.startsWith(id));
 });
 
-test("createStream names a new stream after the prefix, and keeps one that exists", async (_, server) => {
+test("a bus names a new stream after the prefix, and keeps one that exists", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
   for (const prefix of ["app", "shop.orders"]) {
-    await using bus = await openRawBus(server.url(prefix), { createStream: true });
+    await using bus = await openRawBus(server.url(prefix));
     assert.match((await bus.publish("n", "1")).id, STORED_ID);
   }
   await server.administer(async ({ streams }) => {
@@ -116,98 +112,74 @@ test("createStream names a new stream after the prefix, and keeps one that exist
   });
 });
 
-test("a bus without a stream refuses each call that needs one, with the remedy", async (bus) => {
-  const reason = /keeps no events, since no stream stores app\.>; create one with --create-stream/;
-  await assert.rejects(bus.work("g").ready, reason);
-  await assert.rejects(bus.publish("n", "", { due: FAR }), RefusedEventError);
-  await checkOnlyLive(bus, reason);
-  assert.deepEqual([bus.groups, bus.later], [undefined, undefined]);
+test("the first use of a bus creates its stream, and reports that once", async (other, server) => {
+  const logged: string[] = [];
+  for (const text of ["1", "2"]) {
+    await using bus = await openRawBus(server.url("app"), { log: (line) => logged.push(line) });
+    await bus.publish("n", text);
+  }
+  assert.deepEqual(logged, [`there is no bus at ${server.url("app")} yet: creating the stream "app"`]);
+  assert.deepEqual(await storedTexts(other), ["1", "2"]);
 });
 
-test("a bus is only live on a server without JetStream", (bus) => checkOnlyLive(bus, /start it with -js/), {});
+Deno.test("all of many clients that create a stream at the same time can use it", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await Promise.all(Array.from({ length: 20 }, async (_, i) => {
+    await using bus = new NatsBus(server.url());
+    await bus.publish("n", `${i}`);
+  }));
+  await using bus = new NatsBus(server.url());
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
+  assert.deepEqual((await takeTexts(events, 20)).sort(), Array.from({ length: 20 }, (_, i) => `${i}`).sort());
+});
 
-test(
-  "a bus is only live if a subscriber to all subjects receives its search, and no server answers",
-  async (_, server) => {
-    const nats = await server.connect();
-    try {
-      nats.subscribe(">");
-      await nats.flush();
-      await using bus = await openRawBus(server.url("app"));
-      await checkOnlyLive(bus, /start it with -js/);
-    } finally {
-      await nats.close();
-    }
-  },
-  {},
-);
+test("a publish fails when the stream was deleted, also if a plain subscriber receives it", async (bus, server) => {
+  // A publisher gives up after this window.
+  await addStream(server, "EVENTS", "app.>", { duplicate_window: 500 * 1e6 });
+  await bus.ping();
+  await server.administer(({ streams }) => streams.delete("EVENTS"));
+  await using nats = await server.connect();
+  nats.subscribe("app.>");
+  await nats.flush();
+  await assert.rejects(bus.publish("n", "1"), /has not acknowledged the event/);
+});
 
-test("a bus is only live, and names the streams, if they store parts of its prefix", async (_, server) => {
+test("a bus refuses a server without JetStream", async (_, server) => {
+  await checkRefused(server.url(), "unsupported", /start it with -js/);
+  // With this subscriber, the server no longer reports that the search has no responder.
+  await using nats = await server.connect();
+  nats.subscribe(">");
+  await nats.flush();
+  await checkRefused(server.url(), "unsupported", /start it with -js/);
+}, {});
+
+test("a bus refuses a stream with a part of its prefix, a work queue, and one with no_ack", async (_, server) => {
   await addStream(server, "A", "app.a.>");
-  await using bus = await openRawBus(server.url("app"));
-  await checkOnlyLive(bus, /the stream "A" stores only a part of app\.>, with app\.a\.>; use the prefix of that part/);
-  await addStream(server, "B", "app.b.>");
-  const reason = /the streams "A" and "B" each store only a part of app\.>; use the prefix of one of them/;
-  await using second = await openRawBus(server.url("app"));
-  await checkOnlyLive(second, reason);
-  await using creating = await openRawBus(server.url("app"), { createStream: true });
-  await assert.rejects(creating.publish("n", ""), reason);
-});
-
-test("a bus is only live if its stream is a work queue, or acknowledges nothing", async (_, server) => {
-  await addStream(server, "QUEUE", "app.>", { retention: RetentionPolicy.Workqueue });
-  await using bus = await openRawBus(server.url("app"));
-  await checkOnlyLive(bus, /"QUEUE" is a work queue/);
+  await checkRefused(server.url("app"), "conflict", /"A" stores only a part of app\.>, with app\.a\.>; use another/);
+  await addStream(server, "QUEUE", "queue.>", { retention: RetentionPolicy.Workqueue });
+  await checkRefused(server.url("queue"), "conflict", /"QUEUE" is a work queue/);
   await addStream(server, "SILENT", "silent.>", { no_ack: true });
-  await using silent = await openRawBus(server.url("silent"));
-  await checkOnlyLive(silent, /"SILENT" acknowledges no events/);
+  await checkRefused(server.url("silent"), "conflict", /"SILENT" acknowledges no events/);
 });
 
-/** Users who lack one of the rights that the search needs. */
+/** Users who lack one of the rights to find and create a stream. */
 const RESTRICTED = {
   names: `publish: { deny: "$JS.API.STREAM.NAMES" }`,
   info: `publish: { deny: "$JS.API.STREAM.INFO.*" }`,
+  create: `publish: { deny: "$JS.API.STREAM.CREATE.*" }`,
   inbox: `subscribe: "app.>"`,
 };
 const USERS = Object.entries(RESTRICTED).map(([user, rights]) =>
   `{ user: ${user}, password: x, permissions: { ${rights} } }`
 );
 
-test("a bus is only live if its user may not ask for the stream", async (_, server) => {
+test("a bus names the permission that its user lacks to find or create the stream", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
   for (const user of Object.keys(RESTRICTED)) {
-    await using bus = await openRawBus(server.url("app").replace("//", `//${user}:x@`));
-    await checkOnlyLive(bus, /this user may not ask for the stream \(Permissions Violation .*--stream/);
+    const address = server.url(user === "create" ? "new" : "app").replace("//", `//${user}:x@`);
+    await checkRefused(address, "forbidden", /Permissions Violation .*; permit that, or /);
   }
 }, {
   jetStream: true,
   config: `no_auth_user: admin\nauthorization { users = [{ user: admin, password: x }, ${USERS.join(", ")}] }`,
-});
-
-test("a hub stays live, and asks for a restart, when the stream is created after its start", async (bus, server) => {
-  await using hub = await serveHub(bus, { port: 0, dashboard: false });
-  await using client = new HubBus(hub.url.replace("http", "ws"));
-  await addStream(server, "EVENTS", "app.>");
-  await checkOnlyLive(client, /--create-stream, and restart the programs that run without it/);
-  await using restarted = await openRawBus(server.url("app"));
-  assert.deepEqual(await storedTexts(restarted), ["live"]);
-});
-
-test("a constructed bus is only live, and names the remedy, when its options name no stream", async (_, server) => {
-  await addStream(server, "EVENTS", "app.>");
-  await using bus = new NatsBus(server.url("app"));
-  await checkOnlyLive(bus, /its options name no stream; name one, or use NatsBus\.open/);
-});
-
-test("without a stream, a client of ntfy can update a notification, also behind a hub", async (bus, server) => {
-  await using served = await openRawBus(server.url("app"));
-  await using hub = await serveHub(served, { port: 0, dashboard: false });
-  await using remote = new HubBus(hub.url.replace("http", "ws"));
-  for (const source of [bus, remote]) {
-    await using ntfy = serveNtfy(source, { port: 0 });
-    const update = async (id: string) => (await fetch(`${ntfy.url}/a/${id}`, { method: "POST", body: "x" })).json();
-    const { id, sequence_id } = await update("name");
-    assert.equal(sequence_id, "name");
-    assert.equal((await update(encodeURIComponent(id))).sequence_id, id);
-  }
 });

@@ -9,7 +9,7 @@ import { freePort } from "../../../support/ports.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true } as const;
+const STREAM = { stream: "EVENTS" } as const;
 
 testOnNats(
   "a live event is not missed if the server counts it only after the end of the replay",

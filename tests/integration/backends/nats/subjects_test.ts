@@ -7,7 +7,7 @@ import { awaitReady, REJECT_ON_LOSS, take, takeJob } from "../../../support/read
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true };
+const STREAM = { stream: "EVENTS" };
 
 const TOPICS = "a a:1 a: a:.b a:> a:1.b a:b:1 a.b a.b:1 a.b:1.c a.b.c a.b.c:1 a.b.c.d.e b.a:1 b:1.a:2 a* 50%".split(
   " ",
@@ -34,21 +34,19 @@ function readTopics(bus: NatsBus, filter: string, from: "start" | "latest" | "re
   return Array.fromAsync(bus.subscribe(filter, { from, until: "now", ...REJECT_ON_LOSS }), ({ topic }) => topic);
 }
 
-for (const [kind, options] of [["a stream", STREAM], ["core NATS", {}]] as const) {
-  testOnNats(`a live subscriber of ${kind} receives the events of its filter once`, options, async (bus, server) => {
-    for (const filter of FILTERS) {
-      await using reader = await NatsBus.open(server.url(), options);
-      await using events = await awaitReady(reader.subscribe([filter, "end"], REJECT_ON_LOSS));
-      const expected = [...(await publishAll(bus, server)).filter(compileFilter(filter)), "end"];
-      await bus.publish("end", "");
-      assert.deepEqual((await take(events, expected.length)).map(({ topic }) => topic), expected, filter);
-    }
-  });
-}
+testOnNats("a live subscriber receives the events of its filter once", STREAM, async (bus, server) => {
+  for (const filter of FILTERS) {
+    await using reader = await NatsBus.open(server.url(), STREAM);
+    await using events = await awaitReady(reader.subscribe([filter, "end"], REJECT_ON_LOSS));
+    const expected = [...(await publishAll(bus, server)).filter(compileFilter(filter)), "end"];
+    await bus.publish("end", "");
+    assert.deepEqual((await take(events, expected.length)).map(({ topic }) => topic), expected, filter);
+  }
+});
 
 testOnNats("a read of stored, latest or retained events has those of its filter", STREAM, async (bus, server) => {
   const topics = await publishAll(bus, server);
-  await using other = new NatsBus(server.url("other"), { createStream: true });
+  await using other = new NatsBus(server.url("other"));
   await Promise.all(TOPICS.map((topic) => other.publish(topic, "x", { headers: { retain: "true" } })));
   for (const filter of FILTERS) {
     const matches = compileFilter(filter);
@@ -67,18 +65,10 @@ testOnNats("the consumer of a group with name:* has no events of other names", S
   });
 });
 
-testOnNats("core NATS sends a subscriber of name:* no events of other names", {}, async (bus, server) => {
-  await using events = await awaitReady(bus.subscribe("chat:*"));
-  await bus.publish("sensor", new Uint8Array(100_000));
-  await bus.publish("chat:lobby", "");
-  await take(events, 1);
-  assert((await server.clients()).every(({ out_bytes }) => out_bytes < 100_000));
-});
-
 if (NatsServer.program === "nats-server-current") {
   testOnNats("a prune removes the events of its filter, and no others", STREAM, async (_, server) => {
     for (const [at, filter] of FILTERS.entries()) {
-      await using bus = await NatsBus.open(server.url(`bus${at}`), { createStream: true });
+      await using bus = await NatsBus.open(server.url(`bus${at}`));
       const topics = await publishAll(bus, server, `bus${at}`);
       const kept = topics.filter((topic) => !compileFilter(filter)(topic));
       assert.equal((await bus.prune({ filter, keep: 0 })).events, topics.length - kept.length, filter);

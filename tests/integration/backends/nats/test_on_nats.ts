@@ -3,12 +3,7 @@ import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import type { NatsOptions } from "../../../../lib/backends/nats/options.ts";
 import { NatsServer } from "./nats_server.ts";
 
-/**
- * Runs a test on a new server.
- *
- * @param options With a `stream`, the server has JetStream.
- * @param run the test
- */
+/** Runs a test on a new server. */
 export function testOnNats(
   name: string,
   options: NatsOptions,
@@ -17,7 +12,7 @@ export function testOnNats(
   Deno.test({
     name,
     fn: async () => {
-      await using server = await NatsServer.start({ jetStream: options.stream !== undefined });
+      await using server = await NatsServer.start({ jetStream: true });
       await using bus = await NatsBus.open(server.url(), options);
       await run(bus, server, options);
     },

@@ -8,7 +8,7 @@ import { REJECT_ON_LOSS, take, takeTexts } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import assert from "node:assert/strict";
 
-const STREAM = { stream: "EVENTS", createStream: true } as const;
+const STREAM = { stream: "EVENTS" } as const;
 
 function testOnNats(name: string, run: (server: NatsServer) => Promise<void>): void {
   Deno.test({
@@ -104,29 +104,7 @@ testOnNats(
 );
 
 testOnNats(
-  "without a stream, events published during an outage arrive, and subscribers get a gap error",
-  async (server) => {
-    await using bus = new NatsBus(server.url());
-    await using other = new NatsBus(server.url());
-    const events = bus.subscribe(">", REJECT_ON_LOSS);
-    await events.ready;
-    await other.publish("a", "1");
-    assert.deepEqual(await takeTexts(events, 1), ["1"]);
-    await server.kill();
-    const next = events.next();
-    const published = Promise.all(["2", "3"].map((payload) => bus.publish("a", payload)));
-    await server.restart();
-    await assert.rejects(
-      within(next, "word of the gap"),
-      (error) => error instanceof GapError && /was away/.test(error.message),
-    );
-    await within(published, "the end of publishing");
-    assert.deepEqual((await takeTexts(events, 2)).sort(), ["2", "3"]);
-  },
-);
-
-testOnNats(
-  "with a stream, a subscriber receives the events of an outage, each at most once",
+  "a subscriber receives the events of an outage, each at most once",
   async (server) => {
     await using bus = new NatsBus(server.url(), STREAM);
     await using other = new NatsBus(server.url(), STREAM);

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import type { Jobs, RawBus, RawJob } from "../../../../lib/backends/mod.ts";
-import { BusError, reply } from "../../../../mod.ts";
+import { reply } from "../../../../mod.ts";
 import { Switchboard } from "../../../servers/hub/switchboard.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true } as const;
+const STREAM = { stream: "EVENTS" } as const;
 
 async function take(jobs: Jobs): Promise<RawJob> {
   const { value } = await within(jobs.next(), "a job");
@@ -125,7 +125,7 @@ testOnNats(
 );
 
 testOnNats(
-  "a worker that may not create the lost stream waits for it, and warns once of each cause",
+  "a worker waits for a lost stream, and warns once of each cause",
   STREAM,
   async (bus, server) => {
     await bus.identity();
@@ -346,32 +346,22 @@ testOnNats("an operator pauses a group if the server can do that", STREAM, async
   assert.equal((await next).text(), "x");
 });
 
-testOnNats("work groups without a stream are refused", {}, async (bus) => {
-  await assert.rejects(
-    bus.work("g").next(),
-    (error) => error instanceof BusError && /keeps no events.*--create-stream/.test(error.message),
-  );
-  assert.equal(bus.groups, undefined);
+testOnNats("a request on another connection is answered", STREAM, async (bus, server) => {
+  await using other = new NatsBus(server.url(), STREAM);
+  await using questions = other.subscribe("double");
+  await questions.ready;
+  const answering = (async () => {
+    for (let i = 0; i < 2; i++) {
+      const { value } = await questions.next();
+      assert(value !== undefined);
+      await reply(other, value, `${2 * Number(value.text())}`, value.text() === "x" ? "not a number" : undefined);
+    }
+  })();
+  const answer = await bus.request("double", "21", { headers: { "content-type": "text/plain" } });
+  assert.equal(answer.text(), "42");
+  await assert.rejects(bus.request("double", "x"), /the request "double" failed: not a number/);
+  await answering;
 });
-
-for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {}]] as const) {
-  testOnNats(`a request on another connection is answered, ${kind}`, options, async (bus, server) => {
-    await using other = new NatsBus(server.url(), options);
-    await using questions = other.subscribe("double");
-    await questions.ready;
-    const answering = (async () => {
-      for (let i = 0; i < 2; i++) {
-        const { value } = await questions.next();
-        assert(value !== undefined);
-        await reply(other, value, `${2 * Number(value.text())}`, value.text() === "x" ? "not a number" : undefined);
-      }
-    })();
-    const answer = await bus.request("double", "21", { headers: { "content-type": "text/plain" } });
-    assert.equal(answer.text(), "42");
-    await assert.rejects(bus.request("double", "x"), /the request "double" failed: not a number/);
-    await answering;
-  });
-}
 
 Deno.test("a worker reports more jobs than fit in one message, and still publishes", async () => {
   await using server = await NatsServer.start({ jetStream: true, config: "max_payload: 20000\n" });

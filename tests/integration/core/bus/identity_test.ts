@@ -7,9 +7,9 @@ import { take } from "../../../support/reading.ts";
 import { NatsServer } from "../../backends/nats/nats_server.ts";
 import { TestRedis } from "../../backends/redis/redis_server.ts";
 
-Deno.test("a NATS bus has another identity with another prefix, without a stream, and after its stream was created again", async () => {
+Deno.test("a NATS bus has another identity with another prefix, and after its stream was created again", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  const options = { stream: "EVENTS", createStream: true };
+  const options = { stream: "EVENTS" };
   const fetchIdentity = async (prefix: string, how: typeof options | Record<never, never> = options) => {
     await using bus = new NatsBus(server.url(prefix), how);
     return await bus.identity();
@@ -20,15 +20,13 @@ Deno.test("a NATS bus has another identity with another prefix, without a stream
   assert.equal(new Set([first, ...others]).size, 3);
   await using bus = new NatsBus(server.url("a"), options);
   await checkVia(bus);
-  await using live = new NatsBus(server.url("c"));
-  await checkVia(live);
   await server.administer(({ streams }) => streams.delete("EVENTS"));
-  assert.equal(new Set([first, await fetchIdentity("a", {}), await fetchIdentity("a")]).size, 3);
+  assert.notEqual(await fetchIdentity("a"), first);
 });
 
 Deno.test("a NATS stream recognizes a repeated event by its idempotency key, and sets the time of each event", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+  await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
   const before = new Date().toISOString();
   const first = await bus.publish("n", "1", { key: "a/2026_\n\ud800é" });
   const again = await bus.publish("n", "1", { key: "a/2026_\n\ud800é" });
@@ -38,9 +36,6 @@ Deno.test("a NATS stream recognizes a repeated event by its idempotency key, and
   const told = await take(events, 2);
   assert.deepEqual(told.map(({ id }) => id), [first.id, other.id]);
   assert(told.every(({ time }) => time >= before && time <= new Date(Date.now() + 1000).toISOString()));
-  // A server without a stream keeps nothing by which it could recognize an event.
-  await using live = new NatsBus(server.url("live"));
-  await assert.rejects(live.publish("n", "1", { key: "a" }), /the bus has no deduplication/);
 });
 
 Deno.test("a Redis stream has the same identity for all clients, and after a restart", async () => {

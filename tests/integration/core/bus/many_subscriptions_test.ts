@@ -44,11 +44,8 @@ for (const key of ["ollie", ""]) {
   });
 }
 
-for (const stream of ["EVENTS", undefined]) {
-  const kind = stream === undefined ? "subjects" : "a stream";
-  Deno.test(`thousands of subscriptions to ${kind} of NATS share several turns`, async () => {
-    await using server = await NatsServer.start({ jetStream: stream !== undefined });
-    await using bus = new NatsBus(server.url(), { stream, createStream: stream !== undefined });
-    await checkTurns(bus);
-  });
-}
+Deno.test("thousands of subscriptions to NATS share several turns", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = new NatsBus(server.url());
+  await checkTurns(bus);
+});

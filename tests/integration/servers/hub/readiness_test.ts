@@ -37,8 +37,8 @@ async function ask(url: string, method = "GET"): Promise<string> {
 }
 
 /** Serves a bus through one outage after another. */
-async function checkOutages(address: string, outages: readonly Outage[], createStream?: true): Promise<void> {
-  await using bus = await openRawBus(address, { createStream });
+async function checkOutages(address: string, outages: readonly Outage[]): Promise<void> {
+  await using bus = await openRawBus(address);
   await bus.publish("n", "first");
   const logged: string[] = [];
   await using served = await serveHub(bus, { port: 0, publishTimeoutMs: 1000, log: (line) => logged.push(line) });
@@ -90,15 +90,13 @@ Deno.test("a hub is not ready during an outage of its bus, on each backend", asy
   const { path } = directory;
   const port = await freePort();
   const socket = `unix:${path}/socket`;
+  await using nats = await NatsServer.start({ jetStream: true });
   const results = await Promise.allSettled([
     checkOutages(`${path}/bus`, [move(`${path}/bus`)]),
     checkOutages(`sqlite:${path}/bus.db`, [move(`${path}/bus.db`)]),
     checkUpstream(`ws://127.0.0.1:${port}`, `${path}/hub`, () => startHub(`${path}/hub`, { port })),
     checkUpstream(socket, `${path}/9p`, () => startServer("--listen", socket, `${path}/9p`)),
-    ...[true, false].map(async (jetStream) => {
-      await using server = await NatsServer.start({ jetStream });
-      await checkOutages(server.url(), [pause(server), kill(server)], jetStream || undefined);
-    }),
+    checkOutages(nats.url(), [pause(nats), kill(nats)]),
     ...["ollie", ""].map(async (key) => {
       await using server = await TestRedis.start();
       await checkOutages(server.url(key), [pause(server), kill(server)]);

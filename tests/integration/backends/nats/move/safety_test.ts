@@ -4,7 +4,7 @@ import type { JetStreamManager, StreamConfig } from "../../../../../lib/backends
 import { NatsBus } from "../../../../../lib/backends/nats/nats_bus.ts";
 import { until } from "../../../../support/deadline.ts";
 import { OLLIE, ollie, Running, succeed } from "../../../../support/ollie.ts";
-import { REJECT_ON_LOSS, takeJob } from "../../../../support/reading.ts";
+import { takeJob } from "../../../../support/reading.ts";
 import type { NatsServer } from "../nats_server.ts";
 import { type OldBus, read, readAfter, testMove } from "./moving.ts";
 
@@ -39,6 +39,11 @@ async function checkFilled(address: string, firstId: string): Promise<void> {
   assert.deepEqual((await bus.later?.list())?.map(({ topic }) => topic), ["later"]);
   assert.deepEqual((await bus.groups?.jobs("g"))?.map(({ state }) => state), ["dead", "waiting"]);
   assert.equal((await bus.publish("n", "1", { key: "k" })).duplicate, true);
+}
+
+async function connect(address: string): Promise<void> {
+  await using bus = new NatsBus(address);
+  await bus.identity();
 }
 
 async function ask<Result>(server: NatsServer, request: (manager: JetStreamManager) => Promise<Result>) {
@@ -151,7 +156,7 @@ testMove("a bus with events, a schedule or a subscriber is refused", async (old,
   ];
   for (const use of uses) {
     await server.restartEmpty();
-    await using bus = await NatsBus.open(server.url(), { createStream: true });
+    await using bus = await NatsBus.open(server.url());
     await use(bus);
     await checkRefused(old, server, /that is another bus/);
   }
@@ -202,16 +207,13 @@ testMove("an interrupted move keeps an operator's stream, its settings and its o
 
 testMove("each process refuses the bus during a move, also one that had it open", async (old, server) => {
   const id = await fill(old);
-  await using withoutStream = await NatsBus.open(server.url());
-  await using live = withoutStream.subscribe(">", REJECT_ON_LOSS);
-  await live.ready;
   await addStream(server);
   await using early = await NatsBus.open(server.url());
+  await early.ping();
   await assert.rejects(old.moveTo(server.url(), INTERRUPT));
 
-  await assert.rejects(NatsBus.open(server.url()), UNFINISHED);
-  await assert.rejects(NatsBus.open(server.url("ollie.part")), UNFINISHED);
-  await assert.rejects(live.next(), /restart this process/);
+  await assert.rejects(connect(server.url()), UNFINISHED);
+  await assert.rejects(connect(server.url("ollie.part")), UNFINISHED);
   const uses = [
     () => early.publish("n", "x"),
     () => early.publish("n", "x", { headers: { retain: "true" } }),
@@ -261,7 +263,7 @@ for (const lost of ["ollie/msgs", "ollie/obs", "ollie-work/msgs", "ollie-later/m
     await server.kill();
     Deno.removeSync(server.locateStream(lost), { recursive: true });
     await server.restart();
-    if (lost === "ollie/msgs") await assert.rejects(NatsBus.open(server.url()), /it has lost moved events/);
+    if (lost === "ollie/msgs") await assert.rejects(connect(server.url()), /it has lost moved events/);
     assert.equal(await old.moveTo(server.url()), 3);
     await checkFilled(server.url(), id);
   });
