@@ -11,11 +11,11 @@ import { ORIGINAL_HEADER, TIME_HEADER } from "../headers.ts";
 import type { NatsPublisher } from "../publisher.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
 import type { Stream } from "../stream/stream.ts";
-import { topicToSubject } from "../subject.ts";
+import { createRandomName, topicToSubject } from "../subject.ts";
 import type { ArchivedRow, MoveArchive, PageSummary } from "./archive.ts";
 import type { MovedEvent, PlannedRow } from "./events.ts";
 import type { LedgerCopy } from "./ledger_copy.ts";
-import { generateMoveProducerId, type MoveEnd } from "./mark.ts";
+import type { MoveEnd } from "./mark.ts";
 
 const SELECT_EPOCH_ENDS = "SELECT id, ifnull(lead(first) OVER (ORDER BY first) - 1, ?) FROM epochs";
 
@@ -43,7 +43,7 @@ export class LogCopy {
   readonly #table: EventTable;
   readonly #destination: LogDestination;
   readonly #ledger: LedgerCopy;
-  readonly #producerId: string;
+  readonly #producerId = `ollie-move-${createRandomName()}`;
   readonly #head: ReturnType<EventTable["head"]>;
   readonly #topics = new Map<number, TopicProgress>();
   /** The numbers of the newest retained events of the topics. */
@@ -53,11 +53,10 @@ export class LogCopy {
   #lastSequence: number;
 
   /** @param after the last sequence of the stream */
-  constructor(table: EventTable, destination: LogDestination, ledger: LedgerCopy, identity: string, after: number) {
+  constructor(table: EventTable, destination: LogDestination, ledger: LedgerCopy, after: number) {
     this.#table = table;
     this.#destination = destination;
     this.#ledger = ledger;
-    this.#producerId = generateMoveProducerId(identity);
     this.#head = table.head();
     this.#lastSequence = after;
     for (const { topicId, seq, key } of runToEnd(table.findLatest([">"], this.#head.seq))) {

@@ -11,7 +11,7 @@ import { toUnusedSubject } from "../subject.ts";
 import type { Stream } from "./stream.ts";
 
 /** The name of the consumer that serves as the lock. */
-export const LOCK_NAME = "ollie-config-lock";
+const LOCK_NAME = "ollie-config-lock";
 /** Time until the next attempt to take the lock, in milliseconds. */
 const RETRY_DELAY_MS = 50;
 const ATTEMPTS_BEFORE_WARNING = 40;

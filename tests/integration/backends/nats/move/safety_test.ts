@@ -1,6 +1,6 @@
-/** A move to NATS that would lose something, is interrupted, or finds a stream or a process there. */
+/** A move to NATS that would lose something, is interrupted, or finds a stream there. */
 import assert from "node:assert/strict";
-import type { JetStreamManager, StreamConfig } from "../../../../../lib/backends/nats/library.ts";
+import type { JetStreamManager } from "../../../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../../../lib/backends/nats/nats_bus.ts";
 import { until } from "../../../../support/deadline.ts";
 import { OLLIE, ollie, Running, succeed } from "../../../../support/ollie.ts";
@@ -50,10 +50,6 @@ async function ask<Result>(server: NatsServer, request: (manager: JetStreamManag
   let result: Result | undefined;
   await server.administer(async (manager) => result = await request(manager));
   return result;
-}
-
-function addStream(server: NatsServer, config: Partial<StreamConfig> = {}) {
-  return ask(server, ({ streams }) => streams.add({ subjects: ["ollie.>"], ...config, name: "MINE" }));
 }
 
 function listStreams(server: NatsServer) {
@@ -115,22 +111,6 @@ testMove("a move lists all losses before it writes, and the copy finds no others
   assert.equal((await bus.publish("n", "hook", { key: "k" })).duplicate, true);
 }, { kinds: ["directory"], config: "max_payload: 4096" });
 
-testMove(
-  "the limits of a stream are a loss if it removes events, and an error if it refuses them",
-  async (old, server) => {
-    await fill(old);
-    await addStream(server, { max_msgs: 2, discard: "new" });
-    await checkRefused(old, server, /has a max_msgs of 2, and needs 3; raise that limit/);
-    await ask(server, ({ streams }) => streams.update("MINE", { discard: "old" }));
-    await checkRefused(old, server, /some things would be lost/);
-    assert.match(old.losses.join(), /^the oldest events, .*max_msgs of 2$/);
-    await old.moveTo(server.url(), { force: true });
-    await using bus = await NatsBus.open(server.url());
-    assert.deepEqual((await read(bus, ">")).texts, ["2", "3"]);
-    assert.deepEqual((await bus.groups?.jobs("g"))?.map(({ state }) => state), ["waiting"]);
-  },
-);
-
 for (
   const [limit, config, reason] of [
     ["server's storage", "jetstream { max_file_store: 100000 }", /it has no room for 20\d,\d+ bytes/],
@@ -147,38 +127,10 @@ for (
   }, { config });
 }
 
-testMove("a bus with events, a schedule or a subscriber is refused", async (old, server) => {
+testMove("a move refuses a stream that it has not created, even an empty one", async (old, server) => {
   await fill(old);
-  const uses = [
-    (bus: NatsBus) => bus.publish("n", "mine"),
-    (bus: NatsBus) => bus.publish("n", "mine", { due: "2200-01-01T00:00:00Z" }),
-    (bus: NatsBus) => bus.subscribe("n").ready,
-  ];
-  for (const use of uses) {
-    await server.restartEmpty();
-    await using bus = await NatsBus.open(server.url());
-    await use(bus);
-    await checkRefused(old, server, /that is another bus/);
-  }
-});
-
-testMove("a move makes no room by removing the events of another bus", async (old, server) => {
-  await fill(old);
-  await addStream(server, { subjects: ["ollie.>", "other.>"], max_msgs: 4 });
-  await using other = await NatsBus.open(server.url("other"));
-  for (const text of "ab") await other.publish("n", text);
-  await checkRefused(old, server, /has a max_msgs of 4, and needs 5/);
-});
-
-testMove("a bus that has only a retained value left is refused", async (old, server) => {
-  await fill(old);
-  await addStream(server, { subjects: ["ollie.>", "other.>"] });
-  {
-    await using bus = await NatsBus.open(server.url());
-    await bus.publish("lamp", "on", { headers: { retain: "true" } });
-  }
-  await ask(server, ({ streams }) => streams.purge("MINE"));
-  await checkRefused(old, server, /that is another bus/);
+  await ask(server, ({ streams }) => streams.add({ name: "MINE", subjects: ["ollie.>"] }));
+  await checkRefused(old, server, /the stream "MINE" exists, and a move must create its own; name a new bus/);
 });
 
 testMove("a move is refused if another bus has the name of a side stream", async (old, server) => {
@@ -187,49 +139,23 @@ testMove("a move is refused if another bus has the name of a side stream", async
   await checkRefused(old, server, /needs the name of the stream "ollie-moved"/);
 });
 
-testMove("an interrupted move keeps an operator's stream, its settings and its other buses", async (old, server) => {
+testMove("each process refuses the bus until an interrupted move has finished", async (old, server) => {
   const id = await fill(old);
-  const created = await addStream(server, { subjects: ["ollie.>", "other.>"], max_age: 1e15, metadata: { team: "a" } });
-  await using other = await NatsBus.open(server.url("other"));
-  await other.publish("n", "before", { headers: { retain: "true" } });
-  await other.publish("n", "later", { due: "2200-01-01T00:00:00Z" });
   await assert.rejects(old.moveTo(server.url(), INTERRUPT), /interrupted; run the same command again/);
-  await other.publish("n", "between");
-  await old.moveTo(server.url());
-  await checkFilled(server.url(), id);
-  assert.deepEqual((await read(other, ">")).texts, ["before", "between"]);
-  assert.deepEqual((await read(other, ">", { from: "retained" })).texts, ["before"]);
-  assert.equal((await other.later?.list())?.length, 1);
-  const info = await ask(server, ({ streams }) => streams.info("MINE"));
-  const { max_age, max_bytes, metadata } = info?.config ?? {};
-  assert.deepEqual([info?.created, max_age, max_bytes, metadata?.team], [created?.created, 1e15, -1, "a"]);
-});
-
-testMove("each process refuses the bus during a move, also one that had it open", async (old, server) => {
-  const id = await fill(old);
-  await addStream(server);
-  await using early = await NatsBus.open(server.url());
-  await early.ping();
-  await assert.rejects(old.moveTo(server.url(), INTERRUPT));
-
   await assert.rejects(connect(server.url()), UNFINISHED);
   await assert.rejects(connect(server.url("ollie.part")), UNFINISHED);
-  const uses = [
-    () => early.publish("n", "x"),
-    () => early.publish("n", "x", { headers: { retain: "true" } }),
-    () => early.publish("n", "x", { due: "2200-01-01T00:00:00Z" }),
-    () => early.subscribe("n").next(),
-    () => read(early, ">", { from: "retained" }),
-    () => early.work("h").next(),
-    async () => await early.later?.list(),
-    async () => await early.groups?.list(),
-    () => early.prune({ keep: 0 }),
-    () => early.ping(),
-  ];
-  for (const use of uses) await assert.rejects(use, UNFINISHED);
   await old.moveTo(server.url());
-  for (const use of uses) await assert.rejects(use, /a bus has moved there since this process opened it/);
   await checkFilled(server.url(), id);
+  assert.equal((await ask(server, ({ streams }) => streams.info("ollie")))?.config.max_bytes, -1);
+});
+
+testMove("a process asks for its restart when a move has replaced its deleted stream", async (old, server) => {
+  await fill(old);
+  await using early = new NatsBus(server.url());
+  await early.ping();
+  await ask(server, ({ streams }) => streams.delete("ollie"));
+  await old.moveTo(server.url());
+  await assert.rejects(early.ping(), /a bus has moved there since this process opened it/);
 });
 
 testMove("a move fails if another program publishes among its events", async (old, server) => {
@@ -268,14 +194,6 @@ for (const lost of ["ollie/msgs", "ollie/obs", "ollie-work/msgs", "ollie-later/m
     await checkFilled(server.url(), id);
   });
 }
-
-testMove("the same move goes on if a power cut has lost its mark", async (old, server) => {
-  const id = await fill(old);
-  await assert.rejects(old.moveTo(server.url(), INTERRUPT));
-  await ask(server, ({ streams }) => streams.update("ollie", { metadata: {} }));
-  await old.moveTo(server.url());
-  await checkFilled(server.url(), id);
-});
 
 testMove("ollie move takes the options of NATS, and finishes the move of a killed process", async (old, server) => {
   await old.use((bus) => Promise.all(Array.from({ length: 20_000 }, (_, at) => bus.publish("n", `${at}`))));
