@@ -126,7 +126,7 @@ async function compareClients(address: string): Promise<Row[]> {
   return rows;
 }
 
-/** Returns headers with the format. Without it, a bus would take a message with a dated id for one of format 1. */
+/** Returns headers with the format, so that the library sends the same bytes as a bus. */
 function createHeaders(): MsgHdrs {
   const created = headers();
   created.set(FORMAT_HEADER, `${FORMAT}`);

@@ -1,7 +1,6 @@
 /** The format of a JetStream stream: its layout, and the refusal of other formats. */
 import assert from "node:assert/strict";
 import { parseStoredHeaders, toMsgHdrs } from "../../../../lib/backends/nats/headers.ts";
-import { AckPolicy } from "../../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { ollie, succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -12,11 +11,8 @@ const STREAM = { stream: "EVENTS" };
 const EVENTS = { name: "EVENTS", subjects: ["ollie.>"] };
 const TIME = "2026-05-08T12:34:56.000000000Z";
 
-function expectRefusal(format: number) {
-  const remedy = format === 1 ? "finish its jobs with the older Ollie" : "upgrade Ollie";
-  const message = new RegExp(`it has format ${format}, and this Ollie knows format 2\\W+.*${remedy}`);
-  return { code: "unsupported", message };
-}
+const NEWER = { ...EVENTS, description: "Ollie format 3" };
+const REFUSAL = { code: "unsupported", message: /it has format 3, and this Ollie knows format 2\W+upgrade Ollie/ };
 
 /** Creates the stream as an operator does, with one message for each header. */
 async function createStream(server: NatsServer, ...headers: string[]): Promise<void> {
@@ -114,53 +110,29 @@ testOnNats("a NATS stream of format 2 has these subjects, headers and records", 
   ]);
 });
 
-const OTHER_STREAMS: readonly [sign: string, format: number, create: (server: NatsServer) => Promise<void>][] = [
-  ["first event", 1, (server) => createStream(server, `Nats-Msg-Id: ${TIME}-x`, "Other: program")],
-  ["last event", 1, (server) => createStream(server, "Other: program", `Ollie-Time: ${TIME}`)],
-  ["event", 3, (server) => createStream(server, "Ollie-Format: 2", "Ollie-Format: 3")],
-  [
-    "description",
-    3,
-    (server) => server.administer(({ streams }) => streams.add({ ...EVENTS, description: "Ollie format 3" })),
-  ],
-  ["group", 1, (server) =>
-    server.administer(async ({ streams, consumers }) => {
-      await streams.add(EVENTS);
-      const description = `Ollie's work group on ollie for [">"]`;
-      await consumers.add("EVENTS", { durable_name: "work-g", ack_policy: AckPolicy.Explicit, description });
-    })],
-  ["schedules", 1, (server) =>
-    server.administer(async ({ streams }) => {
-      await streams.add({ name: "EVENTS-later", subjects: ["_ollie.later.EVENTS.>"] });
-      await streams.add({ ...EVENTS, sources: [{ name: "EVENTS-later" }] });
-    })],
-];
-
-for (const [sign, format, create] of OTHER_STREAMS) {
-  testOnNats(`new and running buses know a stream of format ${format} by its ${sign}`, STREAM, async (bus, server) => {
-    await bus.ping();
-    await server.administer(({ streams }) => streams.delete("EVENTS"));
-    await create(server);
-    await assert.rejects(bus.ping(), expectRefusal(format));
-    await assert.rejects(bus.subscribe(">").ready, expectRefusal(format));
-    await using fresh = new NatsBus(server.url());
-    await assert.rejects(fresh.identity(), expectRefusal(format));
-  });
-}
+testOnNats("new and running buses refuse a stream of another format", STREAM, async (bus, server) => {
+  await bus.ping();
+  await server.administer(({ streams }) => streams.delete("EVENTS"));
+  await server.administer(({ streams }) => streams.add(NEWER));
+  await assert.rejects(bus.ping(), REFUSAL);
+  await assert.rejects(bus.subscribe(">").ready, REFUSAL);
+  await using fresh = new NatsBus(server.url());
+  await assert.rejects(fresh.identity(), REFUSAL);
+});
 
 testOnNats("a publisher refuses a format that has changed when it reconnects", STREAM, async (bus, server) => {
   await bus.publish("a", "1");
   await server.administer(({ streams }) => streams.update("EVENTS", { description: "Ollie format 3" }));
   await server.kill();
   await server.restart();
-  await assert.rejects(bus.publish("a", "2"), expectRefusal(3));
+  await assert.rejects(bus.publish("a", "2"), REFUSAL);
 });
 
-Deno.test("each command refuses a NATS stream of format 1, and leaves it unchanged", async () => {
+Deno.test("each command refuses a NATS stream of another format, and leaves it unchanged", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   using directory = temporaryDirectory();
   await succeed("pub", "-d", "x", directory.path, "a");
-  await createStream(server, `Nats-Msg-Id: ${TIME}-x`);
+  await server.administer(({ streams }) => streams.add(NEWER));
   const before = await dumpStreams(server);
   const url = server.url();
   const commands = [
@@ -177,7 +149,7 @@ Deno.test("each command refuses a NATS stream of format 1, and leaves it unchang
     const { code, stdout, stderr } = await ollie(command);
     assert.match(
       stdout + stderr,
-      /it has format 1, and this Ollie knows format 2/,
+      /it has format 3, and this Ollie knows format 2/,
       `${command[0]}: ${stdout}${stderr}`,
     );
     assert.notEqual(code, 0, command[0]);

@@ -1,7 +1,6 @@
 /** A hub on a stream reads only the first segments that its clients want, and they miss nothing. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
-import { fetchConsumers } from "../../../../lib/backends/nats/stream/consumer_list.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { EventStream } from "../../../servers/hub/event_stream.ts";
 import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
@@ -20,7 +19,8 @@ async function startScene(stack: AsyncDisposableStack) {
   const waitForSubjects = (...expected: string[]) =>
     server.administer((manager) =>
       until(`a consumer of ${expected}`, async () => {
-        const all = await fetchConsumers(manager, "EVENTS");
+        // NATS 2.9 lists a consumer that is being deleted as `null`.
+        const all = (await Array.fromAsync(manager.consumers.list("EVENTS"))).filter(Boolean);
         return all.flatMap(({ config }) => config.filter_subjects ?? config.filter_subject).join() === expected.join();
       })
     );

@@ -4,11 +4,6 @@ import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
-const OTHER_FORMATS = [
-  { format: 1, command: ["DEL", "{ollie}:format"], remedy: "stop each older Ollie .* SET '{ollie}:format' 2" },
-  { format: 3, command: ["SET", "{ollie}:format", "3"], remedy: "upgrade Ollie" },
-];
-
 // A change that fails this test needs a new FORMAT.
 Deno.test("a Redis stream of format 2 has these keys and fields", async () => {
   await using server = await TestRedis.start();
@@ -40,29 +35,27 @@ Deno.test("a Redis stream of format 2 has these keys and fields", async () => {
   assert.deepEqual(await read("EVAL", unpack, "1", "{ollie}:retained"), [id, ...fields]);
 });
 
-for (const { format, command, remedy } of OTHER_FORMATS) {
-  Deno.test(`new and running buses refuse a Redis stream of format ${format}, and leave it unchanged`, async () => {
-    await using server = await TestRedis.start(["--enable-debug-command", "yes"]);
-    await using running = new RedisBus(server.url(), { retention: { keep: 1 } });
-    await running.publish("a", "1");
-    await server.run(...command);
-    await server.run("XADD", "ollie", "*", "topic", "a", "payload", "2");
-    const digest = await server.run("DEBUG", "DIGEST");
-    const message = new RegExp(`it has format ${format}, and this Ollie knows format 2; ${remedy}$`);
-    const refusal = { code: "unsupported", message };
-    await using fresh = new RedisBus(server.url());
-    for (const bus of [running, fresh]) {
-      // So many events make a removal due.
-      await Promise.all(Array.from({ length: 100 }, () => assert.rejects(bus.publish("a", "3"), refusal)));
-      await assert.rejects(bus.ping(), refusal);
-    }
-    await assert.rejects(fresh.identity(), refusal);
-    await assert.rejects(fresh.subscribe("a").ready, refusal);
-    assert.equal(await server.run("DEBUG", "DIGEST"), digest);
-    await server.run("SET", "{ollie}:format", "2");
-    await fresh.publish("a", "4");
-  });
-}
+Deno.test("new and running buses refuse a Redis stream of another format, and leave it unchanged", async () => {
+  await using server = await TestRedis.start(["--enable-debug-command", "yes"]);
+  await using running = new RedisBus(server.url(), { retention: { keep: 1 } });
+  await running.publish("a", "1");
+  await server.run("SET", "{ollie}:format", "3");
+  await server.run("XADD", "ollie", "*", "topic", "a", "payload", "2");
+  const digest = await server.run("DEBUG", "DIGEST");
+  const message = /it has format 3, and this Ollie knows format 2; upgrade Ollie$/;
+  const refusal = { code: "unsupported", message };
+  await using fresh = new RedisBus(server.url());
+  for (const bus of [running, fresh]) {
+    // So many events make a removal due.
+    await Promise.all(Array.from({ length: 100 }, () => assert.rejects(bus.publish("a", "3"), refusal)));
+    await assert.rejects(bus.ping(), refusal);
+  }
+  await assert.rejects(fresh.identity(), refusal);
+  await assert.rejects(fresh.subscribe("a").ready, refusal);
+  assert.equal(await server.run("DEBUG", "DIGEST"), digest);
+  await server.run("SET", "{ollie}:format", "2");
+  await fresh.publish("a", "4");
+});
 
 Deno.test("a running bus records the format again in a stream that another program creates after a flush", async () => {
   await using server = await TestRedis.start();

@@ -171,16 +171,6 @@ Deno.test("a receipt counts in the next period, and an idempotency key only with
   assert.equal((await bus.publish("n", "", options[0])).duplicate, undefined);
 });
 
-Deno.test("the receipts that an earlier version has stored as strings still count", async () => {
-  await using redis = await TestRedis.start();
-  await using bus = new RedisBus(redis.url("a"));
-  await redis.run("SET", "{a}:name:n k", "5-0");
-  await redis.run("SET", "{a}:name: p 3", "3 6-0");
-  assert.equal((await bus.publish("n", "", { key: "k" })).id, "5-0");
-  assert.equal((await bus.publish("n", "", { producer: { id: "p", sequence: 3, oldest: 0 } })).id, "6-0");
-  assert.equal(Number(await redis.run("XLEN", "a")), 0);
-});
-
 Deno.test("a user who may not expire receipts stores no event", async () => {
   await using redis = await TestRedis.start();
   await redis.run("ACL", "SETUSER", "default", "-expire");
