@@ -10,7 +10,7 @@ import { TestRedis } from "./redis/redis_server.ts";
 
 Deno.test("a state on NATS drops a pruned topic when it reconnects", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await using bus = await openBus(server.url(), { stream: "EVENTS", createStream: true });
+  await using bus = await openBus(server.url(), { stream: "EVENTS" });
   for (const topic of ["a", "b"]) await bus.publish(topic, 1);
   using state = bus.state(">");
   await state.ready;

@@ -21,7 +21,7 @@ import { JetStreamApiError } from "../library.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { topicToSubject } from "../subject.ts";
 import { GroupHolds } from "../work/group_holds.ts";
-import type { JobRecords } from "../work/job_records.ts";
+import type { JobRecord, JobRecords } from "../work/job_records.ts";
 import { updateConfig } from "./config.ts";
 import { type Chunk, type CountingRun, type EventCounts, type EventSummary, readSummaries } from "./event_counts.ts";
 import { addPurge } from "./purges.ts";
@@ -151,12 +151,10 @@ export class StreamPruning implements PruneRun, CountingRun {
       const events = isAllExcess ? (await Array.fromAsync(this.read(chunk))).flat() : boundary.events;
       const excess = events.filter(({ topic, sequence }) => sequence <= boundary.until && isOfRule(topic));
       if (!force && !isHeld) {
+        const mayArchive = ({ id, topic }: JobRecord) =>
+          parseEventId(id).sequence <= boundary.until && !(rule.isErasure && isOfRule(topic));
         const live = excess.filter(({ expires }) => expires > this.now);
-        blockingGroup = await (await this.#loadHolds())?.releaseDeadJobs(live, {
-          until: boundary.until,
-          dryRun,
-          signal,
-        });
+        blockingGroup = await (await this.#loadHolds())?.releaseDeadJobs(live, { mayArchive, dryRun, signal });
       }
       const holds = force ? undefined : await this.#loadHolds();
       const firstHeld: number = isHeld ? 0 : excess.findIndex((event) => event.expires > this.now && holds?.has(event));
@@ -170,6 +168,8 @@ export class StreamPruning implements PruneRun, CountingRun {
       // A server needs no count of the events that stay, which may be millions.
       if (removable.size < finished.length || (isHeld && isQuick)) break;
     }
+
+    if (rule.isErasure) await this.#eraseArchived(isOfRule);
 
     const remaining = this.#counts.sum(rule);
     const total = remaining.events + this.removed.events - before.events;
@@ -208,6 +208,14 @@ export class StreamPruning implements PruneRun, CountingRun {
     const own = events.filter(({ topic }) => this.#counts.findRule(topic) === rule);
     const lastExcess = own.findLast((event) => isBeyondLimits(event, this.#add(later, event)));
     return { chunk, events, until: lastExcess?.sequence ?? chunk.after };
+  }
+
+  /** Drops the archived jobs of some topics. Without `force`, they stay like other unfinished jobs. */
+  async #eraseArchived(matches: (topic: string) => boolean): Promise<void> {
+    for await (const { group, sequence } of (await this.#loadHolds())?.listArchived(matches) ?? []) {
+      if (!this.#options.force) this.removed.unfinished++;
+      else if (!this.#options.dryRun) await this.#records?.removeWithCopy(group, sequence);
+    }
   }
 
   /** Whether archived jobs may exceed the limits of a rule. To count them exactly, a run must read all records. */

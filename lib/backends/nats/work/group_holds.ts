@@ -35,7 +35,8 @@ interface Group {
 
 /** Options of {@linkcode GroupHolds.releaseDeadJobs}. */
 interface ReleaseOptions extends Pick<RunOptions, "dryRun" | "signal"> {
-  readonly until: number;
+  /** Whether a dead job may be archived. After that, it cannot be retried. */
+  readonly mayArchive: (job: JobRecord) => boolean;
 }
 
 /** The holds of all groups at one time. They end only by finished jobs, so an old view keeps more events. */
@@ -72,12 +73,11 @@ export class GroupHolds {
   /**
    * Archives the dead jobs that hold some events, up to the first event that another job holds.
    *
-   * @param until the sequence of the last event beyond the limits. Later jobs stay, so that they can be retried
    * @returns the name of a group whose dead job could not be archived
    */
   async releaseDeadJobs(
     events: readonly EventSummary[],
-    { until, dryRun, signal }: ReleaseOptions,
+    { mayArchive, dryRun, signal }: ReleaseOptions,
   ): Promise<string | undefined> {
     this.#firstHeld = undefined;
     for (const event of events) {
@@ -86,7 +86,7 @@ export class GroupHolds {
         const holders = this.#groups.filter((group) => holdsEvent(group, event));
         if (holders.some(({ info }) => event.sequence > findBacklogStart(info))) return;
         const jobs = await Promise.all(holders.map((group) => this.#findOldestRecord(group)));
-        if (!jobs.every((job) => job && isDead(job) && parseEventId(job.id).sequence <= until)) return;
+        if (!jobs.every((job) => job && isDead(job) && mayArchive(job))) return;
         for (const group of holders) {
           if (!await this.#releaseOldestJob(group, dryRun)) return group.name;
           group.pending?.pop();
@@ -120,6 +120,15 @@ export class GroupHolds {
     await consumer.sendAckBySequence(info, sequence, "+TERM");
     group.info = await consumer.fetchInfo() ?? info;
     return true;
+  }
+
+  /** Lists the archived jobs of some topics. */
+  async *listArchived(matches: (topic: string) => boolean): AsyncGenerator<{ group: string; sequence: number }> {
+    for (const { name: group } of this.#groups.filter(({ consumer }) => consumer !== undefined)) {
+      for (const { id, topic, archived } of await this.#records.list(group)) {
+        if (archived && matches(topic)) yield { group, sequence: parseEventId(id).sequence };
+      }
+    }
   }
 
   /** Whether a group may not have finished some event up to a sequence. The event must be older than the holds. */

@@ -233,6 +233,12 @@ export class JobRecords {
     return records !== undefined && (await records.stream.purge({ filter: this.#formatSubject(group, job) }) ?? true);
   }
 
+  /** Removes the record of a job that may be archived. Returns whether there was one, or may have been. */
+  async removeWithCopy(group: string, sequence: number): Promise<boolean> {
+    await this.remove(group, `payload.${sequence}`);
+    return await this.remove(group, sequence);
+  }
+
   /** Returns the records of a group. */
   async list(group: string): Promise<JobRecord[]> {
     return (await this.#readEvents(group, false)).flatMap((event) => this.#parseRecord(event) ?? []);

@@ -8,7 +8,7 @@ import { awaitReady, storedTexts, takeJob } from "../../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
-const STREAM = { stream: "EVENTS", createStream: true };
+const STREAM = { stream: "EVENTS" };
 
 function publishTicks(bus: NatsBus, count: number): Promise<unknown> {
   return Promise.all(Array.from({ length: count }, () => bus.publish("tick", "")));
@@ -112,7 +112,7 @@ testOnNats(
   STREAM,
   async (bus, server) => {
     await bus.ping();
-  await server.administer(({ streams }) => streams.update("EVENTS", { max_bytes: 50_000 }));
+    await server.administer(({ streams }) => streams.update("EVENTS", { max_bytes: 50_000 }));
     const text = "bad".repeat(10_000);
     for (const removed of [1, 0]) {
       await sendMails(bus, text);
@@ -133,6 +133,18 @@ if (NatsServer.program === "nats-server-current") {
     for (const answer of ["fail", "ack", "ack", "ack"] as const) await (await takeJob(jobs))[answer]();
     assert.equal((await bus.prune({ filter: "tick", keep: 1 })).events, 2);
     assert.deepEqual(await readDeadTexts(bus), ["bad"]);
+  });
+
+  testOnNats("an erasure removes dead jobs and their copies only by force", STREAM, async (bus, server) => {
+    await sendMails(bus, "bad".repeat(10_000), "bad".repeat(10_000));
+    await bus.prune({ keep: 1 });
+    const erase = ["prune", "-e", "mail", "--keep", "0", server.url()];
+    const { code, stderr } = await ollie(erase);
+    assert.deepEqual([code, (await storedTexts(bus)).length], [1, 1]);
+    assert.match(stderr, /add --force/);
+    await succeed(...erase, "--force");
+    assert.deepEqual(await readDeadTexts(bus), []);
+    assert(await measureRecords(server) < 1000);
   });
 
   Deno.test("prune passes the dead jobs of a cluster", async () => {

@@ -246,7 +246,7 @@ Deno.test("a bus needs a stream that exists and stores its subjects", async () =
   const refusals: readonly (readonly [string, NatsOptions, RegExp])[] = [
     [
       server.url(),
-      { stream: "NONE", mustExist: true },
+      { stream: "NONE", createStream: false },
       /the stream "NONE" at \S+ it does not exist; check the address/,
     ],
     [plain.url(), { stream: "X" }, /the server has no JetStream/],
