@@ -73,6 +73,7 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new UsageError(`cannot prune ${address}: it is not a directory, a database or NATS`);
   }
   const isErasure = values.keep === "0";
+  if (isErasure && values["keep-latest"]) throw new UsageError("--keep 0 erases whole topics; leave out --keep-latest");
   if (isErasure && values.event.length === 0) {
     throw new UsageError("--keep 0 would remove all events; name the topics to erase with -e FILTER");
   }

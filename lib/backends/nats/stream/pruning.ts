@@ -21,7 +21,7 @@ import { JetStreamApiError } from "../library.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { topicToSubject } from "../subject.ts";
 import { GroupHolds } from "../work/group_holds.ts";
-import type { JobRecord, JobRecords } from "../work/job_records.ts";
+import type { JobRecords } from "../work/job_records.ts";
 import { updateConfig } from "./config.ts";
 import { type Chunk, type CountingRun, type EventCounts, type EventSummary, readSummaries } from "./event_counts.ts";
 import { addPurge } from "./purges.ts";
@@ -150,11 +150,11 @@ export class StreamPruning implements PruneRun, CountingRun {
 
       const events = isAllExcess ? (await Array.fromAsync(this.read(chunk))).flat() : boundary.events;
       const excess = events.filter(({ topic, sequence }) => sequence <= boundary.until && isOfRule(topic));
-      if (!force && !isHeld) {
-        const mayArchive = ({ id, topic }: JobRecord) =>
-          parseEventId(id).sequence <= boundary.until && !(rule.isErasure && isOfRule(topic));
+      // An erasure must make no copies.
+      if (!force && !isHeld && !rule.isErasure) {
+        const { until } = boundary;
         const live = excess.filter(({ expires }) => expires > this.now);
-        blockingGroup = await (await this.#loadHolds())?.releaseDeadJobs(live, { mayArchive, dryRun, signal });
+        blockingGroup = await (await this.#loadHolds())?.releaseDeadJobs(live, { until, dryRun, signal });
       }
       const holds = force ? undefined : await this.#loadHolds();
       const firstHeld: number = isHeld ? 0 : excess.findIndex((event) => event.expires > this.now && holds?.has(event));
@@ -169,22 +169,35 @@ export class StreamPruning implements PruneRun, CountingRun {
       if (removable.size < finished.length || (isHeld && isQuick)) break;
     }
 
-    if (rule.isErasure) await this.#eraseArchived(isOfRule);
+    if (rule.isErasure) await this.#eraseJobs(isOfRule, last);
 
     const remaining = this.#counts.sum(rule);
     const total = remaining.events + this.removed.events - before.events;
     this.rules.push({ rule, total, remaining: remaining.events });
+    const quota = await this.#findFullQuota(rule, { isHeld, blockingGroup, last });
+    if (quota !== undefined) this.fullQuotas.push(quota);
+  }
+
+  /**
+   * Finds the jobs that fill a rule.
+   *
+   * @param run whether jobs have stopped the removal, the group of a dead one without a copy, and the last sequence
+   */
+  async #findFullQuota(
+    rule: Rule,
+    { isHeld, blockingGroup, last }: { isHeld: boolean; blockingGroup: string | undefined; last: number },
+  ): Promise<FullQuota | undefined> {
+    const remaining = this.#counts.sum(rule);
     const isOverfull = isHeld && exceedsLimits(rule, { events: remaining.events / 2, size: remaining.size / 2 });
     if (isOverfull && blockingGroup !== undefined) {
       const hold = { group: blockingGroup, state: "dead" } as const;
-      this.fullQuotas.push({ rule, topic: undefined, limit: formatExceededLimit(rule, remaining), hold });
-      return;
+      return { rule, topic: undefined, limit: formatExceededLimit(rule, remaining), hold };
     }
     if (!isOverfull && !await this.#mayArchiveExceed(rule)) return;
     const holds = await this.#loadHolds();
-    const until = isOverfull ? last : 0;
-    const quota = holds && await this.#scan(holds.findFullQuota(rule, isOfRule, { until, signal }));
-    if (quota !== undefined) this.fullQuotas.push(quota);
+    const isOfRule = (topic: string) => this.#counts.findRule(topic) === rule;
+    const options = { until: isOverfull ? last : 0, signal: this.#options.signal };
+    return holds && await this.#scan(holds.findFullQuota(rule, isOfRule, options));
   }
 
   /** Finds the last chunk with events beyond the limits of a rule, and the sequence up to which events are. */
@@ -210,11 +223,16 @@ export class StreamPruning implements PruneRun, CountingRun {
     return { chunk, events, until: lastExcess?.sequence ?? chunk.after };
   }
 
-  /** Drops the archived jobs of some topics. Without `force`, they stay like other unfinished jobs. */
-  async #eraseArchived(matches: (topic: string) => boolean): Promise<void> {
-    for await (const { group, sequence } of (await this.#loadHolds())?.listArchived(matches) ?? []) {
-      if (!this.#options.force) this.removed.unfinished++;
-      else if (!this.#options.dryRun) await this.#records?.removeWithCopy(group, sequence);
+  /** Drops the records and copies of some jobs. Without `force`, archived jobs stay like other unfinished ones. */
+  async #eraseJobs(matches: (topic: string) => boolean, until: number): Promise<void> {
+    const { force, dryRun } = this.#options;
+    for (const group of (await this.#loadHolds())?.ownGroups ?? []) {
+      for (const { id, topic, archived } of await this.#records?.list(group) ?? []) {
+        const { sequence } = parseEventId(id);
+        if (sequence > until || !matches(topic)) continue;
+        if (force && !dryRun) await this.#records?.removeWithCopy(group, sequence);
+        if (!force && archived) this.removed.unfinished++;
+      }
     }
   }
 
@@ -270,7 +288,9 @@ export class StreamPruning implements PruneRun, CountingRun {
   async #loadHolds(): Promise<GroupHolds | undefined> {
     if (this.#records === undefined) return undefined;
     const now = realTime.now();
-    if (this.#holds === undefined || now > this.#holds.loadedAt + HOLDS_LIFETIME_MS) {
+    // In a dry run, only the holds know which dead jobs would have been archived.
+    const lifetimeMs = this.#options.dryRun ? Infinity : HOLDS_LIFETIME_MS;
+    if (this.#holds === undefined || now > this.#holds.loadedAt + lifetimeMs) {
       this.#holds = { value: await GroupHolds.load(this.stream, this.#records), loadedAt: now };
     }
     return this.#holds.value;

@@ -35,8 +35,8 @@ interface Group {
 
 /** Options of {@linkcode GroupHolds.releaseDeadJobs}. */
 interface ReleaseOptions extends Pick<RunOptions, "dryRun" | "signal"> {
-  /** Whether a dead job may be archived. After that, it cannot be retried. */
-  readonly mayArchive: (job: JobRecord) => boolean;
+  /** The sequence of the last event beyond the limits. Later jobs stay, so that they can be retried. */
+  readonly until: number;
 }
 
 /** The holds of all groups at one time. They end only by finished jobs, so an old view keeps more events. */
@@ -77,7 +77,7 @@ export class GroupHolds {
    */
   async releaseDeadJobs(
     events: readonly EventSummary[],
-    { mayArchive, dryRun, signal }: ReleaseOptions,
+    { until, dryRun, signal }: ReleaseOptions,
   ): Promise<string | undefined> {
     this.#firstHeld = undefined;
     for (const event of events) {
@@ -86,7 +86,7 @@ export class GroupHolds {
         const holders = this.#groups.filter((group) => holdsEvent(group, event));
         if (holders.some(({ info }) => event.sequence > findBacklogStart(info))) return;
         const jobs = await Promise.all(holders.map((group) => this.#findOldestRecord(group)));
-        if (!jobs.every((job) => job && isDead(job) && mayArchive(job))) return;
+        if (!jobs.every((job) => job && isDead(job) && parseEventId(job.id).sequence <= until)) return;
         for (const group of holders) {
           if (!await this.#releaseOldestJob(group, dryRun)) return group.name;
           group.pending?.pop();
@@ -97,8 +97,9 @@ export class GroupHolds {
 
   async #findOldestRecord(group: Group): Promise<JobRecord | undefined> {
     group.pending ??= (await this.#records.list(group.name))
-      .filter(({ id }) => parseEventId(id).sequence > findLastFinished(group.info))
       .sort((one, other) => parseEventId(other.id).sequence - parseEventId(one.id).sequence);
+    const floor = findLastFinished(group.info);
+    group.pending.length = 1 + group.pending.findLastIndex(({ id }) => parseEventId(id).sequence > floor);
     return group.pending.at(-1);
   }
 
@@ -122,13 +123,9 @@ export class GroupHolds {
     return true;
   }
 
-  /** Lists the archived jobs of some topics. */
-  async *listArchived(matches: (topic: string) => boolean): AsyncGenerator<{ group: string; sequence: number }> {
-    for (const { name: group } of this.#groups.filter(({ consumer }) => consumer !== undefined)) {
-      for (const { id, topic, archived } of await this.#records.list(group)) {
-        if (archived && matches(topic)) yield { group, sequence: parseEventId(id).sequence };
-      }
-    }
+  /** The names of this bus's groups. */
+  get ownGroups(): string[] {
+    return this.#groups.flatMap(({ consumer }) => consumer?.group ?? []);
   }
 
   /** Whether a group may not have finished some event up to a sequence. The event must be older than the holds. */
