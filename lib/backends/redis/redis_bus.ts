@@ -15,13 +15,13 @@ import type {
 import { type Capabilities, formatMissingStream, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import { deriveIdentity, generateIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities, checkPublish } from "../../core/bus/publish/options.ts";
-import { LiveSubscriptions } from "../../core/bus/subscription/live_source.ts";
 import { LogSubscriptions } from "../../core/bus/subscription/log_subscription.ts";
 import { Backlog } from "../../core/bus/subscription/queued.ts";
 import { Tails } from "../../core/bus/subscription/tail.ts";
 import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { findAddressTemplate, parseRedisAddress, type RedisAddress } from "./address.ts";
+import { LiveSubscriptions } from "./channels/live_source.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
 import { ChannelReader } from "./channels/reader.ts";
 import type { RedisOptions } from "./options.ts";

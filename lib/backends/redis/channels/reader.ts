@@ -4,8 +4,6 @@
  *
  * @module
  */
-import { Interest, type InterestEntry } from "../../../core/bus/subscription/interest.ts";
-import { LiveSource } from "../../../core/bus/subscription/live_source.ts";
 import { UnreadableEventError } from "../../../core/event/errors.ts";
 import { createFallbackId, RawEvent } from "../../../core/event/event.ts";
 import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../core/event/topic.ts";
@@ -16,6 +14,8 @@ import { createIncreasingClock, formatTime, systemClock } from "../../../platfor
 import { FORBIDDEN_REPLY, isErrorReply, RedisConnectionError } from "../errors.ts";
 import type { RedisConnection, RedisServer } from "../redis_server.ts";
 import { replyToText, toUint8Array } from "../reply.ts";
+import { Interest, type InterestEntry } from "./interest.ts";
+import { LiveSource } from "./live_source.ts";
 import { decodeChannelMessage } from "./message.ts";
 import { channelToTopic, filterToPattern, topicToChannel } from "./name.ts";
 

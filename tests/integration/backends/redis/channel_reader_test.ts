@@ -6,7 +6,7 @@ import { ChannelReader } from "../../../../lib/backends/redis/channels/reader.ts
 import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";
 import { RedisServer } from "../../../../lib/backends/redis/redis_server.ts";
 import { Topology } from "../../../../lib/backends/redis/topology.ts";
-import { LiveSelection } from "../../../../lib/core/bus/subscription/live_source.ts";
+import { LiveSelection } from "../../../../lib/backends/redis/channels/live_source.ts";
 import { Backlog } from "../../../../lib/core/bus/subscription/queued.ts";
 import { compileFilter } from "../../../../lib/backends/mod.ts";
 import { until, within } from "../../../support/deadline.ts";

@@ -4,14 +4,14 @@
  *
  * @module
  */
+import type { RawSubscribeOptions, RawSubscription, Selection } from "../../../core/bus/bus.ts";
+import { type Backlog, QueuedEvent, QueuedSubscription } from "../../../core/bus/subscription/queued.ts";
+import { GapError, type UnreadableEventError } from "../../../core/event/errors.ts";
+import { createFallbackId, type RawEvent } from "../../../core/event/event.ts";
+import { enforcePayloadLimit } from "../../../core/event/payload.ts";
+import { SharedReaders } from "../../../core/filter/subscription_index.ts";
 import { notifyInBatches } from "../../../platform/async/event_loop.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
-import { GapError, type UnreadableEventError } from "../../event/errors.ts";
-import { createFallbackId, type RawEvent } from "../../event/event.ts";
-import { enforcePayloadLimit } from "../../event/payload.ts";
-import { SharedReaders } from "../../filter/subscription_index.ts";
-import type { RawSubscribeOptions, RawSubscription, Selection } from "../bus.ts";
-import { type Backlog, QueuedEvent, QueuedSubscription } from "./queued.ts";
 
 /** A source of live events. A backend subscribes at its server to the filters of the readers. */
 export abstract class LiveSource {
