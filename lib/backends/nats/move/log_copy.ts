@@ -17,6 +17,9 @@ import type { MovedEvent, PlannedRow } from "./events.ts";
 import type { LedgerCopy } from "./ledger_copy.ts";
 import type { MoveEnd } from "./mark.ts";
 
+/** The start of the name of a move's producer, which is in the message id of each moved event. */
+export const MOVE_PRODUCER_PREFIX = "ollie-move-";
+
 const SELECT_EPOCH_ENDS = "SELECT id, ifnull(lead(first) OVER (ORDER BY first) - 1, ?) FROM epochs";
 
 /** The parts of the new bus that receive the log. */
@@ -43,7 +46,7 @@ export class LogCopy {
   readonly #table: EventTable;
   readonly #destination: LogDestination;
   readonly #ledger: LedgerCopy;
-  readonly #producerId = `ollie-move-${createRandomName()}`;
+  readonly #producerId = MOVE_PRODUCER_PREFIX + createRandomName();
   readonly #head: ReturnType<EventTable["head"]>;
   readonly #topics = new Map<number, TopicProgress>();
   /** The numbers of the newest retained events of the topics. */

@@ -164,6 +164,8 @@ testMove("a move fails if another program publishes among its events", async (ol
   const onProgress = (phase: string) => phase === "copying" && nats.publish("ollie.n", "foreign");
   await assert.rejects(old.moveTo(server.url(), { onProgress }), /another program publishes to ollie\.>/);
   await nats.close();
+  await assert.rejects(old.moveTo(server.url()), /would be lost; .* add --force/);
+  await old.moveTo(server.url(), { force: true });
 });
 
 testMove("the same move changes nothing after a finished one", async (old, server) => {
