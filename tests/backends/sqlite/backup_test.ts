@@ -76,3 +76,12 @@ Deno.test("other stores reject a backup, and name the guide", async () => {
     await assert.rejects(bus.backup(`${directory.path}/copy`), { code: "unsupported", message: /guides\/backup\.md/ });
   }
 });
+
+Deno.test("the backup of a missing bus does not replace an earlier one", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/backup.db`;
+  Deno.writeTextFileSync(path, "earlier");
+  await using bus = await openBus(`sqlite:${directory.path}/bus.db`);
+  await assert.rejects(bus.backup(path), /there is no bus/);
+  assert.equal(Deno.readTextFileSync(path), "earlier");
+});
