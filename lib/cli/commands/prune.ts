@@ -23,7 +23,7 @@ import { toSignalStatus, waitForSignal } from "../signals.ts";
 
 const options = {
   "older-than": { heading: "Limits", value: "DURATION", help: "remove events older than DURATION, such as 12h or 7d" },
-  keep: { value: "N", help: "remove all but the newest N events; 0 with -e erases those topics" },
+  keep: { value: "N", help: "remove all but the newest N events (0 erases the topics of -e)" },
   "max-bytes": { value: "BYTES", help: "remove the oldest events until the rest fits in BYTES, such as 100M or 1G" },
   "keep-per-topic": { value: "N", help: "remove all but the newest N events of each topic" },
   "max-bytes-per-topic": { value: "BYTES", help: "remove the oldest events of each topic until it fits in BYTES" },
@@ -117,7 +117,7 @@ async function explainKept(bus: RawBus, filters: readonly string[], { unfinished
   const reasons = unfinished > 0 ? ["work groups have not finished some events; add --force"] : [];
   const matches = compileFilters(filters);
   if ((await bus.later?.list())?.some(({ topic }) => matches(topic))) {
-    reasons.push("some events are not due yet; remove them with ollie later cancel");
+    reasons.push("some events are not due yet; ollie later lists them, and ollie later cancel removes them");
   }
   return reasons;
 }

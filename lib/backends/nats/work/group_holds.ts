@@ -203,8 +203,10 @@ export class GroupHolds {
     const stream = this.#stream;
     const graceStart = Date.now() - GRACE_MS;
     for (const { id, time, topic, state, expires, archived } of await this.#records.list(name)) {
-      if (hasPassed(expires) || (state !== "dead" && parseEpochMs(time) > graceStart)) continue;
       const { sequence } = parseEventId(id);
+      // An expired copy does not count, so it must not take room.
+      if (archived !== undefined && hasPassed(expires)) await this.#records.removeWithCopy(name, sequence);
+      if (hasPassed(expires) || (state !== "dead" && parseEpochMs(time) > graceStart)) continue;
       if (archived !== undefined) {
         yield { topic, size: archived.size, state };
       } else if (sequence > findLastFinished(info) && sequence <= until) {

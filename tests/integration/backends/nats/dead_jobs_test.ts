@@ -103,8 +103,9 @@ testOnNats("the copy of a dead job's event expires with that event", STREAM, asy
   await publishTicks(bus, 1);
   assert.equal((await bus.prune({ keep: 1 })).events, 1);
   using _ = secondsLater(1000);
-  assert.deepEqual(await readDeadTexts(bus), []);
+  await bus.prune({ maxBytes: 10_000 });
   assert(await measureRecords(server) < 1000);
+  assert.deepEqual(await readDeadTexts(bus), []);
 });
 
 testOnNats(
@@ -145,6 +146,17 @@ if (NatsServer.program === "nats-server-current") {
     await succeed(...erase, "--force");
     assert.deepEqual(await readDeadTexts(bus), []);
     assert(await measureRecords(server) < 1000);
+  });
+
+  testOnNats("the dead job of another topic can be retried after an erasure", STREAM, async (bus) => {
+    await using jobs = bus.work("g");
+    for (const topic of ["bob", "ann"]) {
+      await bus.publish(topic, topic);
+      await (await takeJob(jobs)).fail();
+    }
+    for (const force of [false, true]) await bus.prune({ filter: "ann", keep: 0, force });
+    assert.equal(await bus.groups?.retry("g"), 1);
+    assert.equal((await takeJob(jobs)).text(), "bob");
   });
 
   Deno.test("prune passes the dead jobs of a cluster", async () => {

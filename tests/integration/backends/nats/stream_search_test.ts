@@ -176,8 +176,10 @@ const USERS = Object.entries(RESTRICTED).map(([user, rights]) =>
 test("a bus names the permission that its user lacks to find or create the stream", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
   for (const user of Object.keys(RESTRICTED)) {
-    const address = server.url(user === "create" ? "new" : "app").replace("//", `//${user}:x@`);
-    await checkRefused(address, "forbidden", /Permissions Violation .*; permit that, or /);
+    for (const prefix of user === "create" ? ["new"] : ["new", "app"]) {
+      const address = server.url(prefix).replace("//", `//${user}:x@`);
+      await checkRefused(address, "forbidden", /Permissions Violation .*; permit that, or /);
+    }
   }
 }, {
   jetStream: true,
