@@ -44,6 +44,7 @@ test("a backup replaces an earlier one by a single private file", async (bus) =>
   using directory = temporaryDirectory();
   const copy = `${directory.path}/it's a copy`;
   Deno.writeTextFileSync(copy, "earlier", { mode: 0o644 });
+  await bus.publish("a", "1");
   await bus.backup(copy);
   assert.equal(Deno.statSync(copy).mode, 0o100600);
   assert.deepEqual(Array.from(Deno.readDirSync(directory.path), ({ name }) => name), ["it's a copy"]);
