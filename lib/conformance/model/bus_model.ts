@@ -198,7 +198,9 @@ export class BusModel {
    */
   prune(keep: number, keepLatest: boolean): void {
     this.#removeExpired();
-    const unfinished = [...this.groups.values()].flatMap((group) => group.list("waiting", "dead"));
+    // Without tombstones, a dead job would keep all later events. So its group keeps a copy instead.
+    const holding: JobState[] = this.capabilities.tombstones ? ["waiting", "dead"] : ["waiting"];
+    const unfinished = [...this.groups.values()].flatMap((group) => group.list(...holding));
     const latest = keepLatest ? selectLatest(this.sortByDate(this.stored)) : [];
     const byDate = this.sortByDate(this.stored).filter((event) => !isExpired(event));
     const excess = byDate.slice(0, Math.max(0, byDate.length - keep));

@@ -60,6 +60,14 @@ if (NatsServer.program === "nats-server") {
     assert.deepEqual(await storedTexts(bus), ["a1", "a2", "a3", "b3"]);
   });
 
+  testOnNats("keep: 0 with a filter also removes the copy of a retained event", STREAM, async (bus) => {
+    for (const topic of ["user:bob", "user:ann"]) await bus.publish(topic, topic, { headers: { retain: "true" } });
+    await bus.prune({ filter: "user:ann", keep: 0 });
+    const retained = bus.subscribe(">", { from: "retained", until: "now" });
+    assert.deepEqual(await Array.fromAsync(retained, ({ topic }) => topic), ["user:bob"]);
+    assert.deepEqual(await storedTexts(bus), ["user:bob"]);
+  });
+
   testOnNats("prune with a filter spares the jobs of a group's other filters", STREAM, async (bus) => {
     await bus.publish("b", "older than the group");
     await (await awaitReady(bus.work("g", ["a", "b"], { from: "now" }))).return();
@@ -150,14 +158,6 @@ testOnNats("prune limits the bytes of the headers and the retained events of a s
   assert.deepEqual(await storedTexts(bus), ["2", "3"]);
   const retained = bus.subscribe(">", { from: "retained", until: "now" });
   assert.deepEqual((await Array.fromAsync(retained, ({ topic }) => topic)).sort(), ["d", "e"]);
-});
-
-testOnNats("keep: 0 with a filter also removes the copy of a retained event", STREAM, async (bus) => {
-  for (const topic of ["user:bob", "user:ann"]) await bus.publish(topic, topic, { headers: { retain: "true" } });
-  await bus.prune({ filter: "user:ann", keep: 0 });
-  const retained = bus.subscribe(">", { from: "retained", until: "now" });
-  assert.deepEqual(await Array.fromAsync(retained, ({ topic }) => topic), ["user:bob"]);
-  assert.deepEqual(await storedTexts(bus), ["user:bob"]);
 });
 
 testOnNats("prune spares the unfinished jobs of a stream unless it is forced", STREAM, async (bus) => {
