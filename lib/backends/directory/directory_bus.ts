@@ -193,7 +193,10 @@ export class DirectoryBus extends AbstractBus {
       // Without the shared index, a removal lists all events once more. A subscriber leaves that to a server.
       hasExpiredEvents: async () =>
         (this.#upkeep.serving !== undefined || mayWriteSharedIndex(bus.path)) && await catalog.hasExpiredEvents(),
-      loadTarget: async () => new (await import("./prune/retention.ts")).DirectoryTarget(bus, this.#upkeep),
+      loadTarget: async () => {
+        const { DirectoryTarget } = await import("./prune/retention.ts");
+        return new DirectoryTarget(bus, this.#reader, this.#upkeep);
+      },
     }, options);
   }
 
@@ -402,9 +405,8 @@ export class DirectoryBus extends AbstractBus {
   protected override async closeBackend(): Promise<void> {
     this.#serverLock?.[Symbol.dispose]();
     this.#serverLock = undefined;
-    await this.#upkeep.close();
-    await this.#workers.close();
-    this.#subscriptions.cancelAll();
+    // Retention may wait for a listing of the follower, which ends with the last subscription.
+    await Promise.all([this.#upkeep.close(), this.#workers.close().then(() => this.#subscriptions.cancelAll())]);
     await this.#publisher.close();
     await Promise.all([this.#pendingCleanup, this.#reader.follower.close(), this.#fallbackReader.follower.close()]);
   }

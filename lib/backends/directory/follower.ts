@@ -8,12 +8,13 @@
  *
  * There are three loops:
  *
- * - `#runPollLoop` asks for an update soon after each change, and now and then without one. Without a watch, these
- *   updates list the directory. With one, they confirm by a barrier that the watch has reported everything, and record
- *   the index as fresh. That saves other processes their listings.
+ * - `#runPollLoop` asks for an update once a second, and sooner if the watcher needs a barrier. Without a watch,
+ *   frequent updates list the directory. With one, they confirm by a barrier that the watch has reported everything,
+ *   and record the index as fresh. That saves other processes their listings.
  * - `#runIndexLoop` numbers the files that the watcher reports, in the order of their arrival. A live event goes this
  *   way.
  * - `#runRescanLoop` lists a changing directory at long intervals, since a watch can also drop an event without notice.
+ *   It lists sooner if the watcher suspects that.
  *
  * The watch of a shared directory reports no removals. There, only a listing records the index as fresh, and a query
  * for the last events checks their files with `detectRemoval`.
@@ -61,15 +62,18 @@ import {
 import { checkSubdirectory, statEvent } from "./layout.ts";
 import { type AddedFile, DirectoryWatcher, MAX_OWN_EVENT_BYTES } from "./watcher.ts";
 
-/** Time between two polls while the watch reports no change, in milliseconds. */
-const POLL_INTERVAL_MS = 250;
+/** Time between two polls of a watched directory, in milliseconds. */
+const POLL_INTERVAL_MS = 1000;
 
-/** Time from a reported change to the next poll, in milliseconds. Other readers wait for that poll's barrier. */
+/** Time from the need for a barrier to the next poll, in milliseconds. */
 const BARRIER_DELAY_MS = 20;
 
-/** The pause after a listing: a multiple of the listing's duration, within bounds in milliseconds. */
+/** Time between two listings while the watcher suspects no dropped event, in milliseconds. */
+const RESCAN_INTERVAL_MS = 10_000;
+
+/** The least pause after a listing: a multiple of the listing's duration, within bounds in milliseconds. */
 const LISTING_PAUSES = {
-  watched: { factor: 30, minMs: POLL_INTERVAL_MS, maxMs: 120_000 },
+  watched: { factor: 30, minMs: 250, maxMs: 120_000 },
   unwatched: { factor: 2, minMs: 50, maxMs: 120_000 },
   stalled: { factor: 2, minMs: 50, maxMs: 2000 },
 };
@@ -123,6 +127,11 @@ export class DirectoryFollower {
   constructor(bus: PinnedPath, options: FollowerOptions) {
     this.#bus = bus;
     this.#options = options;
+  }
+
+  /** Whether the follower reports new events, from {@linkcode follow} until {@linkcode pause}. */
+  get isLive(): boolean {
+    return this.#isLive;
   }
 
   /** Whether the follower is live, and either stalled or caught up with a watch. */
@@ -252,8 +261,8 @@ export class DirectoryFollower {
         await pauseAfterListing("unwatched", realTime.now() - startedAt, signal);
       } else {
         const pollAt = realTime.now() + POLL_INTERVAL_MS;
-        await this.#watcher.changed.wait(POLL_INTERVAL_MS);
-        // If a change has ended the wait early, the changes that follow it share its barrier.
+        await this.#watcher.barrierNeeded.wait(POLL_INTERVAL_MS);
+        // If the wait has ended early, the needs that follow share this barrier.
         if (realTime.now() + BARRIER_DELAY_MS < pollAt) await sleep(BARRIER_DELAY_MS, signal);
       }
     }
@@ -290,8 +299,10 @@ export class DirectoryFollower {
   async #runRescanLoop(index: EventIndex, watcher: DirectoryWatcher, listedStamp: string): Promise<void> {
     const { signal, missesRemovals } = watcher;
     // The duration of the first listing says little: it may have built the index, or have found it fresh.
-    for (let listingMs = index.readTotals().events * LISTING_MS_PER_EVENT;;) {
+    for (let listingMs = index.readTotals().events * LISTING_MS_PER_EVENT; !signal.aborted;) {
+      const rescanAt = realTime.now() + RESCAN_INTERVAL_MS;
       await pauseAfterListing("watched", listingMs, signal);
+      await watcher.dropSuspected.wait(Math.max(0, rescanAt - realTime.now()));
       if (signal.aborted) return;
       const { stamp } = readFreshness(this.#bus.path);
       if (missesRemovals ? isIndexFresh(index) : stamp !== "" && stamp === listedStamp) continue;
@@ -348,6 +359,8 @@ export class DirectoryFollower {
     if (isIndexFresh(index)) return void watcher.removedNames.splice(0);
     // The barrier vouches only for the changes before it, so the state to record is read first.
     const { stamp, complete } = readFreshness(this.#bus.path);
+    if (stamp !== "" && stamp === watcher.confirmedStamp) return;
+    watcher.confirmedStamp = stamp;
     const isCertain = await watcher.awaitBarrier();
     await watcher.drain();
     if (watcher.signal.aborted) return;

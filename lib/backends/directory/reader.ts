@@ -1,6 +1,6 @@
 /**
  * One index of a directory, which subscriptions and one-off queries share. It watches the directory while a
- * subscription needs that.
+ * subscription or retention needs that.
  *
  * @module
  */
@@ -27,6 +27,8 @@ export class DirectoryReader implements TableReader {
   readonly tails: Tails<Offset> = new Tails((listener, signal) => this.#follow(listener, signal));
   readonly #subscriptionQueries = new Set<LogQuery>();
   #activeIndexQueries = 0;
+  /** Keeps the follower running without a subscription, until it aborts. */
+  #followSignal: AbortSignal | undefined;
   #failTail: ((error: unknown) => void) | undefined;
 
   constructor(bus: PinnedPath, options: Omit<FollowerOptions, "onError">) {
@@ -44,6 +46,14 @@ export class DirectoryReader implements TableReader {
     this.#subscriptionQueries.add(query);
     if (query.isLive) this.follower.follow();
     if (needsUpdate || !this.follower.isFollowing) await this.#updateFor(query);
+  }
+
+  /** Keeps the index up to date until a signal aborts, also without a subscription. */
+  followUntil(signal: AbortSignal): void {
+    if (signal === this.#followSignal) return;
+    this.#followSignal = signal;
+    signal.addEventListener("abort", () => this.#pauseIfUnused());
+    this.follower.follow();
   }
 
   get head(): TableHead {
@@ -145,6 +155,7 @@ export class DirectoryReader implements TableReader {
   }
 
   #pauseIfUnused(): void {
+    if (this.#followSignal?.aborted === false) return;
     if (this.#subscriptionQueries.size === 0 && this.#activeIndexQueries === 0) this.follower.pause();
   }
 }

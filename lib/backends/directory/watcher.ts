@@ -8,6 +8,9 @@
  * - The process was suspended. The kernel's queue of 16,384 may have overflowed meanwhile, which Deno does not report.
  * - A barrier does not pass: the watcher creates a marker file, and the watch event for that file does not come.
  *
+ * The kernel's queue can also overflow without these signs. So the watcher asks for a listing after many watch events,
+ * and when the directory has changed after the last one.
+ *
  * @module
  */
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
@@ -27,6 +30,15 @@ const BARRIER_TIMEOUT_MS = 1000;
 
 /** Typical latency of a watch event, in milliseconds. This wait replaces a barrier whose file cannot be created. */
 const WATCH_LATENCY_MS = 10;
+
+/** The name of a file in the directory of the barriers begins with this if it asks each watcher for a barrier. */
+const REQUEST_PREFIX = "request-";
+
+/** Number of watch events after which the kernel's queue may have overflowed. Deno passes on only some of them. */
+const OVERFLOW_SUSPECT_EVENTS = 1024;
+
+/** Time between two heartbeats, in milliseconds. */
+const HEARTBEAT_INTERVAL_MS = 250;
 
 /** Time without a heartbeat after which the process counts as suspended, in milliseconds. */
 const SUSPENSION_THRESHOLD_MS = 1250;
@@ -54,8 +66,12 @@ export class DirectoryWatcher {
   readonly removedNames: string[] = [];
   /** Whether the watch reports no removals, as in a directory that other users can write to. */
   missesRemovals = false;
-  /** Is notified of each change in the directory, and when the watcher closes. */
-  readonly changed = new Wakeup();
+  /** The stamp of the directory before the last barrier. The caller sets it, and a request for a barrier empties it. */
+  confirmedStamp = "";
+  /** Is notified when a linked file or another reader waits for a barrier, and when the watcher closes. */
+  readonly barrierNeeded = new Wakeup();
+  /** Is notified when watch events may have been dropped without notice, and when the watcher closes. */
+  readonly dropSuspected = new Wakeup();
   /** Resolves when the watcher is closed and Deno has released the watch. An earlier new watch may receive nothing. */
   readonly released: Promise<unknown>;
   readonly #stop = new AbortController();
@@ -72,6 +88,9 @@ export class DirectoryWatcher {
   readonly #barrierPath: string | undefined;
   #barrier: { readonly name: string; hasPassed: boolean; readonly ended: Wakeup } | undefined;
   #heartbeatAt = realTime.now();
+  #watchEventCount = 0;
+  /** The time up to which changes of the directory have been reported or suspected, in milliseconds since 1970. */
+  #noticedAt = realTime.dateNow();
 
   /**
    * Starts watching a directory.
@@ -87,7 +106,10 @@ export class DirectoryWatcher {
     const watchOfBoth = barrierPath ? tryOrUndefined(() => this.#watch([path, barrierPath])) : undefined;
     this.#barrierPath = watchOfBoth && barrierPath;
     const watch = watchOfBoth ?? this.#watch([path]);
-    const heartbeat = realTime.setInterval(() => this.#closeIfSuspended(), SUSPENSION_THRESHOLD_MS / 3);
+    const heartbeat = realTime.setInterval(() => {
+      this.#closeIfSuspended();
+      this.#detectUnreportedChange(path);
+    }, HEARTBEAT_INTERVAL_MS);
     this.released = watch.then(() => realTime.clearInterval(heartbeat));
   }
 
@@ -141,11 +163,9 @@ export class DirectoryWatcher {
    */
   async awaitBarrier(): Promise<boolean> {
     const barrier = this.#barrier = { name: crypto.randomUUID(), hasPassed: false, ended: new Wakeup() };
-    const hasMarker = this.#createBarrierFile(barrier.name);
-    await barrier.ended.wait(hasMarker ? BARRIER_TIMEOUT_MS : WATCH_LATENCY_MS);
-    // A watch that misses removals also misses the creation of a file that is gone by then.
-    if (hasMarker) tryOrUndefined(() => Deno.removeSync(`${this.#barrierPath}/${barrier.name}`));
-    if (hasMarker && !barrier.hasPassed) this.close();
+    using marker = createMarker(this.#barrierPath, barrier.name);
+    await barrier.ended.wait(marker ? BARRIER_TIMEOUT_MS : WATCH_LATENCY_MS);
+    if (marker && !barrier.hasPassed) this.close();
     // A file that is linked into the directory is never closed there.
     for (const name of this.#unclosedNames) this.#addFile({ name });
     this.#unclosedNames.clear();
@@ -156,7 +176,8 @@ export class DirectoryWatcher {
   close(): void {
     this.#stop.abort();
     this.#batchReady.notify();
-    this.changed.notify();
+    this.barrierNeeded.notify();
+    this.dropSuspected.notify();
     this.#barrier?.ended.notify();
     this.#onDrained?.();
   }
@@ -167,19 +188,32 @@ export class DirectoryWatcher {
     this.#heartbeatAt = now;
   }
 
+  #detectUnreportedChange(path: string): void {
+    // The follower reports a directory that cannot be read.
+    const changedAt = tryOrUndefined(() => Deno.statSync(path).mtime?.getTime()) ?? 0;
+    if (changedAt <= this.#noticedAt) return;
+    this.#noticedAt = realTime.dateNow();
+    this.dropSuspected.notify();
+  }
+
   #addFile(file: AddedFile): void {
     if (this.#batch.files.push(file) === 1) this.#batchReady.notify();
   }
 
   #handleWatchEvent({ kind, paths, flag }: Deno.FsEvent): void {
     if (flag === "rescan") return this.close();
+    if (++this.#watchEventCount % OVERFLOW_SUSPECT_EVENTS === 0) this.dropSuspected.notify();
     for (const name of paths.map(copyBasename)) {
       if (name === this.#barrier?.name) {
         this.#barrier.hasPassed = true;
         this.#barrier.ended.notify();
       }
+      if (kind === "create" && name.startsWith(REQUEST_PREFIX)) {
+        this.confirmedStamp = "";
+        this.barrierNeeded.notify();
+      }
       if (!isEventName(name)) continue;
-      this.changed.notify();
+      this.#noticedAt = realTime.dateNow();
       // Deno reports "access" when a writer closes a file. A file that was copied in place is complete only then.
       if ((kind === "rename" || kind === "access") && !this.#ownNames.delete(name)) this.#addFile({ name });
       if (kind === "remove") {
@@ -187,18 +221,10 @@ export class DirectoryWatcher {
         this.#ownNames.delete(name);
         this.removedNames.push(name);
       }
-      if (kind === "create") this.#unclosedNames.add(name);
-      else if (kind !== "modify") this.#unclosedNames.delete(name);
-    }
-  }
-
-  #createBarrierFile(name: string): boolean {
-    if (this.#barrierPath === undefined) return false;
-    try {
-      createFile(`${this.#barrierPath}/${name}`, "", PRIVATE_FILE).close();
-      return true;
-    } catch {
-      return false;
+      if (kind === "create") {
+        this.#unclosedNames.add(name);
+        this.barrierNeeded.notify();
+      } else if (kind !== "modify") this.#unclosedNames.delete(name);
     }
   }
 
@@ -217,6 +243,25 @@ export class DirectoryWatcher {
     };
     return read().catch(() => {}).then(() => this.close());
   }
+}
+
+/** Asks the followers of an index to record soon that it is complete. Dispose of the result after the wait for that. */
+export function requestBarrier(indexPath: string | undefined): Disposable | undefined {
+  const barrierPath = indexPath && tryOrUndefined(() => createBarrierDirectory(indexPath));
+  return createMarker(barrierPath, `${REQUEST_PREFIX}${crypto.randomUUID()}`);
+}
+
+/**
+ * Creates an empty file, if that is possible. It stays until the result is disposed of: a watch that misses removals
+ * also misses the creation of a file that is gone by then.
+ */
+function createMarker(directory: string | undefined, name: string): Disposable | undefined {
+  if (directory === undefined) return undefined;
+  const path = `${directory}/${name}`;
+  return tryOrUndefined(() => {
+    createFile(path, "", PRIVATE_FILE).close();
+    return { [Symbol.dispose]: () => tryOrUndefined(() => Deno.removeSync(path)) };
+  });
 }
 
 /** Returns the directory for the barriers, which is in that of the index; `undefined` if another file has its name. */

@@ -216,9 +216,9 @@ Deno.test("a follower pauses at least twenty times as long as its listing took",
     yield* readDir(path);
   });
   using timers = recordTimers();
-  let modified = 0;
   await until("a long pause", () => {
-    Deno.utimeSync(`${scene.path}/events`, ++modified, modified);
-    return timers.delaysMs.some((delayMs) => delayMs >= 20 * listingMs);
+    Deno.utimeSync(`${scene.path}/events`, 0, new Date());
+    // The wait for the periodic listing is longer still.
+    return timers.delaysMs.some((delayMs) => delayMs >= 20 * listingMs && delayMs < 9000);
   });
 });

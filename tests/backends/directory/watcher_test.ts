@@ -44,12 +44,12 @@ Deno.test("a watcher reports a file that its writer has closed, but not one that
   assert.deepEqual(scene.added, [NAME]);
 });
 
-Deno.test("a watcher reports a removed file as a change", async () => {
+Deno.test("a watcher reports a removed file", async () => {
   using directory = temporaryDirectory();
   using watch = new ScriptedWatch(directory.path);
   await using scene = startWatcher(directory.path);
   watch.emit({ kind: "remove", paths: [`${directory.path}/${NAME}`] });
-  await within(scene.watcher.changed.wait(), "the change");
+  await scene.settle();
   assert.deepEqual(scene.watcher.removedNames, [NAME]);
 });
 

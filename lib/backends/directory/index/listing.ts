@@ -13,6 +13,7 @@ import { isEventName, sortKeyToName, toLowerBoundKey, toSortKey } from "../../st
 import { ROWS_PER_PAGE } from "../../store/event_table.ts";
 import { checkSubdirectory, MTIME_GRANULARITY_MS } from "../layout.ts";
 import { awaitSidecars } from "../sidecars.ts";
+import { requestBarrier } from "../watcher.ts";
 import type { EventIndex, Freshness } from "./event_index.ts";
 import { NameSet } from "./name_set.ts";
 import { SortedKeys } from "./sorted_keys.ts";
@@ -133,9 +134,10 @@ export async function refreshIndex(index: EventIndex, options: ListingOptions = 
   const startedAt = realTime.dateNow();
   const isUpdatedByFollower = () => {
     const { complete } = index.freshness;
-    return complete > startedAt && complete <= realTime.dateNow();
+    return (complete > startedAt && complete <= realTime.dateNow()) || isIndexFresh(index);
   };
   if (index.readTotals().events >= LARGE_INDEX_EVENTS) {
+    using _request = requestBarrier(index.database.directory);
     for (let waitedMs = 0; waitedMs < FOLLOWER_WAIT_MS; waitedMs += 2) {
       await sleep(2);
       options.signal?.throwIfAborted();
@@ -228,7 +230,7 @@ export async function rescanDirectory(
     if (isTimeSliceOver()) await yieldOrAbort();
   }
   try {
-    index.freshness = isComplete ? initialFreshness : { ...initialFreshness, stamp: "" };
+    if (!isIndexFresh(index)) index.freshness = isComplete ? initialFreshness : { ...initialFreshness, stamp: "" };
   } catch (error) {
     // The record only saves the next listing.
     if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;

@@ -10,62 +10,69 @@ import type { PruneRun, RunOptions } from "../../store/retention/pruning.ts";
 import type { RetentionTarget } from "../../store/retention/retention.ts";
 import type { Rule } from "../../store/retention/rules.ts";
 import type { StoreUpkeep } from "../../store/upkeep.ts";
-import { DirectoryFollower } from "../follower.ts";
-import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../index/open.ts";
+import type { EventIndex } from "../index/event_index.ts";
+import { refreshIndex } from "../index/listing.ts";
+import { findSharedIndexPath } from "../index/open.ts";
 import { MTIME_GRANULARITY_MS } from "../layout.ts";
 import { isBusDirectory } from "../presence.ts";
+import type { DirectoryReader } from "../reader.ts";
 import { type IndexCache, pruneOnce } from "./prune.ts";
 
 /** Prunes a directory repeatedly. It waits for one that does not exist yet. */
 export class DirectoryTarget implements RetentionTarget {
   readonly name: string;
   readonly #bus: PinnedPath;
+  readonly #reader: DirectoryReader;
   readonly #upkeep: Pick<StoreUpkeep, "serving">;
   readonly #indexCache: IndexCache = {};
-  /** Keeps the index up to date, if the rules have filters. */
-  #follower: DirectoryFollower | undefined;
 
-  constructor(bus: PinnedPath, upkeep: Pick<StoreUpkeep, "serving">) {
+  constructor(bus: PinnedPath, reader: DirectoryReader, upkeep: Pick<StoreUpkeep, "serving">) {
     this.name = bus.name;
     this.#bus = bus;
+    this.#reader = reader;
     this.#upkeep = upkeep;
   }
 
   exists(): boolean {
-    return isBusDirectory(this.#bus.path);
+    return this.#reader.follower.isFollowing || isBusDirectory(this.#bus.path);
   }
 
   readVersion(): number | undefined {
+    if (this.#followedIndex !== undefined) return this.#reader.follower.head.seq;
     const mtimeMs = ignoreNotFound(() => Deno.statSync(`${this.#bus.path}/events`))?.mtime?.getTime();
     return mtimeMs !== undefined && Math.abs(realTime.dateNow() - mtimeMs) > MTIME_GRANULARITY_MS ? mtimeMs : undefined;
   }
 
+  async updateTable(signal: AbortSignal): Promise<EventIndex | undefined> {
+    if (this.#followedIndex !== undefined) return this.#followedIndex;
+    const { index } = this.#indexCache;
+    if (index !== undefined) await refreshIndex(index, { signal });
+    return index;
+  }
+
   async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
-    if (rules.some(({ filters }) => !filters.includes(">"))) await this.#follow();
+    if (rules.length > 0) this.#followWhileServed();
+    // The update saves the run a listing. If it fails, the run lists the directory, and reports its own error.
+    if (this.#reader.follower.isLive) await this.#reader.follower.update().catch(() => {});
     return await pruneOnce(this.#bus, rules, options, this.#indexCache);
   }
 
-  /**
-   * Watches the directory. Otherwise each run for a busy topic would list the events of all other topics. A watch keeps
-   * the process alive, so it lasts only while a server does that anyway.
-   */
-  async #follow(): Promise<void> {
-    const { serving } = this.#upkeep;
-    if (serving === undefined || findSharedIndexPath(this.#bus.path) === undefined) return;
-    serving.addEventListener("abort", this.#pause);
-    this.#follower ??= new DirectoryFollower(this.#bus, {
-      open: async () => await tryOpenSharedIndex(this.#bus) ?? createMemoryIndex(this.#bus),
-      // The next run follows again, and reports the error.
-      onError: this.#pause,
-    });
-    this.#follower.follow();
-    await this.#follower.update();
+  close(): void {
+    this.#indexCache.index?.database.close();
   }
 
-  readonly #pause = (): void => this.#follower?.pause();
+  /** The index of the bus's follower, if that keeps it up to date. */
+  get #followedIndex(): EventIndex | undefined {
+    const { isLive, stallReason, index } = this.#reader.follower;
+    return isLive && stallReason === undefined ? index : undefined;
+  }
 
-  async close(): Promise<void> {
-    await this.#follower?.close();
-    this.#indexCache.index?.database.close();
+  /**
+   * Watches the directory. Otherwise each new event would cost a listing. A watch keeps the process alive, so it lasts
+   * only while a server does that anyway.
+   */
+  #followWhileServed(): void {
+    const { serving } = this.#upkeep;
+    if (serving !== undefined && findSharedIndexPath(this.#bus.path) !== undefined) this.#reader.followUntil(serving);
   }
 }

@@ -2,7 +2,8 @@
  * Prunes a bus periodically while it is open.
  *
  * The time until the next run depends on the rate of new events, so that few are over the limits. It also depends on
- * the duration of a run, so that all runs together take a small share of the time.
+ * the duration of a run, so that all runs together take a small share of the time. When that time has come, a run still
+ * waits for a batch of new events, for up to a minute.
  *
  * @module
  */
@@ -12,12 +13,17 @@ import type { Log } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { realTime } from "../../../platform/time/clock.ts";
+import type { EventTable } from "../event_table.ts";
+import { ArrivalCounter } from "./arrivals.ts";
 import { compileFullQuotas, formatRefusal, formatWarning, type FullQuota } from "./full_rules.ts";
 import type { PruneRun, RunOptions } from "./pruning.ts";
 import { listRules, type Rule } from "./rules.ts";
 
 /** By how much a bus may exceed a limit while the rate of events does not change, as a share of the limit. */
 const OVERSHOOT_TOLERANCE = 1 / 20;
+
+/** The share of a limit that makes a batch. The rest of the tolerance is for the events between two checks. */
+const BATCH_SHARE = OVERSHOOT_TOLERANCE / 2;
 
 /** The overshoot tolerance during a sudden burst, and the rate of that burst in events a second. */
 const BURST_TOLERANCE = 1 / 2;
@@ -51,8 +57,11 @@ const BEHIND_RUN_MS = 30_000;
  */
 const BEHIND_REPORT_MS = 60_000;
 
-/** Time between two removals of expired events, in milliseconds. */
-const EXPIRY_SWEEP_INTERVAL_MS = 60_000;
+/** Time for which expired events and an incomplete batch wait for a run, in milliseconds. */
+const SWEEP_INTERVAL_MS = 60_000;
+
+/** Time between two runs while jobs hold events, as a share of how long they have. A dead job may do so for ever. */
+const HOLD_BACKOFF_SHARE = 1 / 4;
 
 /** Planned time between two runs while a rule is full, at most, in milliseconds. Publishers wait for the next one. */
 const FULL_CHECK_INTERVAL_MS = 500;
@@ -86,6 +95,8 @@ export interface RetentionTarget {
   exists(): boolean;
   /** Returns a number that changes when events arrive; `undefined` if it might not. */
   readVersion(): number | undefined;
+  /** Returns the table that lists the new events. Without one, each new version starts a run. */
+  updateTable?(signal: AbortSignal): Promise<EventTable | undefined>;
   prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun>;
   close(): void | Promise<void>;
 }
@@ -94,6 +105,7 @@ export interface RetentionTarget {
 export class RetentionLoop {
   readonly #target: RetentionTarget;
   readonly #rules: readonly Rule[];
+  readonly #arrivals: ArrivalCounter;
   readonly #log: Log;
   readonly #logThrottled: (kind: string, message: string) => void;
   readonly #listReaders: RunOptions["listReaders"];
@@ -101,14 +113,16 @@ export class RetentionLoop {
   /** Resolves after the last run; it does not reject. */
   readonly #running: Promise<void>;
   /** When each task may run next, on the clock of `realTime.now()`. */
-  readonly #nextRunAt = { orphans: 0, behindWarning: 0 };
+  readonly #nextRunAt = { sweep: 0, orphans: 0, behindWarning: 0 };
   #lastRun: PruneRun & { readonly startedAt: number } | undefined;
   /** Time from the end of the last run to the next one, in milliseconds. */
   #delayMs = 0;
   /** Time over which the next run may spread its removals, in milliseconds. */
   #spreadMs = 0;
-  /** The version of the bus before the last run. */
-  #versionAtLastRun: number | undefined;
+  /** The version of the bus before the last run or check. */
+  #checkedVersion: number | undefined;
+  /** Since when unfinished jobs have kept events beyond the limits, on the clock of `realTime.now()`. */
+  #heldSince: number | undefined;
   /** When retention was last behind, on the clock of `realTime.now()`. */
   #behindAt = -Infinity;
   /** The last message in the log, which is not repeated. */
@@ -119,6 +133,7 @@ export class RetentionLoop {
   constructor(target: RetentionTarget, { policy, log, listReaders }: RetentionOptions) {
     this.#target = target;
     this.#rules = listRules(policy);
+    this.#arrivals = new ArrivalCounter(this.#rules, BATCH_SHARE);
     this.#log = log;
     this.#listReaders = listReaders;
     this.#logThrottled = throttleLog(log);
@@ -154,7 +169,7 @@ export class RetentionLoop {
         this.#setWarning(errorMessage(error));
         this.#behindAt = realTime.now();
         delayMs = FAILURE_RETRY_MS;
-        this.#versionAtLastRun = undefined;
+        this.#nextRunAt.sweep = 0;
       }
       await sleep(delayMs, signal, { ref: false });
     }
@@ -164,20 +179,30 @@ export class RetentionLoop {
   /** Removes events if some may be over a limit, and orphans now and then. Returns the next delay in milliseconds. */
   async #runDueTasks(): Promise<number> {
     const removesOrphans = realTime.now() >= this.#nextRunAt.orphans;
-    const removedEvents = removesOrphans || this.#mayExceedLimits() ? await this.#prune(removesOrphans) : 0;
+    const isDue = removesOrphans || realTime.now() >= this.#nextRunAt.sweep || await this.#detectBatch();
+    const removedEvents = isDue ? await this.#prune(removesOrphans) : 0;
     if (removesOrphans) this.#nextRunAt.orphans = realTime.now() + ORPHAN_SWEEP_INTERVAL_MS;
     return Math.max(Math.min(MAX_INTERVAL_MS, this.#delayMs), removedEvents < FULL_RUN_EVENTS ? MIN_INTERVAL_MS : 0);
   }
 
-  /** Whether events may be over a limit: new ones, or some that are too old by now. */
-  #mayExceedLimits(): boolean {
-    if (this.#versionAtLastRun === undefined || this.#versionAtLastRun !== this.#target.readVersion()) return true;
-    return realTime.now() >= (this.#lastRun?.startedAt ?? 0) + this.#ageCheckIntervalMs;
+  /** Returns whether enough events for a run may have arrived. */
+  async #detectBatch(): Promise<boolean> {
+    const version = this.#target.readVersion();
+    if (version !== undefined && version === this.#checkedVersion) return false;
+    this.#checkedVersion = version;
+    try {
+      const table = await this.#target.updateTable?.(this.#stop.signal);
+      return table === undefined || this.#arrivals.detectBatch(table);
+    } catch {
+      // A run copes with a full disk and a damaged index, and reports any other error.
+      return !this.#stop.signal.aborted;
+    }
   }
 
   /** Prunes the events, and plans the next run. Returns the number of removed events. */
   async #prune(removesOrphans: boolean): Promise<number> {
-    this.#versionAtLastRun = this.#target.readVersion();
+    this.#checkedVersion = this.#target.readVersion();
+    this.#arrivals.reset();
     const [last, startedAt] = [this.#lastRun, realTime.now()];
     const deadline = startedAt + this.#spreadMs;
     const { removed, rules, scanMs, hasUnread, fullQuotas } = await this.#target.prune(this.#rules, {
@@ -193,8 +218,10 @@ export class RetentionLoop {
     });
     this.#lastRun = { removed, rules, scanMs, hasUnread, fullQuotas, startedAt };
     const isFull = fullQuotas.length > 0;
-    // Readers and workers make room without changing the version.
-    if (hasUnread || isFull) this.#versionAtLastRun = undefined;
+    // Readers and workers make room without new events.
+    this.#heldSince = removed.unfinished > 0 ? this.#heldSince ?? startedAt : undefined;
+    const holdCheckMs = this.#heldSince === undefined ? Infinity : (startedAt - this.#heldSince) * HOLD_BACKOFF_SHARE;
+    this.#nextRunAt.sweep = hasUnread || isFull ? 0 : startedAt + Math.min(this.#ageCheckIntervalMs, holdCheckMs);
     this.#setFullQuotas(fullQuotas);
     if (!isFull) this.#setWarning(removed.unfinished > 0 ? `${this.#target.name}: ${UNFINISHED_WARNING}` : undefined);
     // The rate of new events is not known yet.
@@ -232,7 +259,7 @@ export class RetentionLoop {
   /** Time between two checks for old and expired events, in milliseconds. */
   get #ageCheckIntervalMs(): number {
     const maxAgeMs = Math.min(...this.#rules.map(({ olderThanMs = Infinity }) => olderThanMs));
-    return Math.min(EXPIRY_SWEEP_INTERVAL_MS, maxAgeMs * OVERSHOOT_TOLERANCE);
+    return Math.min(SWEEP_INTERVAL_MS, maxAgeMs * OVERSHOOT_TOLERANCE);
   }
 
   /** Records the full quotas, and warns of each rule at most once a minute. */

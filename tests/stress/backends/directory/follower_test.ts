@@ -158,7 +158,7 @@ for (const [state, factor] of [["watched", 30], ["unwatched", 2]] as const) {
     await using _scene = await startFollower(path, index);
     using timed = timeListings(60);
     // Each listing sees a new stamp, and reads the directory once, since it finds no new file.
-    for (let time = 1; timed.listings.length < 2; time++) {
+    for (let time = Date.now() / 1000 + 60; timed.listings.length < 2; time++) {
       Deno.utimeSync(`${path}/events`, time, time);
       await sleep(20);
     }
