@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DirectoryWatcher } from "../../../lib/backends/directory/watcher.ts";
-import { until, within } from "../../support/deadline.ts";
+import { until } from "../../support/deadline.ts";
 import { needsLinux } from "../../support/linux.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "./bus_files.ts";

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { openRawBus } from "../../../../lib/backends/mod.ts";
 import type { PruneRule } from "../../../../lib/core/bus/upkeep.ts";
 import { sleep } from "../../../../lib/platform/async/timers.ts";
-import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { until } from "../../../support/deadline.ts";
 import { replaceMethod } from "../../../support/replace.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
+import { skipTime } from "../../../support/turns.ts";
 
 /** The events that fill each rule, and the bytes that each counts. */
 const LIMIT = 1000;
@@ -75,8 +75,7 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
       await sleep(EVENT_INTERVAL_MS);
       return await full.count() > LIMIT + 3;
     });
-    const { now } = realTime;
-    using _clock = replaceMethod(realTime, "now", () => now() + 60_000);
+    skipTime(60_000);
     await until("the limit", async () => await full.count() === LIMIT);
   });
 }
