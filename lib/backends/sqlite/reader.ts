@@ -12,7 +12,7 @@ import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { hasPassed, isExpired } from "../../core/event/headers.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
 import { yieldToEventLoop } from "../../platform/async/event_loop.ts";
-import { Wakeup } from "../../platform/async/timers.ts";
+import { startPoll, Wakeup } from "../../platform/async/timers.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { isLocked, retryWhileLocked } from "../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../platform/time/clock.ts";
@@ -98,18 +98,18 @@ export class DatabaseReader implements TableReader {
       wakeup.notify();
     });
     listener.start(this.head);
-    const pollTimer = realTime.setInterval(() => wakeup.notify(), POLL_INTERVAL_MS);
+    const stopPoll = startPoll(() => wakeup.notify(), POLL_INTERVAL_MS);
     // Without a watch, the polls remain.
     this.#connection.commitSignal.watch(() => wakeup.notify(), signal).catch(() => {});
     try {
       for (let checkedAt = 0; !signal.aborted; await wakeup.wait()) {
         await this.update({ signal });
-        if (realTime.now() - checkedAt < POLL_INTERVAL_MS) continue;
+        if (realTime.now() - checkedAt < POLL_INTERVAL_MS / 2) continue;
         await this.read({ signal }, () => this.#connection.checkFiles());
         checkedAt = realTime.now();
       }
     } finally {
-      realTime.clearInterval(pollTimer);
+      stopPoll();
     }
   }
 }

@@ -13,7 +13,7 @@ import type { EventParts } from "../../core/event/event.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
-import { Wakeup } from "../../platform/async/timers.ts";
+import { computePollDelayMs, Wakeup } from "../../platform/async/timers.ts";
 import { BusError, toErrorCode } from "../../platform/errors/bus_error.ts";
 import { errorMessage, errorReason, warn } from "../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
@@ -179,7 +179,7 @@ export class Schedules implements DelayedEvents {
   async #runScheduler(signal: AbortSignal, wakeup: Wakeup): Promise<void> {
     const host = this.#host;
     while (!signal.aborted) {
-      let waitMs = POLL_INTERVAL_MS;
+      let waitMs = computePollDelayMs(POLL_INTERVAL_MS);
       try {
         const sql = await host.openForScheduler();
         const unreadable = new Map<string, BusError>();

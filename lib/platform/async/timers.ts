@@ -67,6 +67,25 @@ export function sleep(milliseconds: number, signal?: AbortSignal, options?: Wait
   });
 }
 
+/** Time by which a timer may fire early, in milliseconds. */
+const TIMER_SLACK_MS = 5;
+
+/** Returns the milliseconds until the next multiple of an interval. All polls that wait so share one wake-up. */
+export function computePollDelayMs(intervalMs: number): number {
+  const now = Math.floor(realTime.now());
+  return Math.ceil((now + TIMER_SLACK_MS) / intervalMs) * intervalMs - now;
+}
+
+/** Calls a function at each multiple of an interval in milliseconds. Returns a function that stops the calls. */
+export function startPoll(poll: () => void, intervalMs: number): () => void {
+  const repeat = () => {
+    timer = realTime.setTimeout(repeat, computePollDelayMs(intervalMs));
+    poll();
+  };
+  let timer = realTime.setTimeout(repeat, computePollDelayMs(intervalMs));
+  return () => realTime.clearTimeout(timer);
+}
+
 /** Resolves once a signal is aborted. */
 export function waitForAbort(signal: AbortSignal): Promise<void> {
   if (signal.aborted) return Promise.resolve();

@@ -15,7 +15,7 @@
  */
 import type { RawSubscribeOptions, RawSubscription } from "../../../core/bus/bus.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
-import { realTime } from "../../../platform/time/clock.ts";
+import { startPoll } from "../../../platform/async/timers.ts";
 import { FILE_NAME_ID_FORMAT, isEventName } from "../../store/event_name.ts";
 import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
 import { WriteRetrier } from "../../store/work/job_client.ts";
@@ -117,11 +117,11 @@ export class DirectoryHost extends TableHost implements GroupHost {
 
   override follow(group: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {
     super.follow(group, { onEvents, onError }, signal);
-    const timer = realTime.setInterval(
+    const stopPoll = startPoll(
       () => this.#bus.isStalled() && this.update(signal).then(onEvents, onError),
       STALLED_POLL_INTERVAL_MS,
     );
-    signal.addEventListener("abort", () => realTime.clearInterval(timer));
+    signal.addEventListener("abort", stopPoll);
   }
 
   findLastPassedKey(group: GroupCursor): string | undefined {

@@ -31,6 +31,7 @@ import {
   findGroup,
   type Group,
   type JobRow,
+  type JobStore,
   listGroups,
   listWorkerFilters,
   type OperatorAction,
@@ -254,6 +255,7 @@ export class StoredGroups implements RawWorkGroups {
         count += await client.change((store) =>
           store.applyAction(name, action, select(ids.slice(offset, offset + PAGE_SIZE)))
         );
+        client.pace.markBusy();
       }
       if (action === "cancel") await awaitCleanup(client.announce());
       return count;
@@ -261,19 +263,23 @@ export class StoredGroups implements RawWorkGroups {
   }
 
   pause(name: string): Promise<void> {
-    return this.#withGroup(name, (client) => client.change((store) => store.setPaused(name, true)));
+    return this.#changeGroup(name, (store) => store.setPaused(name, true));
   }
 
   resume(name: string): Promise<void> {
-    return this.#withGroup(name, (client) => client.change((store) => store.setPaused(name, false)));
+    return this.#changeGroup(name, (store) => store.setPaused(name, false));
   }
 
   removeFilter(name: string, filter: string): Promise<void> {
-    return this.#withGroup(name, (client) => client.change((store) => store.removeFilter(name, filter)));
+    return this.#changeGroup(name, (store) => store.removeFilter(name, filter));
   }
 
   delete(name: string): Promise<void> {
-    return this.#withGroup(name, (client) => client.change((store) => store.deleteGroup(name)));
+    return this.#changeGroup(name, (store) => store.deleteGroup(name));
+  }
+
+  #changeGroup(name: string, change: (store: JobStore) => void): Promise<void> {
+    return this.#withGroup(name, (client) => client.change(change).then(() => client.pace.markBusy()));
   }
 
   async #withGroup<Result>(name: string, use: (client: JobClient, group: Group) => Promise<Result>): Promise<Result> {

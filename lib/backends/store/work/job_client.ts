@@ -12,6 +12,7 @@ import { isLocked, isOutOfSpaceError, type Sqlite } from "../../../platform/sqli
 import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import type { GroupDatabase, GroupHost } from "./group_host.ts";
 import { EXPIRED_JOBS, findGroup, type Group, JobStore } from "./job_store.ts";
+import { PollPace } from "./poll_pace.ts";
 
 /** Time between two attempts of a transaction on a full disk, in milliseconds. */
 const RETRY_DELAY_MS = 500;
@@ -22,6 +23,8 @@ const clients = new WeakMap<GroupDatabase, JobClient>();
 export class JobClient {
   /** The connection for queries. */
   readonly sql: Sqlite;
+  /** The pace of the workers' polls, which also find the changes of an operator in this process. */
+  readonly pace: PollPace = new PollPace();
   readonly #retrier: WriteRetrier;
   readonly #host: GroupHost;
   readonly #database: GroupDatabase;
@@ -80,6 +83,13 @@ export class JobClient {
       now,
     );
     return rows.map(({ name }) => name);
+  }
+
+  /** Returns the groups that have a running job, in any process. */
+  listBusyGroups(): string[] {
+    const sql = `SELECT name FROM groups
+      WHERE EXISTS (SELECT 1 FROM jobs WHERE name = groups.name AND state IN ('running', 'cancelling'))`;
+    return this.sql.all<{ name: string }>(sql).map(({ name }) => name);
   }
 
   /** Returns the name of each group, with its filters as JSON. */

@@ -22,9 +22,6 @@ import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts"
 import { JobClient } from "./job_client.ts";
 import { findGroup, type GroupMember, type JobRow, type JoinRequest } from "./job_store.ts";
 
-/** Time between two polls for the changes of other processes, in milliseconds. New events are reported at once. */
-const POLL_INTERVAL_MS = 100;
-
 /** Time between two records of the workers' progress, in milliseconds. After a kill, a new filter goes back so far. */
 const PROGRESS_INTERVAL_MS = 30_000;
 
@@ -46,6 +43,8 @@ interface LocalGroup {
   mayHaveEvents?: boolean;
   /** Whether the group had a rate at its last claim, or a worker has joined since. */
   mayHaveRate?: boolean;
+  /** Whether the last claim has failed, or has left jobs that must wait. Each poll then repeats it. */
+  isWaiting?: boolean;
   /** The filters whose events the process follows, as JSON, and the end of that subscription. */
   following?: { readonly filters: string; readonly replaced: AbortController };
   /** The loop that claims jobs for the workers. The first worker that has joined starts it. */
@@ -147,6 +146,7 @@ export class Workers {
       const request = { filters, position, process: lock.key, ...splitOptions(options) };
       const { member, notice } = await client.change((store) => store.join(group.name, request), worker.syncs);
       worker.member = member;
+      client.pace.markBusy();
       worker.jobs.reportNotice(notice, this.#log);
       if (!group.ended.signal.aborted) {
         runForAll(() => this.#followGroup(group, client));
@@ -164,10 +164,15 @@ export class Workers {
     const client = JobClient.getOrCreate(this.#host, await this.#host.create());
     const lock = this.#host.lockProcess();
     const released = new AbortController();
-    this.#poll(() => this.#pollChanges(client, lock), released.signal);
-    // Clean up in a separate loop: waiting for the write lock must not delay the cancelling of a job.
-    this.#poll(() => client.cleanUp().then(() => this.#announce(client)), released.signal);
-    this.#poll(() => this.#recordProgress(client), released.signal, PROGRESS_INTERVAL_MS);
+    const { signal } = released;
+    let cleaning: Promise<void> | undefined;
+    const cleanUp = () => client.cleanUp().then(() => this.#announce(client)).catch(this.#handlePollError);
+    this.#poll(() => client.pace.wait(signal), signal, () => {
+      this.#pollChanges(client, lock);
+      // Not awaited: waiting for the write lock must not delay the cancelling of a job.
+      cleaning ??= cleanUp().finally(() => cleaning = undefined);
+    });
+    this.#poll(() => sleep(PROGRESS_INTERVAL_MS, signal), signal, () => this.#recordProgress(client));
     return { client, lock, released };
   }
 
@@ -186,6 +191,7 @@ export class Workers {
     group.following?.replaced.abort();
     const replaced = new AbortController();
     const onEvents = () => {
+      client.pace.markBusy();
       group.mayHaveEvents = true;
       group.wakeup.notify();
     };
@@ -260,18 +266,22 @@ export class Workers {
   // The changes of other processes.
 
   /** Repeats a step until the signal is aborted. */
-  async #poll(step: () => void | Promise<void>, signal: AbortSignal, intervalMs = POLL_INTERVAL_MS): Promise<void> {
+  async #poll(wait: () => Promise<void>, signal: AbortSignal, step: () => void | Promise<void>): Promise<void> {
     for (;;) {
-      await sleep(intervalMs, signal);
+      await wait();
       if (signal.aborted) return;
       try {
         await step();
       } catch (error) {
-        // In rare moments, another process holds a lock that also blocks readers.
-        if (!isLocked(error)) this.#fail(this.#activeWorkers, error);
+        this.#handlePollError(error);
       }
     }
   }
+
+  readonly #handlePollError = (error: unknown): void => {
+    // In rare moments, another process holds a lock that also blocks readers.
+    if (!isLocked(error)) this.#fail(this.#activeWorkers, error);
+  };
 
   /** Aborts the jobs that an operator has cancelled, follows new filters, and wakes the groups whose jobs are due. */
   #pollChanges(client: JobClient, lock: ProcessLock): void {
@@ -288,6 +298,9 @@ export class Workers {
       if (group?.following && group.following.filters !== filters) runForAll(() => this.#followGroup(group, client));
     }
     for (const name of client.listReadyGroups()) this.#groups.get(name)?.wakeup.notify();
+    for (const { isWaiting, wakeup } of this.#groups.values()) if (isWaiting) wakeup.notify();
+    // The end of a job in another process may let one begin here.
+    if (client.listBusyGroups().some((name) => this.#groups.has(name))) client.pace.markBusy();
   }
 
   /** Publishes the ends of jobs. After a failure they stay in the database, and the jobs go on. */
@@ -309,6 +322,7 @@ export class Workers {
   async #dispatchJobs(group: LocalGroup, client: JobClient): Promise<void> {
     while (!group.ended.signal.aborted) {
       let waitMs = Infinity;
+      group.isWaiting = false;
       try {
         if (group.workers.values().some(({ isReady, jobs }) => isReady && jobs.demand > 0)) {
           const { claimed, until } = await this.#claimJobs(group, client);
@@ -316,12 +330,12 @@ export class Workers {
           if (claimed.length > 0 && isTimeSliceOver()) await yieldToEventLoop();
           const deliver = () => this.#deliverSlice(claimed, client);
           while (!(claimed.length > 1 ? client.sql.withSnapshot(deliver) : deliver())) await yieldToEventLoop();
-          if (until !== undefined) waitMs = Math.min(programTime.toRealDelay(until - Date.now()), POLL_INTERVAL_MS);
+          group.isWaiting = until !== undefined;
+          if (until !== undefined) waitMs = programTime.toRealDelay(until - Date.now());
         }
       } catch (error) {
         this.#fail(group.workers, error);
-        group.mayHaveEvents = true;
-        waitMs = POLL_INTERVAL_MS;
+        group.mayHaveEvents = group.isWaiting = true;
       }
       if (waitMs > 0) await group.wakeup.wait(waitMs);
     }
@@ -398,6 +412,7 @@ export class Workers {
     };
     const running = { id: row.id, worker, stop: new AbortController() };
     this.#runningJobs.set(row.number, running);
+    client.pace.markBusy();
     const event = this.#readEvent(row);
     if ("type" in event) {
       answer(event).catch((error) => jobs.fail(error));
