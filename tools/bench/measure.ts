@@ -16,7 +16,18 @@ export function getScratchRoot(): string {
 }
 
 /** The unit of a figure. */
-export type Unit = "/s" | "ms" | "µs" | "MB" | "KB" | "bytes" | "% of a core" | "% of frames" | "frames" | "events";
+export type Unit =
+  | "/s"
+  | "ms"
+  | "µs"
+  | "MB"
+  | "KB"
+  | "bytes"
+  | "% of a core"
+  | "% of frames"
+  | "frames"
+  | "events"
+  | "wake-ups/s";
 
 /** A line of a table of docs/benchmarks.md. */
 export interface Row {

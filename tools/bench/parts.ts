@@ -8,6 +8,7 @@ import { benchDirectory } from "./directory.ts";
 import { benchDurable } from "./durable.ts";
 import { benchFairness } from "./fairness/mod.ts";
 import { benchFilters } from "./filters.ts";
+import { benchHome } from "./home.ts";
 import { benchHub } from "./hub.ts";
 import type { Row } from "./measure.ts";
 import { benchMillion } from "./million.ts";
@@ -30,6 +31,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   questions: benchSqliteQueries,
   million: benchMillion,
   retention: benchRetention,
+  home: benchHome,
   work: benchWork,
   filters: benchFilters,
   ninep: benchNinep,

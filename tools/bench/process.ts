@@ -36,3 +36,13 @@ export function readPeakMemoryMb(pid: number): number {
 export function readWrittenBytes(pid: number): number {
   return Number(/^write_bytes: (\d+)/m.exec(Deno.readTextFileSync(`/proc/${pid}/io`))?.[1]);
 }
+
+/** Returns the context switches of all current threads of a process. In an idle process, each one ends a wake-up. */
+export function readContextSwitches(pid: number): number {
+  let switches = 0;
+  for (const { name } of Deno.readDirSync(`/proc/${pid}/task`)) {
+    const status = Deno.readTextFileSync(`/proc/${pid}/task/${name}/status`);
+    for (const [, count] of status.matchAll(/ctxt_switches:\s+(\d+)/g)) switches += Number(count);
+  }
+  return switches;
+}

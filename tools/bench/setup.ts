@@ -6,6 +6,7 @@ import { HONKER, HUEY, NATS_SERVER, NPM_PACKAGES } from "./peers.ts";
 /** Commands that print the version of a peer or of its runtime. */
 const VERSION_COMMANDS = [
   ["go", "version"],
+  ["ntfy", "--help"],
   ...[NATS_SERVER, "redis-server", "node", "python3", "chromium"].map((program) => [program, "--version"]),
 ];
 

@@ -9,7 +9,10 @@ import { TOKEN } from "./requests.ts";
 const PASSWORD_HASH = "$2a$10$WVsC7F8Gr9/xvV8TS8W06OmzqnEg.x3wasMIDW/oqV9OVYnOt3nb2";
 
 /** Starts ntfy's server, without the limits that a quick client would reach. */
-export async function startNtfy(hasLogin = false): Promise<AsyncDisposable & { readonly url: string }> {
+export async function startNtfy(
+  hasLogin = false,
+  args: readonly string[] = [],
+): Promise<AsyncDisposable & { readonly url: string; readonly pid: number }> {
   await using held = new AsyncDisposableStack();
   const { path } = held.use(temporaryDirectory());
   const address = `127.0.0.1:${await freePort()}`;
@@ -32,8 +35,8 @@ export async function startNtfy(hasLogin = false): Promise<AsyncDisposable & { r
     ...hasLogin ? login : {},
   };
   Deno.writeTextFileSync(`${path}/server.yml`, JSON.stringify(settings));
-  held.use(new Running(["ntfy", "serve", "--config", `${path}/server.yml`]));
+  const { pid } = held.use(new Running(["ntfy", "serve", "--config", `${path}/server.yml`, ...args]));
   await until("ntfy's server", () => fetch(`${url}/v1/health`).then((response) => response.json(), () => false));
   const moved = held.move();
-  return { url, [Symbol.asyncDispose]: () => moved.disposeAsync() };
+  return { url, pid, [Symbol.asyncDispose]: () => moved.disposeAsync() };
 }
