@@ -3,7 +3,9 @@ import assert from "node:assert/strict";
 import { within } from "./deadline.ts";
 
 const PRELUDE = `
-  import { DirectoryBus, MemoryBus } from ${JSON.stringify(import.meta.resolve("../../lib/backends/mod.ts"))};
+  import { DirectoryBus, MemoryBus, SqliteBus } from ${
+  JSON.stringify(import.meta.resolve("../../lib/backends/mod.ts"))
+};
   import { Hub } from ${JSON.stringify(import.meta.resolve("../../lib/servers/hub/mod.ts"))};
 
   // One collection is not enough. V8 frees its buffers on another thread, and only the next collection waits for
@@ -18,8 +20,8 @@ const PRELUDE = `
   }`;
 
 /**
- * Runs `program`, and returns the number that it prints. It can use `MemoryBus`, `DirectoryBus`, `Hub`, `gc()` and
- * `await heldBytes()`.
+ * Runs `program`, and returns the number that it prints. It can use `MemoryBus`, `DirectoryBus`, `SqliteBus`, `Hub`,
+ * `gc()` and `await heldBytes()`.
  */
 export async function measuredBy(program: string): Promise<number> {
   const args = ["eval", "--no-check", "--v8-flags=--expose-gc", PRELUDE + program];

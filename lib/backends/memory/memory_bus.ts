@@ -49,7 +49,8 @@ export interface MemoryBusOptions {
   /**
    * Maximum bytes queued for one subscriber, of all delayed events, and of all retained ones. An event counts as its
    * payload and about 256 bytes; a retained one with its topic and headers, too. All subscribers and work groups together
-   * may have 16 times as many. Beyond that, those with the most bytes lose their events, and get a
+   * may have 16 times as many, but at most 64 MiB or four times as many, whichever is more.
+   * Beyond that, those with the most bytes lose their events, and get a
    * {@linkcode SlowConsumerError}. It also bounds the idempotency keys, of which the oldest are then forgotten early.
    *
    * @default {16_777_216}

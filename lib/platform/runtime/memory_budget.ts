@@ -9,10 +9,12 @@
  * | `Quota`            | filters, or messages that wait             | drops the client that holds most  |
  * | `QueueBudget`      | events that several queues share           | evicts the longest queue          |
  * | `WriteBudget`      | bytes that sockets have yet to send        | gives each socket a smaller share |
+ * | `PageBudget`       | stored events that replays read ahead      | gives each replay a shorter page  |
  *
  * @module
  */
 import { realTime } from "../time/clock.ts";
+import { getCeiling } from "./memory_ceilings.ts";
 
 /** An owner of some of the memory. */
 export interface MemoryOwner {
@@ -333,9 +335,6 @@ export const MAX_SOCKET_BYTES = 64 * 1024;
 /** Bytes that a socket may always hold unsent. With fewer, it would pause while it sends. */
 const MIN_SOCKET_BYTES = 24 * 1024;
 
-/** Maximum bytes that all sockets hold unsent, unless {@linkcode MIN_SOCKET_BYTES} for each of them is more. */
-const MAX_TOTAL_BYTES = 8 * 1024 * 1024;
-
 /**
  * Limits the bytes that the hub passes to a socket before the socket has sent them. This memory stays with the process
  * even when it is free, so all connections share a total.
@@ -350,6 +349,35 @@ export class WriteBudget {
 
   /** Sets the per-socket limit to an equal share of the total. */
   divideAmong(socketCount: number): void {
-    this.#bytes = Math.max(MIN_SOCKET_BYTES, Math.min(MAX_SOCKET_BYTES, Math.floor(MAX_TOTAL_BYTES / socketCount)));
+    const share = Math.floor(getCeiling("socketBuffers") / socketCount);
+    this.#bytes = Math.max(MIN_SOCKET_BYTES, Math.min(MAX_SOCKET_BYTES, share));
+  }
+}
+
+/** Bytes that a page may always have, so that stalled replays cannot stop the others. */
+const MIN_PAGE_BYTES = 32 * 1024;
+
+/**
+ * The memory for the pages of all replays of a bus. Short pages take more CPU, so a replay has full ones while they
+ * fit. Its speed so far does not count, since any client can stall at any time.
+ */
+export class PageBudget {
+  #freeBytes = getCeiling("replayPages");
+  readonly #bytesByReader = new Map<object, number>();
+
+  /** Replaces the reservation of a reader, and returns the fraction of `bytes` that it gets: an equal share at most. */
+  reserve(reader: object, bytes: number): number {
+    this.release(reader);
+    const share = Math.floor(getCeiling("replayPages") / (this.#bytesByReader.size + 1));
+    const granted = Math.min(bytes, Math.max(MIN_PAGE_BYTES, Math.min(share, this.#freeBytes)));
+    this.#bytesByReader.set(reader, granted);
+    this.#freeBytes -= granted;
+    return granted / bytes;
+  }
+
+  /** Releases the reservation of a reader, if it has one. */
+  release(reader: object): void {
+    this.#freeBytes += this.#bytesByReader.get(reader) ?? 0;
+    this.#bytesByReader.delete(reader);
   }
 }

@@ -6,10 +6,11 @@
  */
 import type { RawEvent } from "../../core/event/event.ts";
 import { createDropLog, type DropLog } from "../../platform/network/drop_log.ts";
+import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import { formatEpochMs, realTime, type Timer } from "../../platform/time/clock.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import { type ConnectionKind, type ConnectionStatus, truncateFilterList } from "../shared/connection_status.ts";
-import { FILTER_QUOTA_REASON, FilterQuota, MAX_FILTERS } from "../shared/filter_quota.ts";
+import { FILTER_QUOTA_REASON, FilterQuota } from "../shared/filter_quota.ts";
 import { LatencyHistogram } from "../shared/latency_histogram.ts";
 
 /** A response that stays open. */
@@ -77,7 +78,7 @@ export class ActiveResponses {
   };
   readonly #clientsByResponse = new Map<ActiveResponse, TrackedClient>();
   readonly #filterQuota = new FilterQuota(
-    MAX_FILTERS,
+    getCeiling("filters"),
     () =>
       Array.from(
         this.#clientsByResponse,

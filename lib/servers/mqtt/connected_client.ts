@@ -26,6 +26,8 @@ export interface ClientHost {
   readonly sharedFeeds: SharedFeeds;
   /** The memory budget for messages that clients have yet to read or acknowledge. */
   readonly unread: MemoryBudget;
+  /** The memory that is left for the messages of all clients that wait for the bus. It may be negative. */
+  readonly inbound: { freeBytes: number };
   /** Receives a client's violation, as a sentence. */
   readonly report: (message: string) => void;
   /**

@@ -7,7 +7,7 @@ import type { Published } from "../../core/bus/bus.ts";
 import { type BatchEvent, MAX_BATCH_SIZE, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { checkTopic } from "../../core/event/topic.ts";
-import { Client, runFor } from "../../platform/async/fair_share.ts";
+import { Client, LARGE_MESSAGE_BYTES, runFor } from "../../platform/async/fair_share.ts";
 import { fitToWindow } from "../../platform/async/semaphore.ts";
 import { errorMessage, toError } from "../../platform/runtime/errors.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
@@ -105,13 +105,17 @@ export class MqttPublisher {
    * Publishes a message. Answers the messages in their order. Waits for the bus only if too many bytes are unanswered.
    */
   async receive(packet: Mqtt.IPublishPacket): Promise<void> {
-    const { session, packets, throttle, fail } = this.#client;
+    const { session, packets, throttle, fail, host: { inbound } } = this.#client;
     const { messageId: id = 0, qos } = packet;
     const topic = this.#resolveTopicAlias(packet);
     // The client may have sent the message over an earlier connection, and the bus may still refuse it.
     const earlier = qos === 2 ? session.awaitingPubrel.get(id) : undefined;
     if (qos === 2 && earlier === undefined && session.awaitingPubrel.size >= RECEIVE_MAXIMUM) {
       throw new MqttError(Reason.receiveMaximumExceeded, `the client has not released ${RECEIVE_MAXIMUM} messages`);
+    }
+    const bytes = estimateMessageBytes(packet);
+    if (bytes > LARGE_MESSAGE_BYTES && bytes > inbound.freeBytes) {
+      throw new MqttError(Reason.quotaExceeded, "too many large messages wait until the bus takes them; retry later");
     }
     let publishing = earlier;
     if (publishing === undefined) {
@@ -120,15 +124,16 @@ export class MqttPublisher {
       publishing = event instanceof Error ? Promise.reject(event) : this.#addToBatch(event);
     }
     if (qos === 2) session.awaitingPubrel.set(id, publishing);
+    inbound.freeBytes -= bytes;
+    const release = () => inbound.freeBytes += bytes;
     // `#acknowledge` handles a failure later. Until then, the unhandled rejection would end the process.
-    publishing.catch(() => {});
-    const bytes = estimateMessageBytes(packet);
+    publishing.then(release, release);
     this.#publishingBytes += bytes;
     this.#acknowledged = this.#acknowledged.then(async () => {
       await this.#acknowledge(id, qos, publishing).catch(fail);
       this.#publishingBytes -= bytes;
     });
-    const isFull = this.#publishingBytes > MAX_PUBLISHING_BYTES;
+    const isFull = this.#publishingBytes > MAX_PUBLISHING_BYTES || inbound.freeBytes < 0;
     if (isFull || this.#batch.length >= fitToWindow(MAX_BATCH_SIZE) || !packets.hasNextPublish) this.flush();
     if (isFull) await this.#acknowledged;
   }

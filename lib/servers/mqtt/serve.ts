@@ -15,6 +15,7 @@ import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
+import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import { acceptIntegers, checkOptions, type OptionRules } from "../../platform/runtime/options.ts";
 import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import { realTime } from "../../platform/time/clock.ts";
@@ -49,26 +50,6 @@ export interface ServeMqttOptions extends ServeOptions {
 }
 
 export const MQTT_RULES: OptionRules<ServeMqttOptions> = { ...SERVE_RULES, maxSubscriptions: acceptIntegers(0) };
-
-/**
- * Maximum bytes of all incomplete packets together, and the number of packets of the maximum size that must fit.
- * Clients that have not logged in share a quarter of that, so that they disconnect no others.
- */
-const RECEIVE_BUDGET_BYTES = 256 * 1024 * 1024;
-const MIN_PACKETS_IN_BUDGET = 4;
-
-/** Maximum bytes of all large messages that clients have yet to read, and of the events that sessions hold. */
-const SEND_BUDGET_BYTES = 1024 * 1024 * 1024;
-
-/** Maximum number of sessions and subscriptions of offline clients. */
-const MAX_OFFLINE_ITEMS = 100_000;
-
-/**
- * Maximum number of topic filters of all connected clients, and how many clients with the maximum number of them must
- * fit. In a directory, each takes up to 15 KB.
- */
-const MAX_FILTERS = 100_000;
-const MIN_CLIENTS_IN_FILTER_QUOTA = 100;
 
 /** Time between two checks of the time limits, in milliseconds. */
 const TIMEOUT_CHECK_INTERVAL_MS = 1000;
@@ -108,10 +89,7 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
   const clients = new Set<MqttClient>();
   /** Clients whose CONNECT has not arrived, the oldest first. */
   const unauthenticated = new Set<MqttClient>();
-  const sessions = new Sessions(MAX_OFFLINE_ITEMS);
-  const [memory, preAuthMemory] = [RECEIVE_BUDGET_BYTES, RECEIVE_BUDGET_BYTES / 4].map((bytes) => {
-    return new MemoryBudget(Math.max(bytes, MIN_PACKETS_IN_BUDGET * maxMessageBytes));
-  });
+  const sessions = new Sessions(getCeiling("mqttOfflineItems"));
   const { limiter = new ClientLimiter({ maxConnections, log }) } = options;
   const authenticator = new Authenticator({ bus, limiter, tokens, anonymous, log });
   const host = {
@@ -119,12 +97,13 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
     capabilities,
     sessions,
     sharedFeeds: new SharedFeeds(),
-    memory,
-    preAuthMemory: preAuthMemory,
-    unread: new MemoryBudget(SEND_BUDGET_BYTES),
+    memory: new MemoryBudget(getCeiling("mqttInbound", maxMessageBytes)),
+    preAuthMemory: new MemoryBudget(getCeiling("receivingBeforeLogin")),
+    unread: new MemoryBudget(getCeiling("mqttSending", maxMessageBytes)),
+    inbound: { freeBytes: getCeiling("mqttInbound", maxMessageBytes) },
     maxPacketBytes: maxMessageBytes,
     maxSubscriptions,
-    filters: new FilterQuota(Math.max(MAX_FILTERS, MIN_CLIENTS_IN_FILTER_QUOTA * maxSubscriptions), () => clients),
+    filters: new FilterQuota(getCeiling("mqttFilters", maxSubscriptions), () => clients),
     logIn: (password: string | undefined) => logIn(authenticator, password, log),
     warn: throttleLog(log),
     report: onReport ?? (() => {}),

@@ -12,6 +12,7 @@ import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
+import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { Authenticator, type AuthenticatorOptions } from "../auth/authenticator.ts";
@@ -39,10 +40,6 @@ export interface NtfyServerOptions extends AuthenticatorOptions {
   /** Receives a sentence when the server refuses a request. */
   readonly onReport: (message: string) => void;
 }
-
-/** Maximum bytes of all incomplete messages together, and the number of messages of the maximum size that must fit. */
-const RECEIVE_BUDGET_BYTES = 64 * 1024 * 1024;
-const MIN_MESSAGES_IN_BUDGET = 4;
 
 /** The last parts of the paths that publish by `GET`, such as `/TOPIC/send`. */
 const PUBLISH_ACTIONS = ["publish", "send", "trigger"];
@@ -72,9 +69,7 @@ export class NtfyServer {
     this.#authenticator = new Authenticator(options);
     // The HTTP server limits the connections.
     this.#responses = new ActiveResponses(() => {}, { log: options.log });
-    this.#memory = new MemoryBudget(
-      Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * options.maxMessageBytes),
-    );
+    this.#memory = new MemoryBudget(getCeiling("receiving", options.maxMessageBytes));
     this.#warn = throttleLog(options.log);
     const app = createApp<WsSocket>({
       ...options,

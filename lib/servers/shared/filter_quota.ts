@@ -7,12 +7,6 @@
 import { Quota } from "../../platform/runtime/memory_budget.ts";
 import type { Visitor } from "../auth/visitor.ts";
 
-/**
- * Maximum number of filters of all clients together. `Hub` raises it to a hundred times the maximum of one client, if
- * that is more.
- */
-export const MAX_FILTERS = 1_000_000;
-
 /** The reason for the client whose connection is closed. */
 export const FILTER_QUOTA_REASON = "the clients of this hub have too many filters, and this one has the most";
 

@@ -11,6 +11,7 @@ import { UnreadableEventError } from "../../core/event/errors.ts";
 import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
+import { PageBudget } from "../../platform/runtime/memory_budget.ts";
 
 /** Number of events on a page, unless the client names another. */
 export const DEFAULT_PAGE_EVENTS = 50;
@@ -20,6 +21,9 @@ export const MAX_PAGE_EVENTS = 1000;
 const MAX_PAGE_BYTES = 512 * 1024;
 /** Maximum number of events that the search for a page covers. Under steady pruning, it never finds the oldest one. */
 const MAX_WINDOW_EVENTS = 2 ** 26;
+
+/** The pages that this process is reading. */
+const pageBudget = new PageBudget();
 
 const READ_OPTIONS = { until: "now", resumable: true, ...REJECT_ON_LOSS, onGap() {} } as const;
 
@@ -71,6 +75,7 @@ async function readWindow(bus: RawBus, query: HistoryQuery, last: number) {
   const stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from: { last, before } });
   try {
     await stored.ready;
+    const maxBytes = MAX_PAGE_BYTES * pageBudget.reserve(stored, MAX_PAGE_BYTES);
     // The event of the cursor may have been removed, or have another topic. Then its successor ends the page.
     const successor = before === undefined ? undefined : await findFirst(bus, query, { after: before });
     const kept: { readonly event: RawEvent; readonly unreadableBefore: number }[] = [];
@@ -89,7 +94,7 @@ async function readWindow(bus: RawBus, query: HistoryQuery, last: number) {
       }
       kept.push({ event: entry, unreadableBefore: unreadable });
       bytes += estimateQueuedBytes(entry);
-      while (kept.length > (bytes > MAX_PAGE_BYTES ? 1 : limit)) {
+      while (kept.length > (bytes > maxBytes ? 1 : limit)) {
         bytes -= estimateQueuedBytes(kept[0].event);
         kept.shift();
         hasMore = true;
@@ -99,6 +104,7 @@ async function readWindow(bus: RawBus, query: HistoryQuery, last: number) {
     if (hasMore) unreadable -= kept[0].unreadableBefore;
     return { events: kept.map(({ event }) => event), hasMore, unreadable, firstId };
   } finally {
+    pageBudget.release(stored);
     await stored.return();
   }
 }

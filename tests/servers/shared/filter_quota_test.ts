@@ -24,7 +24,7 @@ Deno.test("if all clients together have too many filters, those with the most lo
   assert.deepEqual(closed, ["most"]);
 });
 
-Deno.test("if all event streams have more than a million filters, the one with the most ends", async () => {
+Deno.test("if all event streams have more than 200,000 filters, the one with the most ends", async () => {
   await using bus = new MemoryBus();
   const answers = new ActiveResponses(() => {});
   const ended: number[] = [];
@@ -39,7 +39,7 @@ Deno.test("if all event streams have more than a million filters, the one with t
     }));
   };
   open(20_000);
-  for (let i = 0; i < 98; i++) open(10_000);
+  for (let i = 0; i < 18; i++) open(10_000);
   assert.deepEqual(ended, []);
   for (let i = 0; i < 2; i++) open(10_000);
   assert.deepEqual(ended, [20_000]);

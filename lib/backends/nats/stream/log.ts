@@ -122,14 +122,14 @@ export class NatsLog implements Log<Offset> {
    * @param wasQuiet whether the tail has watched the range, and seen no event for the subscription
    */
   async *#scanRange(after: Offset, end: Offset, wasQuiet: boolean): AsyncGenerator<Page<Offset>, Offset | undefined> {
-    const { from, signal } = this.#query;
+    const { from, signal, reservePage } = this.#query;
     if (after.passed >= end.passed) return;
     const last = await this.#findEnd(end.passed);
     if (after.passed >= last) return;
     const since = typeof from === "object" && "since" in from ? from.since : "";
     const isInRange = (event: RawEvent) => event.time >= since || parseSequence(event) > this.#lastStored;
     const subjects = this.#options.listSubjects();
-    const replay = new StreamReplay(this.#stream, subjects, { after: after.passed }, { signal });
+    const replay = new StreamReplay(this.#stream, subjects, { after: after.passed }, { signal, reservePage });
     // If no event has come since, any removed ones had other topics.
     const ignoresGaps = wasQuiet && await replay.countPending() === 0;
     for await (const batch of replay.readBatches(last)) {

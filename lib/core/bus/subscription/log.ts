@@ -23,6 +23,13 @@ export interface LogQuery {
   readonly includeExpired?: boolean | undefined;
   /** Aborted when the subscription ends. */
   readonly signal: AbortSignal;
+  /**
+   * Reserves memory for the next page, which a slow subscriber may hold for long.
+   *
+   * @param bytes approximate memory of a full page
+   * @returns the fraction of a full page to read: 1, or less while many subscriptions replay
+   */
+  readonly reservePage: (bytes: number) => number;
 }
 
 /**

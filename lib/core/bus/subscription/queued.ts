@@ -7,6 +7,7 @@
 import { Queue } from "../../../platform/async/queue.ts";
 import { SlowConsumerError } from "../../../platform/errors/bus_error.ts";
 import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../../platform/runtime/memory_budget.ts";
+import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { RawEvent } from "../../event/event.ts";
 import {
@@ -20,7 +21,7 @@ import {
 /** Default maximum of the bytes queued for one subscriber. */
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 
-/** All queues together may have this many times the maximum bytes of one queue. */
+/** All queues together may have this many times the maximum bytes of one queue, up to their ceiling. */
 const TOTAL_BUDGET_FACTOR = 16;
 
 /** Approximate memory of a queue slot, in bytes. Thousands of queues can have the same event. */
@@ -52,12 +53,14 @@ export class QueuedEvent<Content extends EventOrError = EventOrError> {
 export class Backlog extends QueueBudget {
   /** Maximum bytes queued for one subscriber. */
   readonly maxQueueBytes: number;
+  readonly #maxBytes: number;
   readonly #queues = new Set<BudgetedQueue>();
 
-  /** @param maxQueueBytes maximum bytes queued for one subscriber. All events together may have 16 times as many */
+  /** @param maxQueueBytes maximum bytes queued for one subscriber */
   constructor(maxQueueBytes = MAX_QUEUE_BYTES) {
     super({ slotBytes: QUEUE_SLOT_BYTES });
     this.maxQueueBytes = maxQueueBytes;
+    this.#maxBytes = Math.min(TOTAL_BUDGET_FACTOR * maxQueueBytes, getCeiling("liveEvents", maxQueueBytes));
   }
 
   /** Whether so many events wait that one of the queues may soon be full. */
@@ -79,7 +82,7 @@ export class Backlog extends QueueBudget {
   override add(event: SharedItem): void {
     const before = this.bytes;
     super.add(event);
-    const max = TOTAL_BUDGET_FACTOR * this.maxQueueBytes;
+    const max = this.#maxBytes;
     // Defer the eviction: the bus may be delivering the event to other queues at this moment.
     if (before <= max && this.bytes > max) realTime.queueMicrotask(() => this.shrink(this.#queues, max));
   }

@@ -15,6 +15,7 @@ import { adaptNodeSocket, NodeStream } from "../../../platform/network/node_stre
 import { loadWsPackage } from "../../../platform/network/ws.ts";
 import { errorStack, hasCode } from "../../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../../platform/runtime/memory_budget.ts";
+import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import {
   createUpgradeRefusal,
@@ -37,13 +38,6 @@ const EVICTABLE_STALL_MS = 1000;
 const TIMEOUT_CHECK_INTERVAL_MS = 500;
 
 const MAX_HEADER_BYTES = 32 * 1024;
-
-/** Maximum bytes of all incomplete messages together; or a few of the largest messages, if that is more. */
-const RECEIVE_BUDGET_BYTES = 256 * 1024 * 1024;
-const MIN_MESSAGES_IN_BUDGET = 8;
-
-/** Maximum bytes of the long frames and bodies that clients have yet to read. A shared buffer counts once. */
-const SEND_BUDGET_BYTES = 1024 * 1024 * 1024;
 
 /** Options of {@linkcode WsConnections}. */
 export interface WsOptions {
@@ -152,7 +146,7 @@ export class WsConnections {
   readonly #connections = new Set<HttpConnection>();
   /** The connections that are not WebSockets, in the order of their last responses. */
   readonly #httpConnections = new Set<HttpConnection>();
-  readonly #sendBudget = new SendBufferBudget(SEND_BUDGET_BYTES);
+  readonly #sendBudget: SendBufferBudget;
   /**
    * The fair-share account for each request until its login, so that a thousand connections do not get a thousand times
    * the turns.
@@ -182,6 +176,7 @@ export class WsConnections {
 
   constructor(options: WsOptions) {
     this.#options = options;
+    this.#sendBudget = new SendBufferBudget(getCeiling("sending", options.maxMessageBytes));
     this.#logDrop = createDropLog(options.log);
     this.#server.on("request", (request, response) => this.#enqueue(asConnection(request.socket), request, response));
     this.#server.on("upgrade", (request, stream, head) => {
@@ -275,8 +270,7 @@ export class WsConnections {
   async #loadUpgrader(): Promise<void> {
     const ws = await loadWsPackage();
     const { maxMessageBytes } = this.#options;
-    const budgetBytes = Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * maxMessageBytes);
-    this.#upgrader ??= new WsUpgrader(ws, maxMessageBytes, new MemoryBudget(budgetBytes));
+    this.#upgrader ??= new WsUpgrader(ws, maxMessageBytes, new MemoryBudget(getCeiling("receiving", maxMessageBytes)));
   }
 
   /** Responds to a request. A request for a WebSocket has no `outgoing`. */

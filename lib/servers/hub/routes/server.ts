@@ -15,6 +15,7 @@ import { AddressRange } from "../../../platform/network/address.ts";
 import { createOverloadError, HttpError } from "../../../platform/network/http_error.ts";
 import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
+import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
 import { pickOptions } from "../../../platform/runtime/options.ts";
 import { formatEpochMs, realTime } from "../../../platform/time/clock.ts";
@@ -75,12 +76,7 @@ import { WorkRoutes } from "./work.ts";
 /** Time between two steps of {@linkcode HubServer.drain}, in milliseconds. */
 const DRAIN_STEP_MS = 10;
 
-/** Maximum bytes of all incomplete bodies together; or a few of the largest bodies, if that is more. */
-const MAX_PARTIAL_BODY_BYTES = 256 * 1024 * 1024;
-const MIN_PARTIAL_BODIES = 4;
-
-/** Maximum bytes of the events that wait until the bus takes them. Beyond that, the hub refuses large ones. */
-const MAX_UNPUBLISHED_BYTES = 256 * 1024 * 1024;
+/** Bytes above which the hub refuses an event while too many wait for the bus. */
 const LARGE_EVENT_BYTES = 64 * 1024;
 
 /** How long a WebSocket may take to open, in milliseconds. */
@@ -131,7 +127,7 @@ export class HubServer {
     this.#limiter = limiter;
     this.#authenticator = new Authenticator({ bus, limiter, tokens, anonymous, log });
     this.#responses = new ActiveResponses(() => this.#checkConnectionLimit(), { log });
-    const memory = new MemoryBudget(Math.max(MAX_PARTIAL_BODY_BYTES, MIN_PARTIAL_BODIES * maxMessageBytes));
+    const memory = new MemoryBudget(getCeiling("receiving", maxMessageBytes));
     this.#limits = { maxBytes: maxMessageBytes, memory };
     this.#workRoutes = new WorkRoutes(this.#limits, log, options.maxLeases);
     this.#groupMetrics = new GroupMetrics(bus, log);
@@ -314,7 +310,7 @@ export class HubServer {
   }
 
   async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {
-    if (bytes > LARGE_EVENT_BYTES && this.#unpublishedBytes + bytes > MAX_UNPUBLISHED_BYTES) {
+    if (bytes > LARGE_EVENT_BYTES && this.#unpublishedBytes + bytes > getCeiling("inbound", this.#limits.maxBytes)) {
       throw createOverloadError("too many large events wait until the bus takes them; retry later");
     }
     this.#unpublishedBytes += bytes;

@@ -30,6 +30,20 @@ function memoizeLast<Text, Options extends readonly unknown[]>(
 }
 
 /**
+ * Lets the streams that send an event at the same position share its record. It then counts once against the send
+ * budget, which a large event for a hundred clients would otherwise exceed.
+ */
+function shareRecords(format: StreamFormat["event"]): StreamFormat["event"] {
+  let last: { event: RawEvent; position: Position | undefined; record: Uint8Array } | undefined;
+  return (event, position) => {
+    if (last?.event !== event || last.position !== position) {
+      last = { event, position, record: format(event, position) };
+    }
+    return last.record;
+  };
+}
+
+/**
  * Encodes a CloudEvent, and caches the last result. The cache ignores the source, which is the same for all events of a
  * bus.
  */
@@ -105,9 +119,9 @@ function createFormats(encoding: PayloadEncoding): Readonly<Record<"sse" | "ndjs
   return {
     sse: {
       ...SERVER_SENT_EVENTS,
-      event: (event, position) => concatBytes([utf8.encode(formatIdField(position)), encodeDataField(event)]),
+      event: shareRecords((event, after) => concatBytes([utf8.encode(formatIdField(after)), encodeDataField(event)])),
     },
-    ndjson: { ...JSON_LINES, event: (event, position) => toLine(encodeLine(event), position) },
+    ndjson: { ...JSON_LINES, event: shareRecords((event, after) => toLine(encodeLine(event), after)) },
   };
 }
 

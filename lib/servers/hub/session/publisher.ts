@@ -21,6 +21,7 @@ import { fitToWindow } from "../../../platform/async/semaphore.ts";
 import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
+import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
 import { scopeKey } from "../../auth/access.ts";
@@ -29,8 +30,11 @@ import type { FanOut } from "../delivery/fan_out.ts";
 import type { ClientSession } from "./session.ts";
 import { Throttle } from "./throttle.ts";
 
-/** Queued bytes beyond which the transport `ws` reads no further event from the client. */
-const HIGH_WATER_BYTES = 1024 * 1024;
+/**
+ * Queued bytes beyond which the transport `ws` reads no further event from the client. So a hub slows down some 250
+ * flooding clients before it has to disconnect one.
+ */
+const HIGH_WATER_BYTES = getCeiling("inbound") / 256;
 
 /** Interval of the answers to pings that the hub has not read. A worker on Iroh gives up after 8 s of silence. */
 const PONG_INTERVAL_MS = 1000;

@@ -27,6 +27,8 @@ export class SessionSubscriptions {
   /** Ends the wait for the bus. */
   #cancelWait: (() => void) | undefined;
   #isClosing = false;
+  /** The count once the current request is complete. Hundreds of clients can add their filters in turns. */
+  #reservedCount = 0;
 
   constructor(session: ClientSession, fanOut: FanOut, context: HubContext) {
     this.#session = session;
@@ -46,8 +48,8 @@ export class SessionSubscriptions {
 
   /** Number of filters and entered topics. A filter counts for each of its replays, and once more if it is live. */
   get count(): number {
-    return this.#session.liveFilters.size + this.#replays.filterCount +
-      this.#context.presence.countTopics(this.#session);
+    const enteredCount = this.#context.presence.countTopics(this.#session);
+    return Math.max(this.#reservedCount, this.#session.liveFilters.size + this.#replays.filterCount + enteredCount);
   }
 
   /**
@@ -71,7 +73,6 @@ export class SessionSubscriptions {
   *add(request: SubscribeRequest): SlicedTask {
     const session = this.#session;
     const { liveFilters } = session;
-    const isLive = (request.from ?? "now") === "now" && request.until === undefined;
     const addedFilters: string[] = [];
     for (const filter of request.filters) {
       const isSubscribed = request.until === undefined && (liveFilters.has(filter) || this.#replays.willBeLive(filter));
@@ -80,6 +81,17 @@ export class SessionSubscriptions {
     }
     this.reserve(addedFilters.length);
     if (!session.isOpen) return;
+    this.#reservedCount = this.count + addedFilters.length;
+    try {
+      yield* this.#addFilters(request, addedFilters);
+    } finally {
+      this.#reservedCount = 0;
+    }
+  }
+
+  *#addFilters(request: SubscribeRequest, addedFilters: readonly string[]): SlicedTask {
+    const session = this.#session;
+    const isLive = (request.from ?? "now") === "now" && request.until === undefined;
     if (request.via) session.metadataLevel = "via";
     if (!isLive) return yield* this.#replays.add(new Replay(request, session, this.#fanOut, this.#context));
     const starting: Promise<void>[] = [];

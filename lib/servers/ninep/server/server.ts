@@ -10,6 +10,7 @@ import { EVICTION_REASON } from "../../../platform/network/accept.ts";
 import type { ByteStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
 import { MemoryBudget, Quota } from "../../../platform/runtime/memory_budget.ts";
+import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import { ServerEndingError } from "../../../protocols/ninep/error.ts";
@@ -40,13 +41,6 @@ export interface NinepServerOptions {
   readonly log?: (message: string) => void;
 }
 
-/** Maximum bytes of all long messages that are partly received. */
-const MESSAGE_BUDGET_BYTES = 256 * 1024 * 1024;
-/** Maximum bytes that all open files keep for the next reads of their clients. */
-const FILE_BUDGET_BYTES = 512 * 1024 * 1024;
-/** Maximum memory of the fids, filters and unanswered requests of all clients, in kilobytes. */
-const STATE_QUOTA_KILOBYTES = 1_000_000;
-
 /** Maximum characters of an error in the log. It may quote megabytes from a client. */
 const MAX_LOGGED_CHARACTERS = 300;
 
@@ -75,10 +69,10 @@ export class NinepServer {
   readonly #sessions = new Set<NinepSession>();
   /** Sessions without a version, the oldest first, and the timers that close them. */
   readonly #versionTimers = new Map<NinepSession, Timer>();
-  readonly #messageMemory = new MemoryBudget(MESSAGE_BUDGET_BYTES);
-  readonly #fileMemory = new MemoryBudget(FILE_BUDGET_BYTES);
+  readonly #messageMemory = new MemoryBudget(getCeiling("receiving"));
+  readonly #fileMemory = new MemoryBudget(getCeiling("ninepFiles"));
   readonly #stateQuota = new Quota<NinepSession>({
-    max: STATE_QUOTA_KILOBYTES,
+    max: getCeiling("ninepState") / 1024,
     clients: () => this.#sessions,
     measureUsage: ({ kilobytes }) => kilobytes,
     drop: (session) => session.dropOverQuota(),

@@ -12,6 +12,7 @@ import { waitAtMost } from "../../../platform/async/timers.ts";
 import type { ByteStream } from "../../../platform/network/byte_stream.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import type { MemoryBudget, MemoryOwner, Quota } from "../../../platform/runtime/memory_budget.ts";
+import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { toNinepError } from "../../../protocols/ninep/bus_error.ts";
 import { decodeMessage } from "../../../protocols/ninep/codec.ts";
 import {
@@ -93,8 +94,6 @@ const INITIAL_MESSAGE_BYTES = 8192;
 const SHUTDOWN_GRACE_MS = 500;
 /** Bytes of unfinished writes to files above which the session reads no more requests. */
 const MAX_PENDING_WRITE_BYTES = 4 * 1024 * 1024;
-/** Bytes of unfinished writes of all clients together, beyond which each may have only {@linkcode MIN_WRITE_BYTES}. */
-const MAX_TOTAL_PENDING_WRITE_BYTES = 256 * 1024 * 1024;
 /** Maximum bytes of an incomplete message that is exempt from the memory budget. It fits in the usual buffer. */
 const MAX_UNBUDGETED_BYTES = 64 * 1024;
 /**
@@ -548,7 +547,7 @@ export class NinepSession implements ReplySink, MemoryOwner {
 
   /** Whether the client has so many unfinished writes that the session reads no more requests. */
   get #isWriteBacklogFull(): boolean {
-    const isFull = this.#options.pendingWrites.bytes > MAX_TOTAL_PENDING_WRITE_BYTES;
+    const isFull = this.#options.pendingWrites.bytes > getCeiling("inbound");
     return this.#pendingWriteBytes > (isFull ? MIN_WRITE_BYTES : MAX_PENDING_WRITE_BYTES);
   }
 

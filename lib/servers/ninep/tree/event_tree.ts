@@ -28,6 +28,7 @@ import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json
 import { formatEventText } from "../../../core/event/text.ts";
 import { concatBytes, measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
+import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import { createStandardError, Errno, NinepError } from "../../../protocols/ninep/error.ts";
 import type { Stat } from "../../../protocols/ninep/message.ts";
@@ -54,9 +55,6 @@ type FileEntry = readonly [permissions: number, open: File["open"]];
 
 /** Makes a directory with these attributes. */
 type DirectoryFactory = (stat: Stat) => Directory;
-
-/** Maximum bytes of the lines without a newline, of all clients together. */
-const PARTIAL_LINE_BUDGET_BYTES = 256 * 1024 * 1024;
 
 const NEWLINE = Uint8Array.of(10);
 const utf8 = new TextEncoder();
@@ -131,7 +129,7 @@ export class EventTree {
 
   constructor(bus: RawBus, options: EventTreeOptions = {}) {
     this.#bus = bus;
-    const partialLineMemory = new MemoryBudget(PARTIAL_LINE_BUDGET_BYTES);
+    const partialLineMemory = new MemoryBudget(getCeiling("receiving"));
     const stored = new SubscribedCatalog(bus);
     const catalog = bus.catalog ?? stored;
     this.#latest = new LatestEvents(bus, stored);

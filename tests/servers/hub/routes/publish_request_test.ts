@@ -88,8 +88,8 @@ Deno.test("a hub refuses further large events while many wait for the bus, but t
   };
   const large = new Uint8Array(MAX_PAYLOAD_BYTES);
   const answers: Promise<number>[] = [];
-  // These bodies have 250 MiB, and the hub lets 256 MiB wait.
-  for (const body of [...Array.from({ length: 25 }, () => large), new Uint8Array(1)]) {
+  // The hub lets 16 of the largest bodies wait, which is more than its default ceiling.
+  for (const body of [...Array.from({ length: 16 }, () => large), new Uint8Array(1)]) {
     answers.push(post(body));
     await until("the event", () => waiting === answers.length);
   }

@@ -1,27 +1,92 @@
 /** The memory of a hub under large inputs and stalled clients. */
 import assert from "node:assert/strict";
+import { SqliteBus } from "../../../../lib/backends/mod.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
+import { readHistoryPage } from "../../../../lib/servers/shared/history.ts";
 import { HeldSocket, memoryHub } from "../../../servers/hub/held_socket.ts";
 import { until } from "../../../support/deadline.ts";
 import { measuredBy } from "../../../support/garbage.ts";
+import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
-Deno.test("clients that read nothing have 256 MiB of the hub's memory together", async () => {
+Deno.test("clients that read nothing have 64 MiB of the hub's memory together", async () => {
   await using scene = await memoryHub();
   const { hub } = scene;
   const payload = "x".repeat(45_000);
-  const sockets = Array.from({ length: 350 }, () => new HeldSocket());
+  const sockets = Array.from({ length: 90 }, () => new HeldSocket());
   for (const socket of sockets) {
     hub.addConnection(socket);
     // Each client may have 1 MiB.
     for (let i = 0; i < 22; i++) socket.say({ type: "__ping", payload });
     await yieldToEventLoop();
   }
-  await until("free memory", () => hub.stats.slowConsumers > 0 && hub.stats.queuedBytes < 256 * 1024 * 1024);
+  await until("free memory", () => hub.stats.slowConsumers > 0 && hub.stats.queuedBytes < 64 * 1024 * 1024);
   const { connections } = hub.stats;
-  assert(connections > 200, `${connections}`);
+  assert(connections > 50, `${connections}`);
   const ended = sockets.find((socket) => socket.ended !== undefined)?.ended;
   assert.deepEqual(ended, [1013, "all clients together have too much to read, and this one has the most"]);
+});
+
+Deno.test("a client may have a queue that is longer than the default ceiling of all queues", async () => {
+  await using scene = await memoryHub({ maxQueueBytes: 100_000_000, maxMessageBytes: 10_000_000 });
+  const socket = new HeldSocket();
+  scene.hub.addConnection(socket);
+  const payload = "x".repeat(9_000_000);
+  for (let i = 0; i < 10; i++) socket.say({ type: "__ping", payload });
+  await until("a long queue", () => scene.hub.stats.queuedBytes > 80_000_000);
+  await until("all answers", () => {
+    socket.drain();
+    return socket.handed.length === 10;
+  });
+  assert.equal(socket.ended, undefined);
+});
+
+Deno.test("clients that subscribe at the same time have no more filters than the ceiling", async () => {
+  await using scene = await memoryHub();
+  const topic = Array.from({ length: 10_000 }, (_, i) => `n${i}`);
+  const sockets = Array.from({ length: 60 }, () => new HeldSocket());
+  for (const socket of sockets) {
+    scene.hub.addConnection(socket);
+    socket.say({ type: "__subscribe", payload: { topic } });
+    socket.say({ type: "__ping" });
+  }
+  await until("all answers", () => sockets.every(({ ended, handed }) => ended !== undefined || handed.length > 0));
+  // The last request counts at the next check.
+  assert.equal(scene.hub.stats.connections, 21);
+});
+
+Deno.test("a thousand replays that stall hold less than 100 MB of pages", async () => {
+  using directory = temporaryDirectory();
+  const held = await measuredBy(`
+    await using bus = new SqliteBus(${JSON.stringify(`${directory.path}/bus.db`)});
+    await bus.publishBatch(Array(500).fill({ topic: "n", payload: "x".repeat(500) }));
+    for (let i = 0; i < 1000; i++) await bus.subscribe("n", { from: "start", resumable: i % 2 === 0 }).next();
+    console.log(await heldBytes());`);
+  assert(held < 100_000_000, `${held} bytes are held`);
+});
+
+Deno.test("a replay returns all events while stalled ones hold the memory for pages", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus.db`);
+  const payloads = Array.from({ length: 500 }, (_, i) => `${i}`);
+  await bus.publishBatch(payloads.map((payload) => ({ topic: "n", payload })));
+  for (let i = 0; i < 200; i++) await bus.subscribe("n", { from: "start" }).next();
+  for (const resumable of [true, false]) {
+    assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start", resumable }), 500), payloads);
+  }
+});
+
+Deno.test("pages of history are shorter only while hundreds are read at once", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus.db`);
+  await bus.publishBatch(Array(500).fill({ topic: "n", payload: "x".repeat(500) }));
+  const { signal } = new AbortController();
+  const read = () =>
+    readHistoryPage(bus, { filters: ["n"], before: undefined, limit: 500, mayReceive: () => true, signal });
+  const pages = await Promise.all(Array.from({ length: 300 }, read));
+  assert(pages.some(({ hasMore }) => hasMore));
+  for (const { events, hasMore } of pages) assert.equal(hasMore, events.length < 500);
+  assert.equal((await read()).events.length, 500);
 });
 
 Deno.test("a replay holds no event that its client has been sent", async () => {

@@ -316,9 +316,9 @@ Deno.test("unfinished messages and bodies do not stop other clients from sending
   await using hub = await HubProcess.start();
   const peers: RawWebSocket[] = [];
   try {
-    // Each has a little less than 1 MiB, and all together may have 256 MiB.
+    // Each has a little less than 1 MiB, and all together may have 48 MiB.
     const begun = encodeFrame({ opcode: OPCODE.text, fin: false, payload: "x".repeat(1_040_000) });
-    for (let i = 0; i < 260; i++) {
+    for (let i = 0; i < 70; i++) {
       const peer = await RawWebSocket.connect(hub.port);
       peers.push(peer);
       await writeAll(peer.connection, begun);

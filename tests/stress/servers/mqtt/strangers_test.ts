@@ -18,7 +18,7 @@ import { createOpenVisitor } from "../../../servers/auth/open_visitor.ts";
 import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 import { CONNECT, ending, open, read } from "../../../servers/mqtt/raw_client.ts";
 import { createStream } from "../../../support/byte_stream.ts";
-import { within } from "../../../support/deadline.ts";
+import { until, within } from "../../../support/deadline.ts";
 import { startHubWith } from "../../../support/ollie.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -81,6 +81,7 @@ function createHost(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
     memory: new MemoryBudget(10_000),
     preAuthMemory: new MemoryBudget(10_000),
     unread: new MemoryBudget(1_000_000),
+    inbound: { freeBytes: 1_000_000 },
     maxPacketBytes: 1000,
     maxSubscriptions: 10,
     filters,
@@ -156,7 +157,7 @@ Deno.test("clients that announce large packets and never send them do not block 
   const connections = new DisposableStack();
   using _ = connections;
   // The first bytes of a packet of a million bytes. For the incomplete packets of clients that have not logged in, the
-  // server reserves 64 MiB.
+  // server reserves 16 MiB.
   const head = Uint8Array.of(0x10, 0xc0, 0x84, 0x3d);
   const first = connections.use(await open(address, head));
   for (let i = 1; i < 270; i++) connections.use(await open(address, head));
@@ -202,7 +203,7 @@ Deno.test("the incomplete packets of strangers disconnect no client that has log
   await using served = await serveMqtt(bus, { port: 0 });
   const complete = await beginPublishing(bus, served.url);
   using strangers = new DisposableStack();
-  // Most of a CONNECT of 390,000 bytes. The incomplete packets of all strangers share 64 MiB.
+  // Most of a CONNECT of 390,000 bytes. The incomplete packets of all strangers share 16 MiB.
   const part = new Uint8Array(300_000);
   part.set([0x10, 0xf0, 0xe6, 0x17]);
   const first = strangers.use(await open(served.url, part));
@@ -215,7 +216,7 @@ Deno.test("clients that announce large packets and never send them disconnect no
   await using bus = new MemoryBus();
   await using served = await serveMqtt(bus, { port: 0 });
   const complete = await beginPublishing(bus, served.url);
-  // All incomplete packets share 256 MiB. Each of these clients announces a million bytes.
+  // All incomplete packets share 24 MiB. Each of these clients announces a million bytes.
   using others = new DisposableStack();
   for (let i = 0; i < 300; i++) {
     const connect = mqtt.generate({ cmd: "connect", clientId: `${i}`, clean: true, protocolVersion: 4 });
@@ -223,6 +224,43 @@ Deno.test("clients that announce large packets and never send them disconnect no
     assert.deepEqual(await read(other, 4), [0x20, 2, 0, 0]);
   }
   await complete();
+});
+
+Deno.test("a server refuses a large message while too many wait for the bus", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveMqtt(bus, { port: 0 });
+  const publishBatch = bus.publishBatch.bind(bus);
+  const held = Promise.withResolvers<void>();
+  let waiting = 0;
+  bus.publishBatch = (events) => {
+    waiting++;
+    return held.promise.then(() => publishBatch(events));
+  };
+  using clients = new DisposableStack();
+  clients.defer(held.resolve);
+  const payload = "x".repeat(1_000_000);
+  const packet = mqtt.generate({
+    cmd: "publish",
+    topic: "a",
+    payload,
+    qos: 1,
+    messageId: 1,
+    dup: false,
+    retain: false,
+  });
+  const publish = async (clientId: string) =>
+    clients.use(await open(served.url, mqtt.generate({ cmd: "connect", clientId }), packet));
+  const accepted: Deno.Conn[] = [];
+  // They may have 24 MiB.
+  while (accepted.length < 25) {
+    accepted.push(await publish(`${accepted.length}`));
+    await until("the message", () => waiting === accepted.length);
+  }
+  const [connack, puback] = [[0x20, 2, 0, 0], [0x40, 2, 0, 1]];
+  assert.deepEqual(await ending(await publish("refused")), connack);
+  held.resolve();
+  for (const client of accepted) assert.deepEqual(await read(client, 8), [...connack, ...puback]);
+  assert.deepEqual(await read(await publish("later"), 8), [...connack, ...puback]);
 });
 
 Deno.test("a packet has limits for its filters and its properties", async () => {

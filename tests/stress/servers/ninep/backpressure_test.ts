@@ -151,8 +151,8 @@ Deno.test("if all clients together have too many unfinished writes, a new client
       return floods.reduce((sum, { turns }) => sum + turns, 0);
     },
   };
-  // Each write counts as 64 KiB, and all may take 256 MiB.
-  const most = 256 * 1024 / 64 + 2 * floods.length;
+  // Each write counts as 64 KiB, and all may take 64 MiB.
+  const most = 64 * 1024 / 64 + 2 * floods.length;
   assert(await settled(all) <= most, `${all.turns} writes were read`);
   publishing.reject(new Error("enough"));
   for (const flood of floods) flood.close();

@@ -129,7 +129,7 @@ Deno.test("if the messages that wait take too much memory, the client that has s
   await using scene = await Scene.start();
   const [much, most] = [scene.connect(), scene.connect()];
   const message = JSON.stringify({ type: "n", payload: "x".repeat(1_000_000) });
-  for (const [socket, count] of [[much, 100], [most, 170]] as const) {
+  for (const [socket, count] of [[much, 25], [most, 44]] as const) {
     scene.say(socket, { type: "__subscribe", payload: { topic: Array.from({ length: 10_000 }, (_, i) => `${i}.*`) } });
     for (let i = 0; i < count; i++) scene.hub.receive(socket, message);
   }
