@@ -16,7 +16,7 @@
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { queueMacrotask } from "../../platform/async/event_loop.ts";
-import { Wakeup } from "../../platform/async/timers.ts";
+import { startPoll, Wakeup } from "../../platform/async/timers.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
 import { watchDirectories } from "../../platform/files/watch_directory.ts";
 import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../platform/files/writer.ts";
@@ -106,11 +106,11 @@ export class DirectoryWatcher {
     const watchOfBoth = barrierPath ? tryOrUndefined(() => this.#watch([path, barrierPath])) : undefined;
     this.#barrierPath = watchOfBoth && barrierPath;
     const watch = watchOfBoth ?? this.#watch([path]);
-    const heartbeat = realTime.setInterval(() => {
+    const stopHeartbeat = startPoll(() => {
       this.#closeIfSuspended();
       this.#detectUnreportedChange(path);
     }, HEARTBEAT_INTERVAL_MS);
-    this.released = watch.then(() => realTime.clearInterval(heartbeat));
+    this.released = watch.then(stopHeartbeat);
   }
 
   /** Aborts when the watcher closes. */
