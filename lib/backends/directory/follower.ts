@@ -362,6 +362,7 @@ export class DirectoryFollower {
     if (stamp !== "" && stamp === watcher.confirmedStamp) return;
     watcher.confirmedStamp = stamp;
     const isCertain = await watcher.awaitBarrier();
+    if (!isCertain) watcher.confirmedStamp = "";
     await watcher.drain();
     if (watcher.signal.aborted) return;
     const removedNames = watcher.removedNames.splice(0);
@@ -458,7 +459,8 @@ class RecentOwnEvents {
   #bytes = 0;
 
   get(name: string): RawEvent | undefined {
-    return this.#entries.get(name)?.event;
+    const entry = this.#entries.get(name);
+    return entry !== undefined && entry.expiresAt > realTime.now() ? entry.event : undefined;
   }
 
   add(files: readonly AddedFile[]): void {
@@ -482,7 +484,7 @@ class RecentOwnEvents {
   }
 
   #delete(name: string): void {
-    const event = this.get(name);
+    const event = this.#entries.get(name)?.event;
     if (event !== undefined) this.#bytes -= estimateQueuedBytes(event);
     this.#entries.delete(name);
   }

@@ -104,6 +104,7 @@ export class DatabaseReader implements TableReader {
     try {
       for (let checkedAt = 0; !signal.aborted; await wakeup.wait()) {
         await this.update({ signal });
+        // Each poll checks the files, also one that comes a little early. Most commits do not.
         if (realTime.now() - checkedAt < POLL_INTERVAL_MS / 2) continue;
         await this.read({ signal }, () => this.#connection.checkFiles());
         checkedAt = realTime.now();

@@ -357,27 +357,37 @@ export class WriteBudget {
 /** Bytes that a page may always have, so that stalled replays cannot stop the others. */
 const MIN_PAGE_BYTES = 32 * 1024;
 
+/** Number of pages after which a replay has outrun the buffers of its socket, so that its client does read. */
+const PROVEN_PAGES = 256;
+
+/** Number of such replays that get full pages beyond the ceiling. They are few, since they can still stall. */
+const MAX_PROVEN_READERS = 8;
+
 /**
  * The memory for the pages of all replays of a bus. Short pages take more CPU, so a replay has full ones while they
- * fit. Its speed so far does not count, since any client can stall at any time.
+ * fit. If stalled replays take all that memory, a few long replays that keep up still get full pages.
  */
 export class PageBudget {
   #freeBytes = getCeiling("replayPages");
-  readonly #bytesByReader = new Map<object, number>();
+  readonly #reservations = new Map<object, { readonly bytes: number; readonly pageCount: number }>();
+  readonly #provenReaders = new Set<object>();
 
-  /** Replaces the reservation of a reader, and returns the fraction of `bytes` that it gets: an equal share at most. */
+  /** Replaces the reservation of a reader, and returns the fraction of `bytes` that it gets. */
   reserve(reader: object, bytes: number): number {
+    const pageCount = (this.#reservations.get(reader)?.pageCount ?? 0) + 1;
     this.release(reader);
-    const share = Math.floor(getCeiling("replayPages") / (this.#bytesByReader.size + 1));
-    const granted = Math.min(bytes, Math.max(MIN_PAGE_BYTES, Math.min(share, this.#freeBytes)));
-    this.#bytesByReader.set(reader, granted);
+    if (pageCount > PROVEN_PAGES && this.#provenReaders.size < MAX_PROVEN_READERS) this.#provenReaders.add(reader);
+    const share = Math.min(Math.floor(getCeiling("replayPages") / (this.#reservations.size + 1)), this.#freeBytes);
+    const granted = this.#provenReaders.has(reader) ? bytes : Math.min(bytes, Math.max(MIN_PAGE_BYTES, share));
+    this.#reservations.set(reader, { bytes: granted, pageCount });
     this.#freeBytes -= granted;
     return granted / bytes;
   }
 
   /** Releases the reservation of a reader, if it has one. */
   release(reader: object): void {
-    this.#freeBytes += this.#bytesByReader.get(reader) ?? 0;
-    this.#bytesByReader.delete(reader);
+    this.#freeBytes += this.#reservations.get(reader)?.bytes ?? 0;
+    this.#reservations.delete(reader);
+    this.#provenReaders.delete(reader);
   }
 }

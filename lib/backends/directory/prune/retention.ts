@@ -38,13 +38,16 @@ export class DirectoryTarget implements RetentionTarget {
   }
 
   readVersion(): number | undefined {
-    if (this.#followedIndex !== undefined) return this.#reader.follower.head.seq;
+    const { isFollowing, stallReason, head } = this.#reader.follower;
+    if (isFollowing && stallReason === undefined) return head.seq;
     const mtimeMs = ignoreNotFound(() => Deno.statSync(`${this.#bus.path}/events`))?.mtime?.getTime();
     return mtimeMs !== undefined && Math.abs(realTime.dateNow() - mtimeMs) > MTIME_GRANULARITY_MS ? mtimeMs : undefined;
   }
 
   async updateTable(signal: AbortSignal): Promise<EventIndex | undefined> {
-    if (this.#followedIndex !== undefined) return this.#followedIndex;
+    const { follower } = this.#reader;
+    if (follower.isLive && !follower.isFollowing) await follower.update();
+    if (follower.isLive && follower.stallReason === undefined) return follower.index;
     const { index } = this.#indexCache;
     if (index !== undefined) await refreshIndex(index, { signal });
     return index;
@@ -59,12 +62,6 @@ export class DirectoryTarget implements RetentionTarget {
 
   close(): void {
     this.#indexCache.index?.database.close();
-  }
-
-  /** The index of the bus's follower, if that keeps it up to date. */
-  get #followedIndex(): EventIndex | undefined {
-    const { isLive, stallReason, index } = this.#reader.follower;
-    return isLive && stallReason === undefined ? index : undefined;
   }
 
   /**

@@ -16,38 +16,25 @@ import { toGapReport } from "../../shared/redaction.ts";
 import { encodeCloudEvent } from "./cloud_event.ts";
 
 /**
- * Memoizes the last result of a function. Thousands of streams can send the same event one after another,
- * and to format one of a megabyte takes 20 ms.
+ * Memoizes the last result of a function. Thousands of streams can send the same event one after another, and to format
+ * one of a megabyte takes 20 ms. A record that they share also counts only once against the send budget.
  */
 function memoizeLast<Text, Options extends readonly unknown[]>(
   format: (event: RawEvent, ...options: Options) => Text,
 ): (event: RawEvent, ...options: Options) => Text {
-  let last: { readonly event: RawEvent; readonly text: Text } | undefined;
+  let last: { readonly event: RawEvent; readonly options: Options; readonly text: Text } | undefined;
   return (event, ...options) => {
-    if (last?.event !== event) last = { event, text: format(event, ...options) };
+    if (last?.event !== event || last.options.some((option, at) => option !== options[at])) {
+      last = { event, options, text: format(event, ...options) };
+    }
     return last.text;
   };
 }
 
-/**
- * Lets the streams that send an event at the same position share its record. It then counts once against the send
- * budget, which a large event for a hundred clients would otherwise exceed.
- */
-function shareRecords(format: StreamFormat["event"]): StreamFormat["event"] {
-  let last: { event: RawEvent; position: Position | undefined; record: Uint8Array } | undefined;
-  return (event, position) => {
-    if (last?.event !== event || last.position !== position) {
-      last = { event, position, record: format(event, position) };
-    }
-    return last.record;
-  };
-}
-
-/**
- * Encodes a CloudEvent, and caches the last result. The cache ignores the source, which is the same for all events of a
- * bus.
- */
 const encodeCloudEventCached = memoizeLast(encodeCloudEvent);
+const encodeCloudEventLine = memoizeLast((event, after: Position | undefined, source: string) =>
+  toLine(encodeCloudEventCached(event, source), after, "ollieposition")
+);
 
 /** How long an `EventSource` waits before it reconnects, in milliseconds. */
 const RECONNECT_DELAY_MS = 1000;
@@ -119,17 +106,15 @@ function createFormats(encoding: PayloadEncoding): Readonly<Record<"sse" | "ndjs
   return {
     sse: {
       ...SERVER_SENT_EVENTS,
-      event: shareRecords((event, after) => concatBytes([utf8.encode(formatIdField(after)), encodeDataField(event)])),
+      event: memoizeLast((event, after) => concatBytes([utf8.encode(formatIdField(after)), encodeDataField(event)])),
     },
-    ndjson: { ...JSON_LINES, event: shareRecords((event, after) => toLine(encodeLine(event), after)) },
+    ndjson: { ...JSON_LINES, event: memoizeLast((event, after) => toLine(encodeLine(event), after)) },
   };
 }
 
 /** Returns JSON lines with each event as a CloudEvent. `source` is the attribute that names the bus. */
 export function createCloudEventFormat(source: string): StreamFormat {
-  const event: StreamFormat["event"] = (event, after) =>
-    toLine(encodeCloudEventCached(event, source), after, "ollieposition");
-  return { ...JSON_LINES, event };
+  return { ...JSON_LINES, event: (event, after) => encodeCloudEventLine(event, after, source) };
 }
 
 function toLine(json: Uint8Array, position: Position | undefined, member = "position"): Uint8Array {

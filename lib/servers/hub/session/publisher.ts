@@ -32,7 +32,7 @@ import { Throttle } from "./throttle.ts";
 
 /**
  * Queued bytes beyond which the transport `ws` reads no further event from the client. So a hub slows down some 250
- * flooding clients before it has to disconnect one.
+ * clients that flood it with small events before it has to disconnect one.
  */
 const HIGH_WATER_BYTES = getCeiling("inbound") / 256;
 

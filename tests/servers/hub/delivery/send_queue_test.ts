@@ -132,6 +132,31 @@ Deno.test("a frame takes its memory once while slow clients wait for it, and non
   assert.equal(unread.bytes, 0);
 });
 
+Deno.test("the limit of all queues holds for any number of slow clients", () => {
+  const backlogBudget = new BacklogBudget(100_000);
+  const queues = Array.from({ length: 20 }, () => {
+    const queue = createQueue(new ManualSocket(), undefined, backlogBudget);
+    queue.evict = () => queue.close();
+    for (const letter of "ab") queue.push(createFrame(letter.repeat(40_000)));
+    queue.flush();
+    return queue;
+  });
+  backlogBudget.enforceLimit(queues);
+  assert(backlogBudget.bytes <= 100_000, `${backlogBudget.bytes} bytes`);
+});
+
+Deno.test("many replays to slow clients wait before they reach the limit of all queues", () => {
+  const backlogBudget = new BacklogBudget(1_000_000);
+  for (let client = 0; client < 200; client++) {
+    const queue = createQueue(new ManualSocket(), undefined, backlogBudget);
+    queue.push(createFrame("a".repeat(60_000)));
+    queue.flush();
+    while (queue.waitForCapacity() === undefined) queue.push(createFrame("b".repeat(1000)));
+    queue.flush();
+  }
+  assert(backlogBudget.bytes <= 1_000_000, `${backlogBudget.bytes} bytes`);
+});
+
 Deno.test("many sockets share 8 MiB, and each may hold 24 KiB at least", () => {
   const writeBudget = new WriteBudget();
   const shares = [1, 128, 256, 10_000].map((sockets) => {
