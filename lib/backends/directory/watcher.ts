@@ -9,7 +9,7 @@
  * - A barrier does not pass: the watcher creates a marker file, and the watch event for that file does not come.
  *
  * The kernel's queue can also overflow without these signs. So the watcher asks for a listing after many watch events,
- * and when the directory has changed after the last one.
+ * after a late one, and when the directory has changed after the last one.
  *
  * @module
  */
@@ -23,7 +23,7 @@ import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from ".
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { realTime } from "../../platform/time/clock.ts";
-import { isEventName } from "../store/event_name.ts";
+import { isEventName, parseNameTime } from "../store/event_name.ts";
 
 /** Time after which a barrier counts as dropped, in milliseconds. */
 const BARRIER_TIMEOUT_MS = 1000;
@@ -36,6 +36,9 @@ const REQUEST_PREFIX = "request-";
 
 /** Number of watch events after which the kernel's queue may have overflowed. Deno passes on only some of them. */
 const OVERFLOW_SUSPECT_EVENTS = 1024;
+
+/** Delay of a watch event after which the kernel's queue may have overflowed behind it, in milliseconds. */
+const OVERFLOW_SUSPECT_DELAY_MS = 50;
 
 /** Time between two heartbeats, in milliseconds. */
 const HEARTBEAT_INTERVAL_MS = 250;
@@ -80,8 +83,8 @@ export class DirectoryWatcher {
   readonly #batchReady = new Wakeup();
   #isReaderWaiting = false;
   #onDrained: (() => void) | undefined;
-  /** The events of this process whose watch events have yet to come. */
-  readonly #ownNames = new Set<string>();
+  /** The events of this process whose watch events have yet to come, each with the time of its arrival. */
+  readonly #ownNames = new Map<string, number>();
   /** Files that were created in place or linked, and have not been closed. */
   readonly #unclosedNames = new Set<string>();
   /** The directory of the barriers. It has no watch of its own, since Deno opens a changed file once for each watch. */
@@ -126,7 +129,7 @@ export class DirectoryWatcher {
   /** Queues an event that this process has just renamed into the directory, in place of its watch event. */
   addOwnEvent(event: RawEvent, stored: Promise<unknown>): void {
     if (this.signal.aborted) return;
-    this.#ownNames.add(event.id);
+    this.#ownNames.set(event.id, realTime.dateNow());
     this.#batch.bytes += estimateQueuedBytes(event);
     this.#addFile({ name: event.id, stored, event: this.#batch.bytes <= MAX_OWN_EVENT_BYTES ? event : undefined });
   }
@@ -196,6 +199,11 @@ export class DirectoryWatcher {
     this.dropSuspected.notify();
   }
 
+  #detectLateEvent(name: string): void {
+    const arrivedAt = this.#ownNames.get(name) ?? Date.parse(parseNameTime(name));
+    if (realTime.dateNow() - arrivedAt > OVERFLOW_SUSPECT_DELAY_MS) this.dropSuspected.notify();
+  }
+
   #addFile(file: AddedFile): void {
     if (this.#batch.files.push(file) === 1) this.#batchReady.notify();
   }
@@ -214,6 +222,8 @@ export class DirectoryWatcher {
       }
       if (!isEventName(name)) continue;
       this.#noticedAt = realTime.dateNow();
+      // This watch hides the events of files that are gone, so their number says little about the queue.
+      if (this.missesRemovals) this.#detectLateEvent(name);
       // Deno reports "access" when a writer closes a file. A file that was copied in place is complete only then.
       if ((kind === "rename" || kind === "access") && !this.#ownNames.delete(name)) this.#addFile({ name });
       if (kind === "remove") {

@@ -26,8 +26,8 @@ export interface ClientHost {
   readonly sharedFeeds: SharedFeeds;
   /** The memory budget for messages that clients have yet to read or acknowledge. */
   readonly unread: MemoryBudget;
-  /** The memory that is left for the messages of all clients that wait for the bus. It may be negative. */
-  readonly inbound: { freeBytes: number };
+  /** The bytes of the messages of all clients that wait for the bus. Small ones may exceed the maximum. */
+  readonly inbound: { bytes: number; readonly maxBytes: number };
   /** Receives a client's violation, as a sentence. */
   readonly report: (message: string) => void;
   /**

@@ -114,7 +114,7 @@ export class MqttPublisher {
       throw new MqttError(Reason.receiveMaximumExceeded, `the client has not released ${RECEIVE_MAXIMUM} messages`);
     }
     const bytes = estimateMessageBytes(packet);
-    if (bytes > LARGE_MESSAGE_BYTES && bytes > inbound.freeBytes) {
+    if (bytes > LARGE_MESSAGE_BYTES && inbound.bytes + bytes > inbound.maxBytes) {
       throw new MqttError(Reason.quotaExceeded, "too many large messages wait until the bus takes them; retry later");
     }
     let publishing = earlier;
@@ -124,8 +124,8 @@ export class MqttPublisher {
       publishing = event instanceof Error ? Promise.reject(event) : this.#addToBatch(event);
     }
     if (qos === 2) session.awaitingPubrel.set(id, publishing);
-    inbound.freeBytes -= bytes;
-    const release = () => inbound.freeBytes += bytes;
+    inbound.bytes += bytes;
+    const release = () => inbound.bytes -= bytes;
     // `#acknowledge` handles a failure later. Until then, the unhandled rejection would end the process.
     publishing.then(release, release);
     this.#publishingBytes += bytes;
@@ -133,7 +133,8 @@ export class MqttPublisher {
       await this.#acknowledge(id, qos, publishing).catch(fail);
       this.#publishingBytes -= bytes;
     });
-    const isFull = this.#publishingBytes > MAX_PUBLISHING_BYTES || inbound.freeBytes < 0;
+    // Backpressure begins early, so that one more message of each client fits before any is refused.
+    const isFull = this.#publishingBytes > MAX_PUBLISHING_BYTES || inbound.bytes > inbound.maxBytes / 8;
     if (isFull || this.#batch.length >= fitToWindow(MAX_BATCH_SIZE) || !packets.hasNextPublish) this.flush();
     if (isFull) await this.#acknowledged;
   }

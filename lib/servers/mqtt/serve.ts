@@ -100,7 +100,7 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
     memory: new MemoryBudget(getCeiling("mqttInbound", maxMessageBytes)),
     preAuthMemory: new MemoryBudget(getCeiling("receivingBeforeLogin")),
     unread: new MemoryBudget(getCeiling("mqttSending", maxMessageBytes)),
-    inbound: { freeBytes: getCeiling("mqttInbound", maxMessageBytes) },
+    inbound: { bytes: 0, maxBytes: getCeiling("mqttInbound", maxMessageBytes) },
     maxPacketBytes: maxMessageBytes,
     maxSubscriptions,
     filters: new FilterQuota(getCeiling("mqttFilters", maxSubscriptions), () => clients),

@@ -41,6 +41,17 @@ Deno.test("a follower lists at once after as many watch events as fill the kerne
   await scene.expect(A, B);
 });
 
+Deno.test("a follower of a shared directory lists at once after a late watch event", async () => {
+  using _periods = replacePeriods(NEVER_MS);
+  await using scene = new FollowerScene();
+  Deno.chmodSync(`${scene.path}/events`, 0o775);
+  trustPath(scene.path);
+  await scene.start();
+  scene.write(A, B);
+  scene.watch.appeared(A);
+  await scene.expect(A, B);
+});
+
 Deno.test("a periodic listing finds a dropped watch event that a later one has followed", async () => {
   await using scene = new FollowerScene();
   using _periods = replacePeriods(1000);

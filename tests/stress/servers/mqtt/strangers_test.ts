@@ -81,7 +81,7 @@ function createHost(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
     memory: new MemoryBudget(10_000),
     preAuthMemory: new MemoryBudget(10_000),
     unread: new MemoryBudget(1_000_000),
-    inbound: { freeBytes: 1_000_000 },
+    inbound: { bytes: 0, maxBytes: 1_000_000 },
     maxPacketBytes: 1000,
     maxSubscriptions: 10,
     filters,
@@ -261,6 +261,32 @@ Deno.test("a server refuses a large message while too many wait for the bus", as
   held.resolve();
   for (const client of accepted) assert.deepEqual(await read(client, 8), [...connack, ...puback]);
   assert.deepEqual(await read(await publish("later"), 8), [...connack, ...puback]);
+});
+
+Deno.test("a server slows down 150 clients that send bursts of 50 KB messages, and refuses none", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveMqtt(bus, { port: 0 });
+  const publishBatch = bus.publishBatch.bind(bus);
+  const held = Promise.withResolvers<void>();
+  const topics: string[] = [];
+  bus.publishBatch = (events) => {
+    topics.push(...events.map(({ topic }) => topic));
+    return held.promise.then(() => publishBatch(events));
+  };
+  using clients = new DisposableStack();
+  clients.defer(held.resolve);
+  const message = { cmd: "publish", payload: "x".repeat(50_000), qos: 0, dup: false, retain: false } as const;
+  const sending: Promise<unknown>[] = [];
+  while (sending.length < 150) {
+    const topic = `${sending.length}`;
+    const burst = Array.from({ length: 6 }, () => mqtt.generate({ ...message, topic }));
+    const connect = mqtt.generate({ cmd: "connect", clientId: topic });
+    sending.push(open(served.url, connect, ...burst).then((client) => clients.use(client)));
+    await until("the first message", () => topics.includes(topic));
+  }
+  held.resolve();
+  await Promise.all(sending);
+  await until("all messages", () => topics.length === 900);
 });
 
 Deno.test("a packet has limits for its filters and its properties", async () => {
