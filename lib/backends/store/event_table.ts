@@ -789,6 +789,22 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.#readRows(sql, seq);
   }
 
+  /**
+   * Reads rows again, in the given order. A deleted one is replaced by the tombstone that stands for it, under its own
+   * number. It is left out if there is none, since it has then expired.
+   *
+   * @param removedAfter a number at which the rows still existed
+   */
+  rereadRows(rows: readonly Pick<Row, "seq" | "topicId">[], removedAfter: number): Row[] {
+    const listed = `SELECT ${COLUMNS} FROM ${selectListedRows("?")}`;
+    const found = new Map(this.#readRows(listed, formatList(rows.map(({ seq }) => seq))).map((row) => [row.seq, row]));
+    const later = `SELECT ${COLUMNS} FROM log INDEXED BY tombstones
+      WHERE removed > 0 AND topic IN (0, ?) AND seq > ? AND removed > ? + 0 ORDER BY topic DESC LIMIT 1`;
+    return rows.flatMap(({ seq, topicId }) =>
+      found.get(seq) ?? this.#readRows(later, topicId, seq, removedAfter).map((tombstone) => ({ ...tombstone, seq }))
+    );
+  }
+
   /** Returns the number of the last tombstone; 0 if there is none. */
   findLastTombstoneSeq(): number {
     const removalSeq = this.#readLastRemovalSeq();

@@ -43,6 +43,8 @@ const CEILINGS = {
   ninepFiles: { total: 128 * MIB },
   /** The fids, filters and unanswered requests of 9P. */
   ninepState: { total: 128 * MIB },
+  /** Number of replays of WebSockets beyond which each connection runs one at a time. Each takes about 30 KB. */
+  concurrentReplays: { total: 1000 },
   /** Number of filters of WebSockets, and of HTTP streams. Each takes up to a kilobyte. */
   filters: { total: 200_000, minItems: 20 },
   /** Number of topic filters of connected MQTT clients. In a directory, each takes up to 15 KB. */

@@ -43,6 +43,8 @@ export interface HubContext {
   readonly presence: Presence;
   /** Limits the filters of all clients. */
   readonly filterQuota: FilterQuota;
+  /** The replays of all clients that have yet to send their stored events. */
+  readonly catchingUpReplays: Set<object>;
   /** Limits the bytes of messages that wait for the hub or the bus. */
   readonly messageQuota: Pick<Quota<unknown>, "add">;
   /** Makes frames that several clients receive. */

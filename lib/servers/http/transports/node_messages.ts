@@ -6,7 +6,7 @@
 import { type IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { finished, pipeline } from "node:stream/promises";
+import { finished } from "node:stream/promises";
 import { createSizedResponse } from "../app.ts";
 import { SMALL_BODY_BYTES } from "./transport.ts";
 
@@ -114,7 +114,7 @@ export async function sendResponse(
     outgoing.writeHead(status);
     // Middleware such as `compression` replaces `write` and `end` with methods that take no callback.
     if (reader === undefined || headers.has("content-length")) {
-      // Such a body is in memory already, and `pipeline` would add a quarter to the time of a POST.
+      // Such a body is in memory already, so it needs no backpressure.
       for (let chunk; (chunk = (await reader?.read())?.value) !== undefined;) outgoing.write(chunk);
       outgoing.end();
       return await finished(outgoing);
@@ -122,7 +122,7 @@ export async function sendResponse(
     outgoing.flushHeaders();
     if (disconnected.aborted) cancel();
     else disconnected.addEventListener("abort", cancel);
-    await pipeline(readChunks(reader), outgoing);
+    await writeChunks(reader, outgoing);
   } catch {
     outgoing.destroy();
   } finally {
@@ -130,7 +130,17 @@ export async function sendResponse(
   }
 }
 
-/** Unlike the iterator of a stream, this lets the caller cancel the reader while it waits for a chunk. */
-async function* readChunks(reader: ReadableStreamDefaultReader<Uint8Array>): AsyncGenerator<Uint8Array> {
-  for (let chunk; (chunk = (await reader.read()).value) !== undefined;) yield chunk;
+/** Writes a body as fast as the client reads. `pipeline` would hold several kilobytes for each idle stream. */
+async function writeChunks(reader: ReadableStreamDefaultReader<Uint8Array>, outgoing: ServerResponse): Promise<void> {
+  let resume: (() => void) | undefined;
+  const wake = () => resume?.();
+  outgoing.on("drain", wake);
+  outgoing.on("close", wake);
+  outgoing.on("error", () => outgoing.destroy());
+  for (let chunk; (chunk = (await reader.read()).value) !== undefined;) {
+    if (outgoing.destroyed) return;
+    if (!outgoing.write(chunk)) await new Promise<void>((resolve) => resume = resolve);
+  }
+  outgoing.end();
+  await finished(outgoing);
 }

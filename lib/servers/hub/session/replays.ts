@@ -5,6 +5,7 @@
  * @module
  */
 import type { SlicedTask } from "../../../platform/async/sliced_task.ts";
+import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { Replay } from "./replay.ts";
 import { SentEvents } from "./sent_events.ts";
@@ -28,11 +29,14 @@ export class SessionReplays {
   readonly #running = new Set<Replay>();
   /** The running replays that have yet to send all stored events. */
   readonly #catchingUp = new Set<Replay>();
+  /** The same for all clients of the hub. */
+  readonly #allCatchingUp: Set<object>;
 
   /** @param fanOut source of live events */
-  constructor(session: ClientSession, fanOut: FanOut) {
+  constructor(session: ClientSession, fanOut: FanOut, allCatchingUp: Set<object>) {
     this.#session = session;
     this.#fanOut = fanOut;
+    this.#allCatchingUp = allCatchingUp;
   }
 
   /** Their filters, each once. */
@@ -84,12 +88,16 @@ export class SessionReplays {
 
   #startWaiting(): void {
     for (const replay of this.#waiting) {
-      if (this.#catchingUp.size >= (replay.request.ref === undefined ? 1 : MAX_CONCURRENT_REPLAYS)) return;
+      // A client may always run one, so that stalled clients block no other.
+      const runsAlone = replay.request.ref === undefined || this.#allCatchingUp.size >= getCeiling("concurrentReplays");
+      if (this.#catchingUp.size >= (runsAlone ? 1 : MAX_CONCURRENT_REPLAYS)) return;
       this.#waiting.delete(replay);
       this.#catchingUp.add(replay);
+      this.#allCatchingUp.add(replay);
       this.#run(replay);
       replay.confirmed.then(() => {
         this.#catchingUp.delete(replay);
+        this.#allCatchingUp.delete(replay);
         this.#startWaiting();
       });
     }

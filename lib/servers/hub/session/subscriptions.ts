@@ -34,7 +34,7 @@ export class SessionSubscriptions {
     this.#session = session;
     this.#fanOut = fanOut;
     this.#context = context;
-    this.#replays = new SessionReplays(session, fanOut);
+    this.#replays = new SessionReplays(session, fanOut, context.catchingUpReplays);
     session.listReplayedFilters = () => this.#replays.filters;
   }
 

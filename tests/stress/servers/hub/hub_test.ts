@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { SqliteBus } from "../../../../lib/backends/mod.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
+import { Hub } from "../../../../lib/servers/hub/hub.ts";
 import { readHistoryPage } from "../../../../lib/servers/shared/history.ts";
 import { HeldSocket, memoryHub } from "../../../servers/hub/held_socket.ts";
 import { until } from "../../../support/deadline.ts";
@@ -63,6 +64,42 @@ Deno.test("a thousand replays that stall hold less than 100 MB of pages", async 
     for (let i = 0; i < 1000; i++) await bus.subscribe("n", { from: "start", resumable: i % 2 === 0 }).next();
     console.log(await heldBytes());`);
   assert(held < 100_000_000, `${held} bytes are held`);
+});
+
+Deno.test("replays that stall in the latest events of many topics hold only a page of them", async () => {
+  using directory = temporaryDirectory();
+  const held = await measuredBy(`
+    await using bus = new SqliteBus(${JSON.stringify(`${directory.path}/bus.db`)});
+    for (let i = 0; i < 10; i++) {
+      await bus.publishBatch(Array.from({ length: 500 }, (_, j) => ({ topic: i + "." + j, payload: "x" })));
+    }
+    const before = await heldBytes();
+    for (let i = 0; i < 40; i++) await bus.subscribe(">", { from: "latest", resumable: i % 2 === 0 }).next();
+    console.log(await heldBytes() - before);`);
+  assert(held < 20_000_000, `${held} bytes are held`);
+});
+
+Deno.test("a client runs its replays one at a time while a thousand others stall", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus.db`);
+  await bus.publishBatch(Array(10).fill({ topic: "long", payload: "x".repeat(50_000) }));
+  await bus.publish("short", "x");
+  let started = 0;
+  const hub = new Hub(bus, { onSubscribe: () => void started++ });
+  await using _closing = { [Symbol.asyncDispose]: () => hub.close() };
+  await hub.ready;
+  const replay = (topic: string, count: number) => {
+    const socket = new HeldSocket();
+    hub.addConnection(socket);
+    for (let ref = 1; ref <= count; ref++) socket.say({ type: "__subscribe", payload: { topic, replay: "all" }, ref });
+    return socket;
+  };
+  for (let i = 0; i < 125; i++) replay("long", 8);
+  await until("the stalled replays", () => started === 1000);
+  const socket = replay("short", 2);
+  const listSteps = () => socket.envelopes.map(({ type }) => type).filter((type) => /^(__position|short)$/.test(type));
+  await until("both replays", () => listSteps().length === 4);
+  assert.deepEqual(listSteps(), ["__position", "short", "__position", "short"]);
 });
 
 Deno.test("a replay returns all events while stalled ones hold the memory for pages", async () => {

@@ -1,0 +1,48 @@
+/** The latest events of more topics than a page holds. */
+import assert from "node:assert/strict";
+import type { RawBus } from "../../../lib/backends/mod.ts";
+import { REJECT_ON_LOSS } from "../../../lib/core/bus/subscription/subscription.ts";
+import { GapError } from "../../../mod.ts";
+import { takeTexts } from "../../support/reading.ts";
+import { testOnLocalStores as test } from "./local_store.ts";
+
+const TOPICS = Array.from({ length: 600 }, (_, i) => `n.${i}`);
+
+async function publishTo(bus: RawBus, topics: readonly string[]): Promise<void> {
+  await bus.publishBatch(topics.map((topic) => ({ topic, payload: topic })));
+}
+
+for (const resumable of [true, false]) {
+  const subject = `a ${resumable ? "resumable" : "plain"} replay of the latest events`;
+
+  test(`${subject} returns each once, then those that replaced them`, async (bus) => {
+    await publishTo(bus, TOPICS);
+    await using events = bus.subscribe(">", { from: "latest", resumable });
+    const first = await takeTexts(events, 1);
+    await bus.publish("n.599", "new");
+    assert.deepEqual([...first, ...await takeTexts(events, TOPICS.length)], [...TOPICS, "new"]);
+  });
+
+  test(`${subject} reports those that are removed meanwhile`, async (bus, prune) => {
+    await publishTo(bus, TOPICS);
+    await using events = bus.subscribe(">", { from: "latest", until: "now", resumable, ...REJECT_ON_LOSS });
+    await events.next();
+    // The replaced events leave no tombstones of their own.
+    await publishTo(bus, TOPICS.slice(-10));
+    await prune({ keep: 0 });
+    const gap = await events.next().catch((error) => error);
+    assert(gap instanceof GapError);
+    assert.deepEqual(new Set(gap.topics), new Set(TOPICS.slice(1)));
+  });
+}
+
+test("the latest event of one topic does not wait for the searches of many topics", async (bus) => {
+  await publishTo(bus, TOPICS);
+  const finished: string[] = [];
+  await Promise.all([...Array(40).fill(">"), "n.1"].map(async (filter) => {
+    await using events = bus.subscribe(filter, { from: "latest" });
+    await events.next();
+    finished.push(filter);
+  }));
+  assert.equal(finished.at(-1), ">");
+});
