@@ -6,6 +6,7 @@
  */
 import { Buffer } from "node:buffer";
 import { once } from "node:events";
+import { LargeReads } from "../../platform/async/semaphore.ts";
 import { computeBackoffMs, INITIAL_RETRY_DELAY_MS, sleep } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { realTime } from "../../platform/time/clock.ts";
@@ -30,6 +31,8 @@ export type Argument = string | number | Uint8Array;
 export class RedisServer {
   /** The address of the bus. */
   readonly address: RedisAddress;
+  /** Paces the reads of replays, whose bytes Redis cannot limit. */
+  readonly largeReads: LargeReads = new LargeReads();
   readonly #topology: Topology;
   #connecting: Promise<RedisConnection> | undefined;
   #connection: RedisConnection | undefined;

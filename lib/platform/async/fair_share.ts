@@ -255,6 +255,18 @@ export function yieldBeforeEncoding(bytes: number): Promise<void> | undefined {
   return bytes > LARGE_MESSAGE_BYTES && isTurnOver() ? waitForLongTurn() : undefined;
 }
 
+/**
+ * Waits for a turn in which to load a large event for a client, and to encode it. With only the rest of a turn, each of
+ * a thousand clients could load its event, and then hold it until its next turn. Do not check again after the wait.
+ *
+ * @param bytes length of the event's payload
+ * @returns `undefined` if there is no need to wait
+ */
+export function yieldBeforeLoading(bytes: number): Promise<void> | undefined {
+  if (bytes <= LARGE_MESSAGE_BYTES || getClient() === undefined) return undefined;
+  return longTurns.size > 0 || isTurnOver() ? waitForLongTurn() : undefined;
+}
+
 /** Runs turns in time slices, for as long as tasks wait. */
 async function dispatchTurns(): Promise<void> {
   if (isDispatching) return;

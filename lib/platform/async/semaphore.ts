@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Account, FairQueue, getClient } from "./fair_share.ts";
+import { type Account, FairQueue, getClient, LARGE_MESSAGE_BYTES, waitForLongTurn } from "./fair_share.ts";
 
 /** Runs a limited number of tasks at once. The others wait, and their accounts take turns. */
 export class Semaphore {
@@ -71,4 +71,24 @@ export function runInWindow<Result>(events: number, request: () => Promise<Resul
 /** Returns the number of events that a request of the running task may have: `max`, or one window. */
 export function fitToWindow(max: number): number {
   return getClient()?.account.isLimited ? WINDOW_EVENTS : max;
+}
+
+/** Maximum number of large reads of a bus that are in flight, or wait for their turn. */
+const MAX_LARGE_READS = 8;
+
+/**
+ * Runs reads that may return more than their caller has reserved. A server reads a megabyte faster than it encodes one,
+ * so the results would pile up. Each read therefore keeps its slot until there is time to encode its result.
+ */
+export class LargeReads {
+  readonly #slots = new Semaphore(MAX_LARGE_READS);
+
+  /** @param measure returns the bytes of the largest event in the result */
+  run<Result>(read: () => Promise<Result>, measure: (result: Result) => number): Promise<Result> {
+    return this.#slots.run(async () => {
+      const result = await read();
+      if (getClient() !== undefined && measure(result) > LARGE_MESSAGE_BYTES) await waitForLongTurn();
+      return result;
+    });
+  }
 }

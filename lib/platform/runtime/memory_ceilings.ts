@@ -1,8 +1,8 @@
 /**
  * The ceilings on the memory that all clients of a server take together. `memory_budget.ts` enforces them.
  *
- * A hub should fit in 512 MB when any one of them is reached. It takes 100 MB by itself, and a counted byte costs up to
- * four, with its copies and the garbage that V8 has yet to collect.
+ * A hub should fit in 512 MB when any one of them is reached. It takes 100 MB by itself, and a counted byte costs
+ * several, with its copies and the garbage that V8 has yet to collect.
  *
  * @module
  */

@@ -92,9 +92,11 @@ export class EventStream {
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   /** Whether the subscription is cancelled. The body may stay open for a last chunk. */
   #ended = false;
+  /** Whether the subscription has begun. No pull comes before that. */
+  #hasBegun = false;
   /** The records of the next chunk, during a pull. */
   #batch: Uint8Array[] | undefined;
-  /** Number of heartbeats in a row that were skipped because of backpressure. */
+  /** Number of heartbeats in a row at which the client had yet to read the last chunk. */
   #stalledHeartbeats = 0;
 
   /**
@@ -106,6 +108,7 @@ export class EventStream {
   constructor(options: EventStreamOptions) {
     this.#options = options;
     this.#records = new RecordSource(options);
+    // The body queues no chunk ahead of the client: it may be a megabyte, and only the socket's chunk has a budget.
     this.body = new ReadableStream({
       start: (controller) => this.ready = this.#start(controller),
       pull: () => this.#pull(),
@@ -113,7 +116,7 @@ export class EventStream {
         this.#controller = undefined;
         this.end();
       },
-    });
+    }, { highWaterMark: 0 });
   }
 
   /** Age of the last event that was sent, in milliseconds; 0 if the bus holds no further events for the client. */
@@ -147,6 +150,7 @@ export class EventStream {
     const { format, warning } = this.#options;
     this.#heartbeatTimer = realTime.setInterval(() => this.#sendHeartbeat(controller), HEARTBEAT_INTERVAL_MS);
     const position = await this.#records.ready();
+    this.#hasBegun = true;
     const first = [format.begin(position), ...warning === undefined ? [] : [format.error("gap", warning)]];
     this.#controller?.enqueue(concatBytes(first));
     return position;
@@ -155,13 +159,15 @@ export class EventStream {
   /** Sends a heartbeat unless there is backpressure. Drops a client that has stalled for too long. */
   #sendHeartbeat(controller: ReadableStreamDefaultController<Uint8Array>): void {
     const { format, waitMs, counters, onStall } = this.#options;
-    if ((controller.desiredSize ?? 0) > 0) {
-      this.#stalledHeartbeats = 0;
+    const isQueueEmpty = controller.desiredSize === 0;
+    const isClientWaiting = isQueueEmpty && (this.#batch !== undefined || !this.#hasBegun);
+    this.#stalledHeartbeats = isClientWaiting ? 0 : this.#stalledHeartbeats + 1;
+    if (this.#stalledHeartbeats < MAX_STALLED_HEARTBEATS) {
       // A long poll has its own timeout and needs no heartbeat.
-      if (waitMs !== undefined) return;
+      if (waitMs !== undefined || !isQueueEmpty) return;
       // The position must not overtake unsent records.
       controller.enqueue(format.heartbeat(this.#batch?.length ? undefined : this.#records.advancePosition()));
-    } else if (++this.#stalledHeartbeats === MAX_STALLED_HEARTBEATS) {
+    } else {
       counters.slowConsumers++;
       this.#controller = undefined;
       const reason = "the client did not read for too long";
@@ -174,6 +180,7 @@ export class EventStream {
   /** Sends one chunk. */
   async #pull(): Promise<void> {
     const batch: Uint8Array[] = this.#batch = [];
+    this.#stalledHeartbeats = 0;
     // Many clients can replay thousands of events at once.
     if (isTurnOver()) await waitForTurn();
     const isLast = await this.#fillBatch(batch);

@@ -112,3 +112,33 @@ Deno.test("an event is formatted once for all streams", () => {
     assert.equal(looks, first);
   }
 });
+
+Deno.test("a stream takes no event before its client asks for one", async () => {
+  await using bus = new MemoryBus();
+  let takenCount = 0;
+  const reader = open(bus, { accepts: () => ++takenCount > 0 }).body.getReader();
+  await reader.read();
+  for (const count of [1, 2, 3]) await bus.publish("n", `event ${count}`.padEnd(20_000));
+  for (const count of [1, 2, 3]) {
+    const { value } = await within(reader.read(), "an event");
+    assert(new TextDecoder().decode(value).includes(`event ${count}`));
+    await yieldToEventLoop();
+    assert.equal(takenCount, count);
+  }
+  await reader.cancel();
+});
+
+Deno.test("a stream ends after four heartbeats only if its client does not read", async () => {
+  await using bus = new MemoryBus();
+  using heartbeats = manualHeartbeats();
+  const reader = open(bus).body.getReader();
+  await reader.read();
+  for (let count = 0; count < 5; count++) {
+    const reading = reader.read();
+    await yieldToEventLoop();
+    heartbeats.beat();
+    assert.equal(new TextDecoder().decode((await within(reading, "a heartbeat")).value), ":\n\n");
+  }
+  for (let count = 0; count < 5; count++) heartbeats.beat();
+  await assert.rejects(reader.read(), /did not read for too long/);
+});

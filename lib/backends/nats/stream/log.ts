@@ -7,7 +7,13 @@
  *
  * @module
  */
-import type { Log, LogQuery, LogStart, Page } from "../../../core/bus/subscription/log.ts";
+import {
+  emptyOnRelease,
+  type Log,
+  type LogQuery,
+  type LogStart,
+  type Page,
+} from "../../../core/bus/subscription/log.ts";
 import type { Tails } from "../../../core/bus/subscription/tail.ts";
 import type { GapError } from "../../../core/event/errors.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
@@ -138,7 +144,7 @@ export class NatsLog implements Log<Offset> {
       const purges = ignoresGaps ? undefined : batch.purges;
       const scannedSequence = batch.isLast ? last : batch.last;
       const page = toPage(this.#stream, after, { subjects, arrivals, scannedSequence, purges });
-      yield page;
+      yield emptyOnRelease(page, arrivals, batch.arrivals, batch.messages);
       after = page.reached;
     }
     // Prefer the time of the newer event, which the stream keeps for longer.

@@ -5,12 +5,19 @@
  * @module
  */
 import type { Position } from "../../../core/bus/position/position.ts";
-import type { Entry, Log, LogQuery, LogStart, Page } from "../../../core/bus/subscription/log.ts";
+import {
+  emptyOnRelease,
+  type Entry,
+  type Log,
+  type LogQuery,
+  type LogStart,
+  type Page,
+} from "../../../core/bus/subscription/log.ts";
 import type { TailListener, Tails } from "../../../core/bus/subscription/tail.ts";
 import type { RedisServer } from "../redis_server.ts";
 import { AFTER_LAST, BEFORE_FIRST, checkEventId, isAfterId, timeToId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
-import { PAGE_MEMORY_BYTES, StreamReader } from "./reader.ts";
+import { StreamReader } from "./reader.ts";
 import { readLatest, readRetained } from "./snapshots.ts";
 
 /** The parts of the bus that a log uses. */
@@ -106,14 +113,17 @@ export class RedisLog implements Log<string> {
       isAfterId(offset, end) || (this.#endId !== undefined && !isAfterId(this.#endId, offset));
     // An offset after the end is read, too: the server may have lost it.
     while (after !== end) {
-      const fraction = this.#query.reservePage(PAGE_MEMORY_BYTES);
-      const { gap, entries, reached, isLast } = await this.#reader.read(after, { isNew, fraction });
+      const fraction = this.#query.reservePage(this.#reader.pageBytes);
+      const { gap, entries, reached, isLast } = await this.#options.server.largeReads.run(
+        () => this.#reader.read(after, { isNew, fraction }),
+        (page) => Math.max(0, ...page.entries.map(({ bytes }) => bytes)),
+      );
       if (gap !== undefined) yield { entries: [gap], reached: gap.offset };
       if (entries.length > 0 && isPastEnd(entries[entries.length - 1])) {
         const inRange = entries.slice(0, entries.findIndex(isPastEnd));
         return yield { entries: inRange, reached: inRange.at(-1)?.offset ?? gap?.offset ?? after };
       }
-      yield { entries, reached };
+      yield emptyOnRelease({ entries, reached });
       if (isLast) return;
       [after, isNew] = [reached, false];
     }

@@ -105,6 +105,18 @@ export interface Page<Offset> {
   readonly entries: readonly Entry<Offset>[];
   /** The offset up to which the log has been searched. */
   readonly reached: Offset;
+  /** Called once the entries are queued. The log may then drop its own references to their events. */
+  readonly release?: (() => void) | undefined;
+}
+
+/**
+ * Returns a page whose release empties its entries, and the lists that they came from. A suspended generator keeps its
+ * variables, so each stalled replay would otherwise hold the events that it has already sent.
+ */
+export function emptyOnRelease<Offset>(page: Page<Offset>, ...sources: (readonly unknown[])[]): Page<Offset> {
+  // The lists are read-only for all but their owner, which is the caller.
+  const lists = [page.entries, ...sources] as unknown[][];
+  return { ...page, release: () => lists.forEach((list) => list.length = 0) };
 }
 
 /** One item of a log. */
@@ -121,4 +133,6 @@ export interface EventReference extends EventKey {
   readonly topic: string | undefined;
   /** Whether the reference is a tombstone. */
   readonly isRemoved: boolean;
+  /** Length of the payload, if the log knows it. A server loads a large event only when it has time to send it. */
+  readonly bytes?: number | undefined;
 }
