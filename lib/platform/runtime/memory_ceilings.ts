@@ -21,7 +21,7 @@ interface Ceiling {
 const CEILINGS = {
   /** Messages, bodies and lines that are partly received. */
   receiving: { total: 48 * MIB, minItems: 16 },
-  /** The same for MQTT clients that have not logged in, so that they disconnect no others. */
+  /** Partly received packets of MQTT clients before their login. They count apart, so they disconnect no others. */
   receivingBeforeLogin: { total: 16 * MIB },
   /** Complete messages that wait for the server or the bus. */
   inbound: { total: 64 * MIB, minItems: 16 },

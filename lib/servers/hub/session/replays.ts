@@ -29,7 +29,7 @@ export class SessionReplays {
   readonly #running = new Set<Replay>();
   /** The running replays that have yet to send all stored events. */
   readonly #catchingUp = new Set<Replay>();
-  /** The same for all clients of the hub. */
+  /** The running replays of all clients of the hub that have yet to send all stored events. */
   readonly #allCatchingUp: Set<object>;
 
   /** @param fanOut source of live events */
