@@ -37,7 +37,7 @@ export async function benchHub(scratch: string): Promise<Row[]> {
 }
 
 function startHub(transport: HubTransport): Promise<Server> {
-  return startOllie("hub", "--listen", "127.0.0.1:0", "--transport", transport, "mem:");
+  return startOllie("hub", "--listen", "127.0.0.1:0", "--transport", transport, "--max-connections=10000", "mem:");
 }
 
 /** Starts nats-server. The first address that it reports is that of its WebSockets. */

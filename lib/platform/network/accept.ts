@@ -35,6 +35,11 @@ export interface Acceptor<Connection> {
 /** The reason for closing a connection to make room for another. */
 export const EVICTION_REASON = "there are too many connections, and this one had kept the server waiting longest";
 
+/** Formats the log message of a server that is full. */
+export function formatConnectionRefusal(count: number): string {
+  return `refused a connection: there are ${count} connections, the maximum; for more, raise --max-connections`;
+}
+
 /** Time until `accept` is retried after an error, in milliseconds. */
 const ACCEPT_RETRY_DELAY_MS = 100;
 
@@ -80,7 +85,7 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
         acceptor.serve(connection);
       } else {
         refuse(connection);
-        log("full", `refused a connection: there are ${connections()} connections, the maximum`);
+        log("full", formatConnectionRefusal(connections()));
       }
     } catch (error) {
       // Retry at once: with a delay, clients that reset their connections would keep out the others.

@@ -24,7 +24,10 @@ const MAX_READ_BYTES = 16 * 1024;
 const MAX_LIMITED_READ_BYTES = 2048;
 
 /** Larger chunks are never copied, and count against the send budget. */
-const LARGE_CHUNK_BYTES = 64 * 1024;
+const LARGE_CHUNK_BYTES = 32 * 1024;
+
+/** Unsent bytes at which a writer gets backpressure. No budget counts them, and the kernel has a buffer of its own. */
+const HIGH_WATER_BYTES = 8 * 1024;
 
 type StreamCallback = (error?: Error | null) => void;
 
@@ -53,7 +56,7 @@ export class NodeStream extends Duplex {
    * @param sendBudget the memory that the long writes of all connections share. If it is full, it destroys a stream
    */
   constructor(connection: DuplexStream, sendBudget?: SendBufferBudget) {
-    super({ readableHighWaterMark: MAX_READ_BYTES, writableHighWaterMark: LARGE_CHUNK_BYTES });
+    super({ readableHighWaterMark: MAX_READ_BYTES, writableHighWaterMark: HIGH_WATER_BYTES });
     this.connection = connection;
     this.#sendBudget = sendBudget;
   }

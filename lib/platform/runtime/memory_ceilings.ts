@@ -19,6 +19,8 @@ interface Ceiling {
 
 /** The ceilings in bytes, unless they count something else. Each protocol that a hub serves has its own budgets. */
 const CEILINGS = {
+  /** Default number of connections. Besides what the budgets count, each takes 30 KB, or 150 KB if it stalls. */
+  connections: { total: 2000 },
   /** Messages, bodies and lines that are partly received. */
   receiving: { total: 48 * MIB, minItems: 16 },
   /** Partly received packets of MQTT clients before their login. They count apart, so they disconnect no others. */
@@ -43,8 +45,10 @@ const CEILINGS = {
   ninepFiles: { total: 128 * MIB },
   /** The fids, filters and unanswered requests of 9P. */
   ninepState: { total: 128 * MIB },
-  /** Number of replays of WebSockets beyond which each connection runs one at a time. Each takes about 30 KB. */
+  /** Number of replays of WebSockets beyond which each connection runs one at a time. */
   concurrentReplays: { total: 1000 },
+  /** The replays of WebSockets that have several, running or waiting, and the events that these hold. */
+  replays: { total: 104 * MIB },
   /** Number of filters of WebSockets, and of HTTP streams. Each takes up to a kilobyte. */
   filters: { total: 200_000, minItems: 20 },
   /** Number of topic filters of connected MQTT clients. In a directory, each takes up to 15 KB. */

@@ -44,7 +44,7 @@ const MAX_STALLED_HEARTBEATS = 4;
 /**
  * How many bytes of events to send at once, if there are so many. Sending each event by itself takes a third longer.
  */
-const CHUNK_BYTES = 16 * 1024;
+const CHUNK_BYTES = 8 * 1024;
 
 /**
  * Stands for the first position on a bus that keeps no events, and for that of a retained event. A client that

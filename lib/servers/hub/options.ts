@@ -19,10 +19,7 @@ import { type Access, TOKENS_RULE, type TokenVerifier } from "../auth/access.ts"
 import type { ClientLimiter } from "../auth/limiter.ts";
 import type { HubSocket } from "./transports/socket.ts";
 
-/** Default maximum number of WebSockets and event streams. */
-export const MAX_CONNECTIONS = 10_000;
-
-/** TCP connections beyond those, for requests that are answered at once. */
+/** TCP connections beyond the WebSockets and event streams, for requests that are answered at once. */
 export const EXTRA_TCP_CONNECTIONS = 64;
 
 /** The name of a server of HTTP and WebSocket. */
@@ -147,7 +144,7 @@ export interface HubHandlerOptions extends HubOptions {
   /**
    * Maximum number of WebSockets and event streams.
    *
-   * @default {10_000}
+   * @default {2000}
    */
   readonly maxConnections?: number | undefined;
   /**

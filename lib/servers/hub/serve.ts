@@ -10,6 +10,7 @@ import { closeStream, type DuplexStream } from "../../platform/network/byte_stre
 import type { Certificate } from "../../platform/network/listener.ts";
 import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
+import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import { isDeno } from "../../platform/runtime/system.ts";
 import {
   acceptIntegers,
@@ -32,7 +33,6 @@ import {
   HANDLER_RULES,
   type HubHandlerOptions,
   type HubTransport,
-  MAX_CONNECTIONS,
 } from "./options.ts";
 
 /** Options of {@linkcode serveHub}. */
@@ -164,7 +164,7 @@ export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): P
     const remedy = "leave out the option transport";
     throw new BusError("unsupported", `cannot serve a hub on the transport deno: that needs Deno; ${remedy}`);
   }
-  const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;
+  const { maxConnections = getCeiling("connections"), maxMessageBytes = 1024 * 1024 } = options;
   const { maxTcpConnections = maxConnections + EXTRA_TCP_CONNECTIONS } = options;
   const policy = createOriginPolicy("a hub", { ...options, hostname, port }, trustedProxies);
   if (trustedProxies.length > 0 && options.tokens === undefined && !options.anonymous) {

@@ -79,7 +79,8 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
   checkOptions("serve MQTT", options, MQTT_RULES);
   const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false } = options;
   const { log, onReport } = guardCallbacks(options);
-  const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;
+  const { maxConnections = getCeiling("connections") } = options;
+  const { maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;
   const originPolicy = createOriginPolicy("MQTT", { ...options, hostname, port });
   const capabilities = await probeCapabilities(bus);
   await Promise.all([loadWsPackage(), loadCodec()]);

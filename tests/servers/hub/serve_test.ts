@@ -7,6 +7,7 @@ import { BusError } from "../../../mod.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { fetchStatus } from "../auth/access_requests.ts";
+import { EventStream } from "./event_stream.ts";
 import { LocalHub } from "./local_hub.ts";
 
 Deno.test("a served hub delivers events until it is closed, and leaves the bus open", async () => {
@@ -122,4 +123,36 @@ Deno.test("a hub on the transport ws stops without formatting a stack for each c
     Error.prepareStackTrace = prepareStackTrace;
   }
   assert(formatted.length < sockets.length, formatted.join("\n"));
+});
+
+Deno.test("a full hub logs once which option accepts more connections", async () => {
+  const log: string[] = [];
+  await using hub = await LocalHub.start("mem:", { maxConnections: 2, log: (line) => log.push(line) });
+  await using _first = await EventStream.open(`${hub.url}/sub/color`);
+  await using _second = await EventStream.open(`${hub.url}/sub/color`);
+  for (let i = 0; i < 2; i++) await assert.rejects(EventStream.open(`${hub.url}/sub/color`), /too many connections/);
+  assert.deepEqual(log, [
+    "refused a connection: there are 2 connections, the maximum; for more, raise --max-connections",
+  ]);
+});
+
+Deno.test("a hub buffers only a few kilobytes of an event stream for a connection that is blocked", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
+  await bus.publishBatch(Array(500).fill({ topic: "n", payload: "x".repeat(500) }));
+  await using served = await serveHub(bus, { port: 0 });
+  const path = "/sub/n?replay=all&until=now";
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const response = fetch(`http://127.0.0.1:${listener.addr.port}${path}`);
+  const connection = await listener.accept();
+  const write = connection.write.bind(connection);
+  const lengths: number[] = [];
+  connection.write = async (bytes) => {
+    // The first write blocks for as long as another client takes to read all events.
+    if (lengths.push(bytes.length) === 1) await (await fetch(served.url + path)).text();
+    return await write(bytes);
+  };
+  served.accept(connection);
+  assert.equal((await (await response).text()).match(/x{500}/g)?.length, 500);
+  assert(Math.max(...lengths) < 32 * 1024, `${lengths}`);
 });

@@ -64,5 +64,7 @@ Deno.test("the server refuses connections beyond its limit, and logs that", asyn
   await first.publish("color", "red");
   await using second = await openRawBus(serving.addresses[0]);
   await assert.rejects(second.publish("color", "green"), BusError);
-  assert.deepEqual(log, ["refused a connection: there are 1 connections, the maximum"]);
+  assert.deepEqual(log, [
+    "refused a connection: there are 1 connections, the maximum; for more, raise --max-connections",
+  ]);
 });

@@ -5,13 +5,9 @@
  */
 import { RESERVED_DESCRIPTORS } from "../../../platform/network/accept.ts";
 import { AddressRange } from "../../../platform/network/address.ts";
+import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { formatNinepAddress } from "../../../protocols/ninep/address.ts";
-import {
-  chooseDefaultTransport,
-  EXTRA_TCP_CONNECTIONS,
-  type HubTransport,
-  MAX_CONNECTIONS,
-} from "../../../servers/hub/options.ts";
+import { chooseDefaultTransport, EXTRA_TCP_CONNECTIONS, type HubTransport } from "../../../servers/hub/options.ts";
 import { UsageError } from "../../errors.ts";
 import { HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS } from "../../options/backend.ts";
@@ -84,7 +80,7 @@ tokens or --anonymous. Can be repeated`,
   "max-message": { value: "BYTES", help: "refuse events larger than BYTES (default: 1M)" },
   "max-connections": {
     value: "N",
-    help: "accept at most N WebSockets and event streams (default: 10000); other requests get 64 more connections",
+    help: "accept at most N WebSockets and event streams (default: 2000); other requests get 64 more connections",
   },
   "max-subscriptions": { value: "N", help: "accept at most N filters per connection (default: 10000)" },
   "max-buffer": { value: "BYTES", help: "disconnect a slow client whose send queue exceeds BYTES (default: 1M)" },
@@ -182,7 +178,7 @@ export async function run(args: readonly string[]): Promise<number> {
     { protocol: "hub", transport: "tcp", hostname, port },
     ...otherListeners,
   ]);
-  const { maxConnections = MAX_CONNECTIONS } = clientOptions;
+  const { maxConnections = getCeiling("connections") } = clientOptions;
   const maxTcpConnections = computeConnectionLimit(maxConnections, transport === "ws" ? values.cert : undefined);
   const reusePort = values["reuse-port"];
   const clients = new MessageChannel();

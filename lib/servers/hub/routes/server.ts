@@ -11,11 +11,13 @@ import { FairSingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep, waitAtMost } from "../../../platform/async/timers.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { formatConnectionRefusal } from "../../../platform/network/accept.ts";
 import { AddressRange } from "../../../platform/network/address.ts";
 import { createOverloadError, HttpError } from "../../../platform/network/http_error.ts";
 import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
 import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
+import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
 import { pickOptions } from "../../../platform/runtime/options.ts";
 import { formatEpochMs, realTime } from "../../../platform/time/clock.ts";
@@ -53,13 +55,7 @@ import {
 import type { Output } from "../api/schemas.ts";
 import { JOB_ACTIONS } from "../api/work.ts";
 import { Hub } from "../hub.ts";
-import {
-  type AddConnectionOptions,
-  HUB_RULES,
-  type HubHandlerOptions,
-  type HubOptions,
-  MAX_CONNECTIONS,
-} from "../options.ts";
+import { type AddConnectionOptions, HUB_RULES, type HubHandlerOptions, type HubOptions } from "../options.ts";
 import type { TextSocket } from "../transports/socket.ts";
 import { resolveClientAddress } from "./client_address.ts";
 import { addStaticRoutes } from "./dashboard.ts";
@@ -109,6 +105,7 @@ export class HubServer {
   readonly #workRoutes: WorkRoutes;
   readonly #groupMetrics: GroupMetrics;
   readonly #singleFlight = new FairSingleFlight();
+  readonly #logThrottled: ReturnType<typeof throttleLog>;
   #unpublishedBytes = 0;
   #closed: Promise<void> | undefined;
   #onAllClosed: (() => void) | undefined;
@@ -122,6 +119,7 @@ export class HubServer {
     this.#proxies = trustedProxies.map(parseProxy);
     this.#bus = bus;
     this.#options = options;
+    this.#logThrottled = throttleLog(log);
     const { maxConnections, limiter = new ClientLimiter({ maxConnections, log }) } = options;
     this.hub = new Hub(bus, { ...pickOptions<HubOptions>(options, HUB_RULES), limiter });
     this.#limiter = limiter;
@@ -391,8 +389,9 @@ export class HubServer {
   }
 
   #checkConnectionLimit(): void {
-    const { maxConnections = MAX_CONNECTIONS } = this.#options;
+    const { maxConnections = getCeiling("connections") } = this.#options;
     if (this.#sockets.size + this.#responses.size >= maxConnections) {
+      this.#logThrottled("full", formatConnectionRefusal(maxConnections));
       throw createOverloadError(`too many connections: this hub accepts ${maxConnections}; retry later`);
     }
   }

@@ -6,8 +6,10 @@
  */
 import type { SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
+import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
-import type { Replay } from "./replay.ts";
+import type { HubLimits } from "../options.ts";
+import { type Replay, REQUEST_BYTES } from "./replay.ts";
 import { SentEvents } from "./sent_events.ts";
 import type { ClientSession } from "./session.ts";
 
@@ -17,31 +19,49 @@ const MAX_BOUNDED_REPLAYS = 100;
 /** Maximum number of replays that send stored events at once. Each holds a page of the bus in memory. */
 const MAX_CONCURRENT_REPLAYS = 8;
 
+/** Approximate memory of the subscription of a running replay, with its shortest page. */
+const SUBSCRIPTION_BYTES = 32 * 1024;
+
+/** Memory for replays that comes with each connection, so that any number of clients can resume at once. */
+const UNCOUNTED_BYTES = SUBSCRIPTION_BYTES + 4 * REQUEST_BYTES;
+
+/** Returns the memory that one client needs for its most running replays, or for its most requests with their texts. */
+export function estimateMaxReplayBytes(limits: Pick<HubLimits, "maxMessageBytes" | "maxSubscriptions">): number {
+  const runningBytes = REQUEST_BYTES + SUBSCRIPTION_BYTES + limits.maxMessageBytes;
+  return Math.max(MAX_BOUNDED_REPLAYS * runningBytes, 2 * limits.maxSubscriptions * REQUEST_BYTES);
+}
+
 /** The replays of one client, running or waiting. */
 export class SessionReplays {
   /** Number of their filters. A filter of several replays counts for each. */
   filterCount = 0;
   readonly #session: ClientSession;
   readonly #fanOut: FanOut;
+  readonly #context: HubContext;
   /** A client may have 10,000 replays, and cancel them filter by filter. */
   readonly #byFilter = new Map<string, Set<Replay>>();
   readonly #waiting = new Set<Replay>();
   readonly #running = new Set<Replay>();
   /** The running replays that have yet to send all stored events. */
   readonly #catchingUp = new Set<Replay>();
-  /** The running replays of all clients of the hub that have yet to send all stored events. */
-  readonly #allCatchingUp: Set<object>;
 
   /** @param fanOut source of live events */
-  constructor(session: ClientSession, fanOut: FanOut, allCatchingUp: Set<object>) {
+  constructor(session: ClientSession, fanOut: FanOut, context: HubContext) {
     this.#session = session;
     this.#fanOut = fanOut;
-    this.#allCatchingUp = allCatchingUp;
+    this.#context = context;
   }
 
   /** Their filters, each once. */
   get filters(): Iterable<string> {
     return this.#byFilter.keys();
+  }
+
+  /** Their approximate memory in bytes, beyond what comes with the connection. */
+  get bytes(): number {
+    let bytes = this.#running.size * SUBSCRIPTION_BYTES;
+    for (const replay of [...this.#running, ...this.#waiting]) bytes += replay.bytes;
+    return Math.max(0, bytes - UNCOUNTED_BYTES);
   }
 
   /** Whether a filter is about to become live by a replay without a `ref`. */
@@ -56,6 +76,9 @@ export class SessionReplays {
       this.filterCount++;
       yield;
     }
+    // Filters that are live already have not been counted again.
+    this.#context.filterQuota.add(replay.filters.size);
+    this.#context.replayQuota.add(replay.bytes + (isBounded(replay) ? SUBSCRIPTION_BYTES : 0));
     if (!this.#session.isOpen) return;
     // A request for the events from now until some time would miss events while it waits.
     if ((replay.request.from ?? "now") === "now") return void this.#run(replay);
@@ -87,17 +110,18 @@ export class SessionReplays {
   }
 
   #startWaiting(): void {
+    const { catchingUpReplays } = this.#context;
     for (const replay of this.#waiting) {
       // A client may always run one, so that stalled clients block no other.
-      const runsAlone = replay.request.ref === undefined || this.#allCatchingUp.size >= getCeiling("concurrentReplays");
+      const runsAlone = replay.request.ref === undefined || catchingUpReplays.size >= getCeiling("concurrentReplays");
       if (this.#catchingUp.size >= (runsAlone ? 1 : MAX_CONCURRENT_REPLAYS)) return;
       this.#waiting.delete(replay);
       this.#catchingUp.add(replay);
-      this.#allCatchingUp.add(replay);
+      catchingUpReplays.add(replay);
       this.#run(replay);
       replay.confirmed.then(() => {
         this.#catchingUp.delete(replay);
-        this.#allCatchingUp.delete(replay);
+        catchingUpReplays.delete(replay);
         this.#startWaiting();
       });
     }

@@ -155,6 +155,11 @@ export class ClientRequests implements FilterOwner {
     return this.#subscriptions.count;
   }
 
+  /** Bytes of the client's replays that count against the quota of all clients. */
+  get replayBytes(): number {
+    return this.#subscriptions.replayBytes;
+  }
+
   get user(): FilterOwner["user"] {
     return this.session.visitor.user;
   }

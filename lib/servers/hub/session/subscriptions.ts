@@ -34,7 +34,7 @@ export class SessionSubscriptions {
     this.#session = session;
     this.#fanOut = fanOut;
     this.#context = context;
-    this.#replays = new SessionReplays(session, fanOut, context.catchingUpReplays);
+    this.#replays = new SessionReplays(session, fanOut, context);
     session.listReplayedFilters = () => this.#replays.filters;
   }
 
@@ -50,6 +50,11 @@ export class SessionSubscriptions {
   get count(): number {
     const enteredCount = this.#context.presence.countTopics(this.#session);
     return Math.max(this.#reservedCount, this.#session.liveFilters.size + this.#replays.filterCount + enteredCount);
+  }
+
+  /** Bytes of the replays that count against the quota of all clients. */
+  get replayBytes(): number {
+    return this.#replays.bytes;
   }
 
   /**

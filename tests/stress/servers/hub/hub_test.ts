@@ -102,6 +102,70 @@ Deno.test("a client runs its replays one at a time while a thousand others stall
   assert.deepEqual(listSteps(), ["__position", "short", "__position", "short"]);
 });
 
+const REPLAY_QUOTA_CLOSE = [1013, "replays take too much memory, and most those of this client"];
+const FAR_FUTURE = "2999-01-01";
+
+/** Connects a client that reads nothing, and waits until the hub has handled each of its requests. */
+async function connectStalled(hub: Hub, count: number, payload: object): Promise<HeldSocket> {
+  const socket = new HeldSocket();
+  const { published } = hub.stats;
+  hub.addConnection(socket);
+  for (let ref = 1; ref <= count; ref++) socket.say({ type: "__subscribe", payload, ref });
+  socket.say({ type: "done", payload: null });
+  await until("the last request", () => socket.ended !== undefined || hub.stats.published > published);
+  return socket;
+}
+
+for (
+  const [kind, clients, count, payload] of [
+    ["running", 40, 100, { topic: "n", until: FAR_FUTURE }],
+    ["waiting", 4, 10_000, { topic: "n", replay: "all" }],
+  ] as const
+) {
+  Deno.test(`a hub with too many ${kind} replays disconnects the clients with the most`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = new SqliteBus(`${directory.path}/bus.db`);
+    await bus.publishBatch(Array(10).fill({ topic: "n", payload: "x".repeat(50_000) }));
+    const hub = new Hub(bus);
+    await using _closing = { [Symbol.asyncDispose]: () => hub.close() };
+    await hub.ready;
+    const modest = await connectStalled(hub, 10, payload);
+    const greedy = [await connectStalled(hub, count, payload)];
+    assert.equal(greedy[0].ended, undefined);
+    while (greedy.length < clients) greedy.push(await connectStalled(hub, count, payload));
+    assert.deepEqual(greedy.find(({ ended }) => ended !== undefined)?.ended, REPLAY_QUOTA_CLOSE);
+    assert.equal(modest.ended, undefined);
+  });
+}
+
+Deno.test("a hub counts the events that replays hold for clients that do not read", async () => {
+  await using scene = await memoryHub();
+  const sockets = [
+    await connectStalled(scene.hub, 100, { topic: "n", until: FAR_FUTURE }),
+    await connectStalled(scene.hub, 100, { topic: "n", until: FAR_FUTURE }),
+  ];
+  await scene.bus.publish("n", "x".repeat(1_000_000));
+  await until("a disconnection", () => scene.hub.stats.connections < 2);
+  assert.deepEqual(sockets.flatMap(({ ended }) => ended ?? []), REPLAY_QUOTA_CLOSE);
+});
+
+Deno.test("replays of filters that are live already count against the ceiling of filters", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new SqliteBus(`${directory.path}/bus.db`);
+  await bus.publishBatch(Array(10).fill({ topic: "n0", payload: "x".repeat(50_000) }));
+  const hub = new Hub(bus);
+  await using _closing = { [Symbol.asyncDispose]: () => hub.close() };
+  await hub.ready;
+  const topic = Array.from({ length: 500 }, (_, i) => `n${i}`);
+  const sockets = [];
+  while (sockets.length < 25) sockets.push(await connectStalled(hub, 1, { topic }));
+  for (const socket of sockets) {
+    for (let ref = 1; ref < 20; ref++) socket.say({ type: "__subscribe", payload: { topic, replay: "all" }, ref });
+  }
+  await until("a disconnection", () => hub.stats.connections < 25);
+  assert.match(sockets.flatMap(({ ended }) => ended ?? []).join(), /too many filters/);
+});
+
 Deno.test("a replay returns all events while stalled ones hold the memory for pages", async () => {
   using directory = temporaryDirectory();
   await using bus = new SqliteBus(`${directory.path}/bus.db`);
