@@ -357,6 +357,9 @@ export class WriteBudget {
 /** Bytes that a page may always have, so that stalled replays cannot stop the others. */
 const MIN_PAGE_BYTES = 32 * 1024;
 
+/** That minimum once the pages take twice their ceiling. Each fid of 9P and each filter of MQTT can be a replay. */
+const MIN_OVERDRAWN_PAGE_BYTES = 2 * 1024;
+
 /** Number of pages after which a replay has outrun the buffers of its socket, so that its client does read. */
 const PROVEN_PAGES = 256;
 
@@ -378,7 +381,8 @@ export class PageBudget {
     this.release(reader);
     if (pageCount > PROVEN_PAGES && this.#provenReaders.size < MAX_PROVEN_READERS) this.#provenReaders.add(reader);
     const share = Math.min(Math.floor(getCeiling("replayPages") / (this.#reservations.size + 1)), this.#freeBytes);
-    const granted = this.#provenReaders.has(reader) ? bytes : Math.min(bytes, Math.max(MIN_PAGE_BYTES, share));
+    const minBytes = this.#freeBytes > -getCeiling("replayPages") ? MIN_PAGE_BYTES : MIN_OVERDRAWN_PAGE_BYTES;
+    const granted = this.#provenReaders.has(reader) ? bytes : Math.min(bytes, Math.max(minBytes, share));
     this.#reservations.set(reader, { bytes: granted, pageCount });
     this.#freeBytes -= granted;
     return granted / bytes;
