@@ -34,7 +34,9 @@ const CEILINGS = {
   /** Long frames and bodies that clients have yet to read. One that they share counts once. */
   sending: { total: 64 * MIB, minItems: 64 },
   /** Long packets that MQTT clients have yet to read, each a copy, and the events that their sessions hold. */
-  mqttSending: { total: 128 * MIB, minItems: 128 },
+  mqttSending: { total: 48 * MIB, minItems: 48 },
+  /** Long events that MQTT subscriptions hold until their clients can take them. One that they share counts once. */
+  mqttWaiting: { total: 32 * MIB, minItems: 32 },
   /** Short frames that sockets have yet to send. */
   socketBuffers: { total: 8 * MIB },
   /** Live events that a bus queues for its subscribers. */
@@ -52,9 +54,9 @@ const CEILINGS = {
   /** Number of filters of WebSockets, and of HTTP streams. Each takes up to a kilobyte. */
   filters: { total: 200_000, minItems: 20 },
   /** Number of topic filters of connected MQTT clients. In a directory, each takes up to 15 KB. */
-  mqttFilters: { total: 25_000, minItems: 25 },
+  mqttFilters: { total: 12_000, minItems: 12 },
   /** Number of sessions and subscriptions of offline MQTT clients. */
-  mqttOfflineItems: { total: 100_000 },
+  mqttOfflineItems: { total: 25_000 },
 } satisfies Record<string, Ceiling>;
 
 /**

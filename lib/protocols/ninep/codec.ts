@@ -48,6 +48,9 @@ const LAYOUTS = {
 };
 const DIRENT_FIELDS: FieldList = Object.entries(DIRENT);
 
+const EMPTY_BYTES = new Uint8Array(0);
+const EMPTY_VIEW = new DataView(EMPTY_BYTES.buffer);
+
 const utf8Encoder = new TextEncoder();
 // Not fatal: a mount that sends a name which is not UTF-8 gets an error, and keeps its connection.
 const utf8Decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -226,8 +229,8 @@ export class Encoder {
   /** The dialect of the next messages. */
   dialect: Dialect;
   readonly #bufferBytes: number;
-  #bytes = new Uint8Array(0);
-  #view = new DataView(this.#bytes.buffer);
+  #bytes = EMPTY_BYTES;
+  #view = EMPTY_VIEW;
   /** Where the messages begin that have not been taken, and where they end. */
   #pendingStart = 0;
   #offset = 0;
@@ -267,7 +270,8 @@ export class Encoder {
   take(): Uint8Array {
     const encoded = this.#bytes.subarray(this.#pendingStart, this.#offset);
     if (this.#offset + encoded.length > this.#bufferBytes) {
-      this.#bytes = new Uint8Array(0);
+      this.#bytes = EMPTY_BYTES;
+      this.#view = EMPTY_VIEW;
       this.#offset = 0;
     }
     this.#pendingStart = this.#offset;

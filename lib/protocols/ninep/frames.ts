@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { writeAll } from "../../platform/encoding/bytes.ts";
 import { type ByteStream, ReadBuffer } from "../../platform/network/byte_stream.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { Encoder } from "./codec.ts";
@@ -42,7 +41,7 @@ export class FrameReader extends ReadBuffer {
 }
 
 /** Bytes of queued output above which `backpressure` makes the sender wait. */
-const HIGH_WATER_BYTES = 256 * 1024;
+const HIGH_WATER_BYTES = 32 * 1024;
 
 /** Bytes of a buffer that short writes share. To allocate one takes longer than to encode a message. */
 const BUFFER_BYTES = 2048;
@@ -58,16 +57,22 @@ function detectOtherProtocol(start: Uint8Array): string | undefined {
 export class FrameWriter extends Encoder {
   readonly #stream: ByteStream;
   readonly #onFailure: (error: unknown) => void;
+  readonly #onBuffered: ((bytes: number) => void) | undefined;
   #writing: Promise<void> | undefined;
+  #writingBytes = 0;
   #isFlushScheduled = false;
   #drained: PromiseWithResolvers<void> | undefined;
   #failed = false;
 
-  /** @param onFailure called once, when a write fails */
-  constructor(stream: ByteStream, onFailure: (error: unknown) => void) {
+  /**
+   * @param onFailure called once, when a write fails
+   * @param onBuffered receives the bytes in memory whenever a message is queued, or the peer has read some
+   */
+  constructor(stream: ByteStream, onFailure: (error: unknown) => void, onBuffered?: (bytes: number) => void) {
     super("9P2000", BUFFER_BYTES);
     this.#stream = stream;
     this.#onFailure = onFailure;
+    this.#onBuffered = onBuffered;
   }
 
   /** Resolves when the output has drained; `undefined` without backpressure. */
@@ -79,6 +84,7 @@ export class FrameWriter extends Encoder {
   send(message: Message): void {
     if (this.#failed) return;
     this.add(message);
+    this.#onBuffered?.(this.#writingBytes + this.size);
     if (this.size > HIGH_WATER_BYTES) {
       this.#drained ??= Promise.withResolvers();
       this.#write();
@@ -104,7 +110,13 @@ export class FrameWriter extends Encoder {
   async #writeAll(): Promise<void> {
     try {
       while (this.size > 0) {
-        await writeAll(this.#stream, this.take());
+        const bytes = this.take();
+        this.#writingBytes = bytes.length;
+        for (let written = 0; written < bytes.length;) {
+          written += await this.#stream.write(bytes.subarray(written));
+          if (written === bytes.length) this.#writingBytes = 0;
+          this.#onBuffered?.(this.#writingBytes + this.size);
+        }
         if (this.size <= HIGH_WATER_BYTES) this.#releaseBackpressure();
       }
     } catch (error) {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { BatchEvent, RawBus } from "../../core/bus/bus.ts";
-import type { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
+import type { MemoryBudget, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";
 import type { Capabilities } from "./capabilities.ts";
@@ -26,6 +26,8 @@ export interface ClientHost {
   readonly sharedFeeds: SharedFeeds;
   /** The memory budget for messages that clients have yet to read or acknowledge. */
   readonly unread: MemoryBudget;
+  /** The memory budget for events that subscriptions hold until their clients can take them. */
+  readonly waiting: SendBufferBudget;
   /** The bytes of the messages of all clients that wait for the bus. Small ones may exceed the maximum. */
   readonly inbound: { bytes: number; readonly maxBytes: number };
   /** Receives a client's violation, as a sentence. */

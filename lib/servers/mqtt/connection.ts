@@ -180,18 +180,19 @@ export class MqttConnection implements FilterOwner, SessionOwner {
 
   async #serve(): Promise<void> {
     try {
-      const first = await this.#packets.readConnect();
-      if (first === undefined) return;
-      const handlers = await this.#connect(first);
-      while (handlers !== undefined && !this.#isClosing) {
-        const packet = await this.#packets.read();
-        // Handle no packet after `#releaseSession`, since nothing would cancel a new subscription.
-        if (packet === undefined || this.#isClosing) return;
-        await this.#handlePacket(packet, handlers);
-      }
+      const handlers = await this.#packets.readConnect().then((packet) => packet && this.#connect(packet));
+      while (handlers !== undefined && !this.#isClosing) await this.#handleNextPacket(handlers);
     } catch (error) {
       await this.#fail(error);
     }
+  }
+
+  /** Within the loop of `#serve`, the last packet would stay in memory while the client is idle. */
+  async #handleNextPacket(handlers: SessionHandlers): Promise<void> {
+    const packet = await this.#packets.read();
+    if (packet === undefined) return this.close();
+    // Handle no packet after `#releaseSession`, since nothing would cancel a new subscription.
+    if (!this.#isClosing) await this.#handlePacket(packet, handlers);
   }
 
   /**

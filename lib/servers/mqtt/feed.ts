@@ -10,7 +10,11 @@ import type { Position } from "../../core/bus/position/position.ts";
 import type { RawEvent } from "../../core/event/event.ts";
 import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
 import { type BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
+import type { MemoryOwner, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import type { BusFilters } from "../../protocols/mqtt/topic.ts";
+
+/** Maximum bytes of a waiting payload that is exempt from the memory budget. The ceilings on filters limit those. */
+const MAX_UNBUDGETED_BYTES = 1024;
 
 /** The answer to an offered event. After `"busy"`, the receiver calls {@linkcode Feed.offer} once it can send. */
 export type OfferResult = "taken" | "declined" | "busy";
@@ -27,6 +31,8 @@ export interface FeedReceiver {
 export interface FeedOptions {
   /** The bus that has the events. */
   readonly bus: RawBus;
+  /** The memory budget for the event that no client can take yet. */
+  readonly waiting: SendBufferBudget;
   /** The filter of the clients. */
   readonly filters: BusFilters;
   /** The state that the feed keeps while no client is connected. */
@@ -35,8 +41,18 @@ export interface FeedOptions {
   readonly onMissed: (error: BusError) => void;
 }
 
+/** Counts a long event that waits for a client against the budget. */
+export function reserveEvent(budget: SendBufferBudget, event: RawEvent, owner: MemoryOwner): void {
+  if (event.payload.length > MAX_UNBUDGETED_BYTES) budget.reserve(event, event.payload.length, owner);
+}
+
+/** Returns the error for a client whose waiting event the budget has evicted. */
+export function createEvictionError(): SlowConsumerError {
+  return new SlowConsumerError("this subscriber read too slowly: too many long events wait for clients; read faster");
+}
+
 /** The events of a topic filter. */
-export class Feed {
+export class Feed implements MemoryOwner {
   /** The bus and the filter. */
   readonly options: FeedOptions;
   /** The receivers, starting with the one that has waited longest for an event. */
@@ -46,6 +62,8 @@ export class Feed {
   #position: Position | undefined;
   /** The next event, and a function that lets the feed read on. */
   #pending: { readonly event: RawEvent; readonly release: () => void } | undefined;
+  /** Whether the feed has dropped its next event, and reads it again once a receiver can send. */
+  #isSuspended = false;
 
   constructor(options: FeedOptions) {
     this.options = options;
@@ -58,6 +76,11 @@ export class Feed {
    */
   async join(receiver: FeedReceiver): Promise<void> {
     this.#receivers.add(receiver);
+    await this.#ensureSubscribed();
+  }
+
+  async #ensureSubscribed(): Promise<void> {
+    this.#isSuspended = false;
     const isShared = this.options.filters.shareName !== undefined;
     await (this.#subscription ?? (isShared ? runForAll(() => this.#subscribe()) : this.#subscribe())).ready;
   }
@@ -74,11 +97,23 @@ export class Feed {
     });
     this.#read(subscription).catch((error) => {
       if (this.#subscription !== subscription) return;
-      this.#subscription = undefined;
-      if (error instanceof SlowConsumerError) onMissed(error);
-      for (const receiver of this.#receivers) receiver.fail(error);
+      this.cancel();
+      this.#fail(error);
     });
     return subscription;
+  }
+
+  #fail(error: unknown): void {
+    if (error instanceof SlowConsumerError) this.options.onMissed(error);
+    for (const receiver of this.#receivers) receiver.fail(error);
+  }
+
+  /** Frees the event that waits. Without a position, the receivers miss it. */
+  drop(): void {
+    if (this.#pending === undefined) return;
+    this.cancel();
+    if (this.#position === undefined) this.#fail(createEvictionError());
+    else this.#isSuspended = true;
   }
 
   /** Removes a receiver. After the last one, cancels the subscription to the bus, unless the feed keeps it. */
@@ -98,8 +133,9 @@ export class Feed {
 
   /** Offers the next event to one receiver after another, until one takes it. */
   offer(): void {
-    if (this.#pending === undefined || this.#receivers.size === 0) return;
-    let mustRetry = false;
+    if (this.#isSuspended && this.#receivers.size > 0) this.#ensureSubscribed().catch((error) => this.#fail(error));
+    if (this.#pending === undefined) return;
+    let mustRetry = this.#receivers.size === 0;
     for (const receiver of this.#receivers) {
       const result = receiver.tryDeliver(this.#pending.event, this.#position);
       mustRetry = result !== "taken" && (mustRetry || result === "busy");
@@ -108,7 +144,7 @@ export class Feed {
       this.#receivers.add(receiver);
       break;
     }
-    if (mustRetry) return;
+    if (mustRetry) return reserveEvent(this.options.waiting, this.#pending.event, this);
     this.#advancePosition();
     this.#releasePending();
   }
@@ -116,14 +152,19 @@ export class Feed {
   async #read(subscription: RawSubscription): Promise<void> {
     await subscription.ready;
     if (this.#subscription === subscription) this.#advancePosition();
-    for await (const event of subscription) {
-      if (isTurnOver()) await waitForTurn();
-      if (this.#subscription !== subscription) return;
-      const { promise: released, resolve: release } = Promise.withResolvers<void>();
-      this.#pending = { event, release };
-      this.offer();
-      await released;
-    }
+    while (await this.#offerNext(subscription));
+  }
+
+  /** Returns whether more events may follow. A `for await` would keep the last one in memory while the topic is idle. */
+  async #offerNext(subscription: RawSubscription): Promise<boolean> {
+    const { value: event } = await subscription.next();
+    if (isTurnOver()) await waitForTurn();
+    if (event === undefined || this.#subscription !== subscription) return false;
+    const { promise: released, resolve: release } = Promise.withResolvers<void>();
+    this.#pending = { event, release };
+    this.offer();
+    await released;
+    return true;
   }
 
   #advancePosition(): void {
@@ -131,7 +172,9 @@ export class Feed {
   }
 
   #releasePending(): void {
-    this.#pending?.release();
+    if (this.#pending === undefined) return;
+    this.options.waiting.release(this.#pending.event, this);
+    this.#pending.release();
     this.#pending = undefined;
   }
 }

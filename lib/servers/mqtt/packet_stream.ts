@@ -42,7 +42,7 @@ const MAX_CONNECT_BYTES = 6 * 64 * 1024;
  * Queued bytes and packets beyond which events wait. Packets count, too, since a small one keeps a larger buffer of the
  * library in memory.
  */
-const HIGH_WATER_BYTES = 64 * 1024;
+const HIGH_WATER_BYTES = 16 * 1024;
 const HIGH_WATER_PACKETS = 32;
 
 /** The packets on a connection. */

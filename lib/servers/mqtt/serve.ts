@@ -14,7 +14,7 @@ import { ServerListener } from "../../platform/network/listener.ts";
 import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
-import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
+import { MemoryBudget, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import { acceptIntegers, checkOptions, type OptionRules } from "../../platform/runtime/options.ts";
 import { throttleLog } from "../../platform/runtime/throttle_log.ts";
@@ -101,6 +101,7 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
     memory: new MemoryBudget(getCeiling("mqttInbound", maxMessageBytes)),
     preAuthMemory: new MemoryBudget(getCeiling("receivingBeforeLogin")),
     unread: new MemoryBudget(getCeiling("mqttSending", maxMessageBytes)),
+    waiting: new SendBufferBudget(getCeiling("mqttWaiting", maxMessageBytes)),
     inbound: { bytes: 0, maxBytes: getCeiling("mqttInbound", maxMessageBytes) },
     maxPacketBytes: maxMessageBytes,
     maxSubscriptions,

@@ -135,7 +135,7 @@ export class ClientSubscriber {
   }
 
   #add(filter: string, filters: BusFilters, options: SubscriptionOptions): SessionSubscription {
-    const { id, session, host: { bus, capabilities, maxSubscriptions, sharedFeeds, warn } } = this.#client;
+    const { id, session, host: { bus, capabilities, maxSubscriptions, sharedFeeds, waiting, warn } } = this.#client;
     if (session.subscriptions.size >= maxSubscriptions) {
       throw new MqttError(Reason.quotaExceeded, `a client may have ${maxSubscriptions} subscriptions`);
     }
@@ -143,11 +143,18 @@ export class ClientSubscriber {
     const source = filters.shareName === undefined
       ? createExclusiveFeed({
         bus,
+        waiting,
         filters,
         offlineState: session.lifetimeMs > 0 ? offlineState : "nothing",
         onMissed: createMissedEventLogger(warn, id),
       })
-      : sharedFeeds.acquire(filter, { bus, filters, offlineState, onMissed: createMissedEventLogger(warn, filter) });
+      : sharedFeeds.acquire(filter, {
+        bus,
+        waiting,
+        filters,
+        offlineState,
+        onMissed: createMissedEventLogger(warn, filter),
+      });
     const subscription = { ...source, options, needsRetained: false };
     session.subscriptions.set(filter, subscription);
     return subscription;

@@ -12,7 +12,7 @@ import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
 import { getDeliveryQos, isPublishedBy } from "../../protocols/mqtt/message.ts";
 import type { ConnectedClient } from "./connected_client.ts";
-import type { FeedReceiver, OfferResult } from "./feed.ts";
+import { createEvictionError, type FeedReceiver, type OfferResult, reserveEvent } from "./feed.ts";
 import type { Outbox, Sender } from "./outbox.ts";
 import type { SessionSubscription } from "./sessions.ts";
 
@@ -72,10 +72,13 @@ export class MqttSubscription implements FeedReceiver, Sender {
   }
 
   #sendWithBackpressure(event: RawEvent): Promise<void> {
+    const { waiting } = this.#client.host;
+    const owner = { drop: () => this.fail(createEvictionError()) };
     return new Promise((resolve) => {
       this.#retryRetained = () => {
         const result = this.#hasEnded ? "declined" : this.#send(event, [event.topic], "retained");
-        if (result === "busy") return;
+        if (result === "busy") return reserveEvent(waiting, event, owner);
+        waiting.release(event, owner);
         const isRecent = parseEpochMs(event.time) >= (this.#subscribedAt ?? 0) - CLOCK_TOLERANCE_MS;
         if (result === "taken" && isRecent) this.#sentRetainedIds.set(event.topic, event.id);
         this.#retryRetained = undefined;

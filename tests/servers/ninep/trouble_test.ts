@@ -392,7 +392,7 @@ Deno.test("if all clients together have too many filters, the server closes the 
   } catch {
     // The server has closed the connection.
   }
-  assert(answered >= 10 && answered < 12, `${answered} requests were answered`);
+  assert(answered >= 6 && answered < 8, `${answered} requests were answered`);
   assert.match(served.log[0], /closed connection \d+: .* took too much memory, and it had the most \(\d+ KB\)$/);
   assert.match(await write(modest, 1, "d"), /^Rwrite/);
 });

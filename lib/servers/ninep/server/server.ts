@@ -70,6 +70,7 @@ export class NinepServer {
   /** Sessions without a version, the oldest first, and the timers that close them. */
   readonly #versionTimers = new Map<NinepSession, Timer>();
   readonly #messageMemory = new MemoryBudget(getCeiling("receiving"));
+  readonly #replyMemory = new MemoryBudget(getCeiling("sending"));
   readonly #fileMemory = new MemoryBudget(getCeiling("ninepFiles"));
   readonly #stateQuota = new Quota<NinepSession>({
     max: getCeiling("ninepState") / 1024,
@@ -114,6 +115,7 @@ export class NinepServer {
       maxMessageBytes,
       maxFids,
       messageMemory: this.#messageMemory,
+      replyMemory: this.#replyMemory,
       fileMemory: this.#fileMemory,
       stateQuota: this.#stateQuota,
       pendingWrites: this.#pendingWrites,

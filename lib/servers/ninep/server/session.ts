@@ -68,6 +68,8 @@ export interface SessionOptions {
   readonly maxFids: number;
   /** Limits the bytes of long messages that are partly received. */
   readonly messageMemory: MemoryBudget;
+  /** Limits the bytes of long replies that clients have yet to read. */
+  readonly replyMemory: MemoryBudget;
   /** Limits the bytes that open files keep for the next reads of their clients. */
   readonly fileMemory: MemoryBudget;
   /** Limits the fids, filters and unanswered requests of all clients. */
@@ -94,7 +96,7 @@ const INITIAL_MESSAGE_BYTES = 8192;
 const SHUTDOWN_GRACE_MS = 500;
 /** Bytes of unfinished writes to files above which the session reads no more requests. */
 const MAX_PENDING_WRITE_BYTES = 4 * 1024 * 1024;
-/** Maximum bytes of an incomplete message that is exempt from the memory budget. It fits in the usual buffer. */
+/** Maximum bytes of an incomplete message, or of unread replies, that are exempt from the memory budgets. */
 const MAX_UNBUDGETED_BYTES = 64 * 1024;
 /**
  * Minimum bytes that an unfinished write counts as. A write of two bytes can publish an event, which takes a directory
@@ -135,6 +137,9 @@ export class NinepSession implements ReplySink, MemoryOwner {
   #lastError: Uint8Array | undefined;
   #iounit = INITIAL_MESSAGE_BYTES - IOHDRSZ;
   readonly #output: FrameWriter;
+  readonly #replyOwner: MemoryOwner = {
+    drop: () => this.abort("its replies were unread, and so were too many others"),
+  };
   /** Resolves when the files of all fids that are gone have been closed. */
   #filesClosed: Promise<unknown> = Promise.resolve();
   /** Bytes of unfinished writes to files. */
@@ -150,7 +155,14 @@ export class NinepSession implements ReplySink, MemoryOwner {
     this.#fids = new FidTable(options.maxFids);
     this.#frames = new FrameReader(stream, INITIAL_MESSAGE_BYTES);
     // A client that cannot be written to has disconnected.
-    this.#output = new FrameWriter(stream, () => this.#end());
+    this.#output = new FrameWriter(stream, () => this.#end(), (bytes) => this.#reserveReplies(bytes));
+  }
+
+  /** Renews the reservation, so that a full budget disconnects the client that has read nothing for longest. */
+  #reserveReplies(bytes: number): void {
+    const { replyMemory } = this.#options;
+    replyMemory.release(this.#replyOwner);
+    if (bytes > MAX_UNBUDGETED_BYTES && !this.#ended) replyMemory.reserve(this.#replyOwner, bytes);
   }
 
   /** Number of fids. */
@@ -177,19 +189,8 @@ export class NinepSession implements ReplySink, MemoryOwner {
   async run(): Promise<void> {
     try {
       while (await this.#frames.fill()) {
-        let requests = 0;
-        for (let frame; (frame = this.#frames.take()) !== undefined;) {
-          const message = decodeMessage(frame, this.#output.dialect);
-          const pendingWalk = "fid" in message ? this.#pendingWalks.get(message.fid) : undefined;
-          if (pendingWalk !== undefined) await pendingWalk.promise;
-          this.#receive(message);
-          this.#options.stateQuota.add(1);
-          if (this.#output.backpressure !== undefined) await this.#output.backpressure;
-          while (this.#isWriteBacklogFull && !this.#ended) await this.#writeFinished.promise;
-          const isLong = frame.length > LONG_REQUEST_BYTES;
-          if ((++requests % REQUEST_BATCH_SIZE === 0 || isLong) && isTurnOver()) await waitForTurn();
-          if (this.#ended) return;
-        }
+        await this.#receiveFrames();
+        if (this.#ended) return;
         this.#options.messageMemory.release(this);
         const { size } = this.#frames;
         if (size > MAX_UNBUDGETED_BYTES) this.#options.messageMemory.reserve(this, size);
@@ -208,6 +209,23 @@ export class NinepSession implements ReplySink, MemoryOwner {
       // Unfinished writes continue, and take memory. So the connection counts until they are done.
       while (this.#pendingWriteBytes > 0) await this.#writeFinished.promise;
       await this.#filesClosed;
+    }
+  }
+
+  /** Handles the complete requests. Within `run`, the last one would stay in memory while the client is idle. */
+  async #receiveFrames(): Promise<void> {
+    let requests = 0;
+    for (let frame; (frame = this.#frames.take()) !== undefined;) {
+      const message = decodeMessage(frame, this.#output.dialect);
+      const pendingWalk = "fid" in message ? this.#pendingWalks.get(message.fid) : undefined;
+      if (pendingWalk !== undefined) await pendingWalk.promise;
+      this.#receive(message);
+      this.#options.stateQuota.add(1);
+      if (this.#output.backpressure !== undefined) await this.#output.backpressure;
+      while (this.#isWriteBacklogFull && !this.#ended) await this.#writeFinished.promise;
+      const isLong = frame.length > LONG_REQUEST_BYTES;
+      if ((++requests % REQUEST_BATCH_SIZE === 0 || isLong) && isTurnOver()) await waitForTurn();
+      if (this.#ended) return;
     }
   }
 
@@ -241,6 +259,7 @@ export class NinepSession implements ReplySink, MemoryOwner {
     this.#reset();
     this.#notifyWriteFinished();
     this.#output.close();
+    this.#reserveReplies(0);
     this.#stream.close();
   }
 

@@ -27,6 +27,9 @@ interface ShortRead {
 /** The longest read of a mount through 9pfuse. */
 const FUSE_IOUNIT = 8192;
 
+/** Bytes of an answer above which it waits for a turn. */
+const LONG_ANSWER_BYTES = 64 * 1024;
+
 /** An empty array that all fids share, since even an empty one takes 200 bytes. */
 const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
@@ -187,7 +190,13 @@ export class RecordReads {
         this.#pendingReads.delete(request);
         request.fail(this.#failure.error);
         this.#failure = undefined;
+      } else if (
+        Math.min(request.count, this.#length - this.#index) > LONG_ANSWER_BYTES && !this.#hasYielded && isTurnOver()
+      ) {
+        // Each answer is a copy. Hundreds in one turn would fill the budget of replies before a socket could take one.
+        this.#yieldTurn();
       } else if (this.#index < this.#length) {
+        this.#hasYielded = false;
         // The record may have waited since a read that the client has cancelled.
         if (hasPassed(this.expires)) this.#setRecord(EMPTY_BYTES);
         else if (this.#record.length > 0) this.#answer(request);
@@ -197,16 +206,20 @@ export class RecordReads {
         request.answer(EMPTY_BYTES);
       } else if (!this.#hasYielded && isTurnOver()) {
         // Thousands of fids may ask for a stored event at once, and it takes 5 ms to read 10 MiB.
-        this.#isBlocked = true;
-        waitForTurn().then(() => {
-          this.#hasYielded = true;
-          this.#resume();
-        });
+        this.#yieldTurn();
       } else {
         this.#hasYielded = false;
         this.#fetchRecord();
       }
     }
+  }
+
+  #yieldTurn(): void {
+    this.#isBlocked = true;
+    waitForTurn().then(() => {
+      this.#hasYielded = true;
+      this.#resume();
+    });
   }
 
   readonly #resume = () => {

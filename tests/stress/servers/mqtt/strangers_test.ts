@@ -4,10 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { DirectoryBus, MemoryBus } from "../../../../lib/backends/mod.ts";
+import { DirectoryBus, MemoryBus, type RawBus } from "../../../../lib/backends/mod.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { ReadBuffer } from "../../../../lib/platform/network/byte_stream.ts";
-import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
+import { MemoryBudget, SendBufferBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
+import { loadCodec } from "../../../../lib/protocols/mqtt/codec.ts";
 import { type ConnectionHost, MqttConnection } from "../../../../lib/servers/mqtt/connection.ts";
 import { SharedFeeds } from "../../../../lib/servers/mqtt/feed.ts";
 import { serveMqtt, Tokens } from "../../../../lib/servers/mqtt/mod.ts";
@@ -16,6 +17,7 @@ import { Sessions } from "../../../../lib/servers/mqtt/sessions.ts";
 import { FilterQuota } from "../../../../lib/servers/shared/filter_quota.ts";
 import { createOpenVisitor } from "../../../servers/auth/open_visitor.ts";
 import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
+import { type Connect, DURABLE, PacketClient } from "../../../servers/mqtt/packet_client.ts";
 import { CONNECT, ending, open, read } from "../../../servers/mqtt/raw_client.ts";
 import { createStream } from "../../../support/byte_stream.ts";
 import { until, within } from "../../../support/deadline.ts";
@@ -72,7 +74,7 @@ Deno.test("a new client replaces the one that has waited longest without a CONNE
 });
 
 /** Returns a server for single connections. */
-function createHost(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
+function createHost(bus: RawBus, filters: FilterQuota): ConnectionHost {
   return {
     bus,
     capabilities: { hasRetained: false, hasHeaders: true, canResume: false },
@@ -81,6 +83,7 @@ function createHost(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
     memory: new MemoryBudget(10_000),
     preAuthMemory: new MemoryBudget(10_000),
     unread: new MemoryBudget(1_000_000),
+    waiting: new SendBufferBudget(15_000),
     inbound: { bytes: 0, maxBytes: 1_000_000 },
     maxPacketBytes: 1000,
     maxSubscriptions: 10,
@@ -536,4 +539,50 @@ Deno.test("the subscriptions of a slow client queue one large event at a time", 
   end.resolve(null);
   await running;
   assert(most < 2 * payload.length, `${most} bytes at once`);
+});
+
+/** Connects a client that takes one message at a time, to a server with memory for one waiting event of 10 KB. */
+async function connectSlowClient(held: AsyncDisposableStack, fields: Connect = {}) {
+  await loadCodec();
+  const bus = held.use(new DirectoryBus(held.use(temporaryDirectory()).path));
+  const capabilities = { hasRetained: true, hasHeaders: true, canResume: true };
+  const host = { ...createHost(bus, new FilterQuota(10, () => [])), capabilities };
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const running = listener.accept().then((accepted) => new MqttConnection(accepted, host).run());
+  held.defer(() => running);
+  const properties = { ...fields.properties, receiveMaximum: 1 };
+  const client = held.use(await PacketClient.connect(`:${listener.addr.port}`, { ...fields, properties }));
+  return { bus, client, waiting: host.waiting };
+}
+
+for (const kind of ["live", "retained"]) {
+  Deno.test(`a client with a clean session is disconnected if too many long ${kind} events wait for it`, async () => {
+    await using held = new AsyncDisposableStack();
+    const { bus, client } = await connectSlowClient(held);
+    for (const topic of ["a", "b", "c"]) {
+      if (kind === "retained") await bus.publish(topic, topic.repeat(10_000), { headers: { retain: "true" } });
+      await client.subscribe(topic, { qos: 1, rh: kind === "retained" ? 0 : 2 });
+      if (kind === "live") await bus.publish(topic, topic.repeat(10_000));
+    }
+    assert.match((await client.next("disconnect")).properties?.reasonString ?? "", /too many long events wait/);
+  });
+}
+
+Deno.test("a client with a kept session receives the events that were dropped while they waited for it", async () => {
+  await using held = new AsyncDisposableStack();
+  const { bus, client, waiting } = await connectSlowClient(held, DURABLE);
+  const topics = ["a", "b", "c", "d"];
+  for (const topic of topics) await client.subscribe(topic, { qos: 1, rh: 2 });
+  for (const [index, topic] of topics.entries()) {
+    await bus.publish(topic, topic.repeat(10_000 + index));
+    if (index > 0) await until("only the last event waits", () => waiting.bytes === 10_000 + index);
+  }
+  const received = [];
+  while (received.length < topics.length) {
+    const { topic, messageId } = await client.next("publish");
+    received.push(topic);
+    await client.send({ cmd: "puback", messageId, reasonCode: 0 });
+  }
+  assert.deepEqual(received.sort(), topics);
+  assert.equal(waiting.bytes, 0);
 });

@@ -78,7 +78,7 @@ Deno.test("the server stops reading requests of a client that does not read the 
   const answer = 300;
   const turns = await settled(flood);
   // The queued bytes, and those of the blocked write.
-  assert(turns <= 2 * 256 * 1024 / answer + 2, `${turns} requests were read`);
+  assert(turns <= 2 * 32 * 1024 / answer + 2, `${turns} requests were read`);
   flood.close();
   await server.close();
   await served;
@@ -96,7 +96,7 @@ Deno.test("the server takes no events from the bus for a client that does not re
   const served = server.serve(flood);
   await settled(flood);
   // The queued bytes, and those of the blocked write.
-  assert(bus.taken <= 2 * 256 * 1024 / 7000 + 2, `${bus.taken} events were taken`);
+  assert(bus.taken <= 2 * 32 * 1024 / 7000 + 2, `${bus.taken} events were taken`);
   flood.close();
   await server.close();
   await served;
@@ -235,6 +235,7 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
       maxMessageBytes: 1_000_000,
       maxFids: 1,
       messageMemory: memory,
+      replyMemory: memory,
       fileMemory: memory,
       stateQuota: { add() {} },
       pendingWrites: { bytes: 0 },
@@ -259,6 +260,44 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
   assert.equal(memory.bytes, 0);
 });
 
+Deno.test("if unread replies take too much memory, the server closes the connection with the oldest one", async () => {
+  const log: string[] = [];
+  const replyMemory = new MemoryBudget(350_000);
+  const requests = [
+    parseMessage('Tversion tag NOTAG msize 1000000 version "9P2000"'),
+    ...opening('"event"', 2).slice(1),
+    parseMessage("Tread tag 1 fid 1 offset 0 count 900000"),
+  ];
+  const connect = () => {
+    const stream = new Sent(...requests.map((message) => encodeMessage(message, "9P2000")));
+    stream.write = ({ length }) => length < 1000 ? Promise.resolve(length) : new Promise(() => {});
+    const session = new NinepSession(stream, {
+      root: new EventTree(new ScriptedBus([[event("1", new Uint8Array(200_000))]])).root,
+      maxMessageBytes: 1_000_000,
+      maxFids: 2,
+      messageMemory: new MemoryBudget(Infinity),
+      replyMemory,
+      fileMemory: new MemoryBudget(Infinity),
+      stateQuota: { add() {} },
+      pendingWrites: { bytes: 0 },
+      onCloseError() {},
+      onVersion() {},
+      log: (line) => log.push(line),
+      onDrop: (reason) => log.push(reason),
+    });
+    return { stream, ended: session.run() };
+  };
+  const oldest = connect();
+  await until("the first reply", () => replyMemory.bytes > 0);
+  const newest = connect();
+  await oldest.ended;
+  assert.equal(newest.stream.isClosed, false);
+  assert.deepEqual(log, ["its replies were unread, and so were too many others"]);
+  newest.stream.close();
+  await newest.ended;
+  assert.equal(replyMemory.bytes, 0);
+});
+
 Deno.test("fids, filters and requests that wait count for the memory of a connection", async () => {
   const requests = [
     ...opening('"event"', 2),
@@ -274,6 +313,7 @@ Deno.test("fids, filters and requests that wait count for the memory of a connec
     maxMessageBytes: 8192,
     maxFids: 10,
     messageMemory: memory,
+    replyMemory: memory,
     fileMemory: memory,
     stateQuota: { add() {} },
     pendingWrites: { bytes: 0 },
