@@ -83,9 +83,13 @@ const MAX_LARGE_READS = 8;
 export class LargeReads {
   readonly #slots = new Semaphore(MAX_LARGE_READS);
 
-  /** @param measure returns the bytes of the largest event in the result */
-  run<Result>(read: () => Promise<Result>, measure: (result: Result) => number): Promise<Result> {
+  /**
+   * @param measure returns the bytes of the largest event in the result
+   * @param signal skips the read if its client has left while it waited
+   */
+  run<Result>(read: () => Promise<Result>, measure: (result: Result) => number, signal?: AbortSignal): Promise<Result> {
     return this.#slots.run(async () => {
+      signal?.throwIfAborted();
       const result = await read();
       if (getClient() !== undefined && measure(result) > LARGE_MESSAGE_BYTES) await waitForLongTurn();
       return result;

@@ -117,6 +117,7 @@ export class RedisLog implements Log<string> {
       const { gap, entries, reached, isLast } = await this.#options.server.largeReads.run(
         () => this.#reader.read(after, { isNew, fraction }),
         (page) => Math.max(0, ...page.entries.map(({ bytes }) => bytes)),
+        this.#query.signal,
       );
       if (gap !== undefined) yield { entries: [gap], reached: gap.offset };
       if (entries.length > 0 && isPastEnd(entries[entries.length - 1])) {
