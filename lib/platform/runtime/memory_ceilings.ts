@@ -46,7 +46,7 @@ const CEILINGS = {
   /** Data that the open files of 9P keep for their next reads. One event can take 60 MiB as JSON. */
   ninepFiles: { total: 128 * MIB },
   /** The fids, filters and unanswered requests of 9P. */
-  ninepState: { total: 128 * MIB },
+  ninepState: { total: 80 * MIB },
   /** Number of replays of WebSockets beyond which each connection runs one at a time. */
   concurrentReplays: { total: 1000 },
   /** The replays of WebSockets that have several, running or waiting, and the events that these hold. */
@@ -67,4 +67,9 @@ const CEILINGS = {
 export function getCeiling(name: keyof typeof CEILINGS, itemLimit = 0): number {
   const { total, minItems = 1 }: Ceiling = CEILINGS[name];
   return Math.max(total, minItems * itemLimit);
+}
+
+/** Returns a ceiling on what each connection needs some of. It rises with a limit of connections above the default. */
+export function scaleCeiling(name: keyof typeof CEILINGS, maxConnections: number, itemLimit = 0): number {
+  return getCeiling(name, itemLimit) * Math.max(1, maxConnections / getCeiling("connections"));
 }

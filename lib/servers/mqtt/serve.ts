@@ -15,7 +15,7 @@ import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
-import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
+import { getCeiling, scaleCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import { acceptIntegers, checkOptions, type OptionRules } from "../../platform/runtime/options.ts";
 import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import { realTime } from "../../platform/time/clock.ts";
@@ -90,7 +90,10 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
   const clients = new Set<MqttClient>();
   /** Clients whose CONNECT has not arrived, the oldest first. */
   const unauthenticated = new Set<MqttClient>();
-  const sessions = new Sessions(getCeiling("mqttOfflineItems"));
+  const warn = throttleLog(log);
+  const sessions = new Sessions(scaleCeiling("mqttOfflineItems", maxConnections), () => {
+    warn("sessions", "ended the session of an offline client: there are too many; for more, raise --max-connections");
+  });
   const { limiter = new ClientLimiter({ maxConnections, log }) } = options;
   const authenticator = new Authenticator({ bus, limiter, tokens, anonymous, log });
   const host = {
@@ -105,9 +108,9 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
     inbound: { bytes: 0, maxBytes: getCeiling("mqttInbound", maxMessageBytes) },
     maxPacketBytes: maxMessageBytes,
     maxSubscriptions,
-    filters: new FilterQuota(getCeiling("mqttFilters", maxSubscriptions), () => clients),
+    filters: new FilterQuota(scaleCeiling("mqttFilters", maxConnections, maxSubscriptions), () => clients),
     logIn: (password: string | undefined) => logIn(authenticator, password, log),
-    warn: throttleLog(log),
+    warn,
     report: onReport ?? (() => {}),
   };
   const http = new WsConnections({ isSecure: tls !== undefined, maxMessageBytes, log });

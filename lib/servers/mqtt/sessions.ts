@@ -155,13 +155,16 @@ export class Sessions {
   /** The offline sessions of each token's name, the oldest first, and their size. */
   readonly #offlineByUser = new Map<string, { readonly names: Set<string>; size: number }>();
   readonly #maxOfflineSize: number;
+  readonly #onEvict: () => void;
 
   /**
    * @param maxOfflineSize maximum number of sessions of offline clients, with their subscriptions and messages. Beyond
    *   it, the user with the most loses the oldest
+   * @param onEvict called for each session that is lost in that way
    */
-  constructor(maxOfflineSize: number) {
+  constructor(maxOfflineSize: number, onEvict = () => {}) {
     this.#maxOfflineSize = maxOfflineSize;
+    this.#onEvict = onEvict;
   }
 
   /** Closes the connection that has a session, if one has. */
@@ -209,6 +212,7 @@ export class Sessions {
     while (this.#offlineSize > this.#maxOfflineSize) {
       const { names: [oldest] } = this.#offlineByUser.values().reduce((a, b) => b.size > a.size ? b : a);
       this.#expire(oldest, Infinity);
+      this.#onEvict();
     }
   }
 

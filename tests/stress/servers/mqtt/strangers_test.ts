@@ -586,3 +586,19 @@ Deno.test("a client with a kept session receives the events that were dropped wh
   assert.deepEqual(received.sort(), topics);
   assert.equal(waiting.bytes, 0);
 });
+
+for (const [maxConnections, isLost] of [[undefined, true], [4000, false]] as const) {
+  const outcome = isLost ? "logs that it ends the oldest" : "with more connections keeps all";
+  Deno.test(`a server ${outcome} of the offline sessions with 26,000 filters`, async () => {
+    await using bus = new MemoryBus();
+    const log: string[] = [];
+    await using served = await serveMqtt(bus, { port: 0, maxConnections, log: (line) => log.push(line) });
+    const filters = Array.from({ length: 1000 }, (_, i) => `${i}`);
+    for (let i = 0; i < 27; i++) {
+      const options = { clientId: `c${i}`, clean: false, protocolVersion: 4 } as const;
+      await using client = await TestClient.connect(served.url, options);
+      await client.client.subscribeAsync(filters);
+    }
+    assert.equal(log.some((line) => line.startsWith("ended the session of an offline client")), isLost);
+  });
+}
