@@ -45,8 +45,10 @@ export interface HubContext {
   readonly filterQuota: FilterQuota;
   /** The replays of all clients that have yet to send their stored events. */
   readonly catchingUpReplays: Set<object>;
-  /** Limits the memory of the replays of all clients. */
-  readonly replayQuota: Pick<Quota<unknown>, "add">;
+  /** Limits the memory of the open requests of all clients. */
+  readonly requestQuota: Pick<Quota<unknown>, "add">;
+  /** Number of ids of sent events that all sessions remember. */
+  readonly sentIds: { count: number };
   /** Limits the bytes of messages that wait for the hub or the bus. */
   readonly messageQuota: Pick<Quota<unknown>, "add">;
   /** Makes frames that several clients receive. */

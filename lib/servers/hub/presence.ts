@@ -25,8 +25,17 @@ interface PresenceSession {
   readonly id: number;
   readonly name: string | undefined;
   readonly visitor: Visitor;
+  readonly isOpen: boolean;
+  reserveRequest(kind: "presence", ref: unknown): () => void;
   sendFrame(frame: Frame): void;
   sendError(code: ErrorCode, reason: string, topic: string, ref: unknown, refused: boolean): void;
+}
+
+/** The `__enter` of one client for one topic. */
+interface Entry {
+  readonly ref: unknown;
+  /** Stops counting the request against the quota. */
+  readonly release: () => void;
 }
 
 /** A topic that clients have entered. */
@@ -41,8 +50,7 @@ interface Room {
 /** The members of all topics. */
 export class Presence {
   readonly #rooms = new Map<string, Room>();
-  /** The topics of each client, with the `ref` of its `__enter`. */
-  readonly #topicsBySession = new WeakMap<PresenceSession, Map<string, unknown>>();
+  readonly #topicsBySession = new WeakMap<PresenceSession, Map<string, Entry>>();
   readonly #changedRooms = new Set<Room>();
   #reportTimer: Timer | undefined;
 
@@ -59,10 +67,14 @@ export class Presence {
   enter(session: PresenceSession, topic: string, ref: unknown): void {
     const refusal = findRefusal(session, topic);
     if (refusal !== undefined) throw new EnvelopeError(refusal, { code: "forbidden" });
+    const release = session.reserveRequest("presence", ref);
+    if (!session.isOpen) return;
     const room: Room = this.#rooms.get(topic) ?? { topic, sessions: new Map(), members: [] };
     this.#rooms.set(topic, room);
     room.sessions.set(session, "members");
-    this.#topicsBySession.set(session, (this.#topicsBySession.get(session) ?? new Map()).set(topic, ref));
+    const topics = this.#topicsBySession.get(session) ?? new Map<string, Entry>();
+    topics.get(topic)?.release();
+    this.#topicsBySession.set(session, topics.set(topic, { ref, release }));
     this.#scheduleReport(topic);
   }
 
@@ -70,7 +82,9 @@ export class Presence {
   exit(session: PresenceSession, topic: string): void {
     const room = this.#rooms.get(topic);
     if (!room?.sessions.delete(session)) return;
-    this.#topicsBySession.get(session)?.delete(topic);
+    const topics = this.#topicsBySession.get(session);
+    topics?.get(topic)?.release();
+    topics?.delete(topic);
     if (room.sessions.size === 0) this.#rooms.delete(topic);
     else this.#scheduleReport(topic);
   }
@@ -82,7 +96,7 @@ export class Presence {
 
   /** Applies the new permissions and the new name of a client, before it receives another report. */
   recheckAccess(session: PresenceSession): void {
-    for (const [topic, ref] of this.#topicsBySession.get(session) ?? []) {
+    for (const [topic, { ref }] of this.#topicsBySession.get(session) ?? []) {
       this.#scheduleReport(topic);
       const refusal = findRefusal(session, topic);
       if (refusal === undefined) continue;

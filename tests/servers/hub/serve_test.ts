@@ -156,3 +156,13 @@ Deno.test("a hub buffers only a few kilobytes of an event stream for a connectio
   assert.equal((await (await response).text()).match(/x{500}/g)?.length, 500);
   assert(Math.max(...lengths) < 32 * 1024, `${lengths}`);
 });
+
+Deno.test("a hub on the transport ws disconnects a client that sends hundreds of headers", async () => {
+  const log: string[] = [];
+  await using hub = await LocalHub.start("mem:", { transport: "ws", log: (line) => log.push(line) });
+  const request = (length: number) =>
+    fetch(`${hub.url}/healthz`, { method: "HEAD", headers: Array.from({ length }, (_, i) => [`x${i}`, "1"]) });
+  assert.equal((await request(190)).status, 200);
+  await assert.rejects(request(201));
+  assert.match(log.join(), /the client sent more than 200 headers/);
+});

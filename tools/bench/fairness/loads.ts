@@ -5,6 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { generate } from "mqtt-packet";
+import { MAX_PIPELINED_REQUESTS } from "../../../lib/servers/http/transports/node_messages.ts";
 import { writeAll } from "../../../tests/servers/hub/bytes_reader.ts";
 import { encodeFrame, envelopeFrame, OPCODE, RawWebSocket } from "../../../tests/servers/hub/raw_websocket.ts";
 import { sleep } from "../interrupt.ts";
@@ -134,7 +135,7 @@ class HostileUser {
   /** Opens all connections, and pipelines as many requests on each as the hub accepts. */
   async repeatRequest(path: string): Promise<void> {
     const request = `GET ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer ${this.name}\r\n\r\n`;
-    await this.sendOnAll(this.#port, Array(99).fill(Buffer.from(request)));
+    await this.sendOnAll(this.#port, Array(MAX_PIPELINED_REQUESTS).fill(Buffer.from(request)));
   }
 
   /** Opens all connections without a handshake, and sends the same bytes on each. */

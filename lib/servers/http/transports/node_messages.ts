@@ -11,7 +11,7 @@ import { createSizedResponse } from "../app.ts";
 import { SMALL_BODY_BYTES } from "./transport.ts";
 
 /** Maximum number of requests of a connection that wait for earlier ones. */
-export const MAX_PIPELINED_REQUESTS = 100;
+export const MAX_PIPELINED_REQUESTS = 32;
 
 /** The headers of a response whose values are added to those that a middleware has set. Others replace them. */
 const ADDITIVE_HEADERS = ["set-cookie", "vary"];

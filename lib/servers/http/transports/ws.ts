@@ -39,6 +39,9 @@ const TIMEOUT_CHECK_INTERVAL_MS = 500;
 
 const MAX_HEADER_BYTES = 32 * 1024;
 
+/** Maximum number of headers. Each takes memory besides its bytes, for as long as its request is open. */
+const MAX_HEADERS = 200;
+
 /** Options of {@linkcode WsConnections}. */
 export interface WsOptions {
   /** Whether the clients speak TLS. */
@@ -262,6 +265,9 @@ export class WsConnections {
     const respond = () => runFor(connection.client, () => this.#respond(connection, incoming, outgoing));
     if (++connection.pendingRequests > MAX_PIPELINED_REQUESTS) {
       return void connection.dropConnection("the client sent too many requests at once");
+    }
+    if (incoming.rawHeaders.length / 2 > MAX_HEADERS) {
+      return void connection.dropConnection(`the client sent more than ${MAX_HEADERS} headers`);
     }
     if (connection.pendingRequests > 1) connection.suspendReads(connection.responsesSent);
     connection.responsesSent = connection.responsesSent.then(respond);

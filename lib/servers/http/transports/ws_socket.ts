@@ -20,8 +20,11 @@ export const CLIENT_TIMEOUT_MS = 10_000;
 /** Bytes by which a message may exceed the limit and still be read, so that the server can answer it with an error. */
 const OVERSIZE_TOLERANCE_BYTES = 1024 * 1024;
 
-/** Maximum number of fragments of a message, and of reads for one fragment. Each takes memory besides its bytes. */
+/** Maximum number of fragments of a message, and of reads for one fragment. */
 const MAX_FRAGMENTS = 16 * 1024;
+
+/** Approximate memory of each such part of a message, besides its bytes. */
+const PART_OVERHEAD_BYTES = 512;
 
 /** Bytes of the frame header of a client's ping or pong. */
 const CONTROL_HEADER_BYTES = 6;
@@ -90,6 +93,8 @@ export class WsSocket implements MemoryOwner {
   #hasPinged = false;
   /** Bytes of the incomplete message, without those that came in one read with the message before. */
   #incompleteBytes = 0;
+  /** Number of parts of the incomplete message that have memory reserved. */
+  #reservedParts = 0;
   /** When a check first found the incomplete message. */
   #incompleteSince: number | undefined;
 
@@ -100,8 +105,12 @@ export class WsSocket implements MemoryOwner {
     this.#frames = frames;
     stream.ignoresWriteErrors = true;
     ignoreRepeatedEnds(stream);
-    // The package offers no access to the stream that parses the frames. Without that member, a close is only slower.
-    if ("_receiver" in socket && socket._receiver instanceof Writable) ignoreRepeatedEnds(socket._receiver);
+    // The package offers no access to the stream that parses the frames. Tests notice if its members change.
+    if ("_receiver" in socket && socket._receiver instanceof Writable) {
+      const receiver = socket._receiver;
+      ignoreRepeatedEnds(receiver);
+      stream.on("data", () => this.#reserveParts(countParts(receiver)));
+    }
     stream.prependListener("data", ({ length }: Buffer) => this.#reserveMemory(length));
     socket.on("message", () => this.#finishMessage());
     socket.on("close", () => this.#finishMessage());
@@ -191,6 +200,12 @@ export class WsSocket implements MemoryOwner {
     if (!this.#memory.reserve(this, bytes)) this.drop();
   }
 
+  #reserveParts(count: number): void {
+    if (count <= this.#reservedParts) return;
+    if (!this.#memory.reserve(this, (count - this.#reservedParts) * PART_OVERHEAD_BYTES)) this.drop();
+    this.#reservedParts = count;
+  }
+
   /** Excludes a control frame from the size of the incomplete message, since it may come between two fragments. */
   #discountControlFrame({ length }: Buffer): void {
     this.#incompleteBytes -= length + CONTROL_HEADER_BYTES;
@@ -200,8 +215,14 @@ export class WsSocket implements MemoryOwner {
   #finishMessage(): void {
     this.#incompleteBytes = 0;
     this.#incompleteSince = undefined;
+    this.#reservedParts = 0;
     this.#memory.release(this);
   }
+}
+
+/** Counts the fragments and the reads that the parser of the package holds. */
+function countParts({ _fragments, _buffers }: Writable & { _fragments?: unknown[]; _buffers?: unknown[] }): number {
+  return (_fragments?.length ?? 0) + (_buffers?.length ?? 0);
 }
 
 /**

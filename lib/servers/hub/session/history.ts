@@ -49,7 +49,11 @@ export class SessionHistory {
       });
     }
     this.#pendingCount++;
-    this.#lastAnswer = this.#lastAnswer.then(() => this.#answer(request, ref)).finally(() => this.#pendingCount--);
+    const releaseRequest = this.#session.reserveRequest("queued", request, ref);
+    this.#lastAnswer = this.#lastAnswer.then(() => this.#answer(request, ref)).finally(() => {
+      this.#pendingCount--;
+      releaseRequest();
+    });
   }
 
   /** Cancels the requests, once the session has closed. */

@@ -6,7 +6,7 @@
  */
 import { isExpired } from "../../../core/event/headers.ts";
 import { isAnswer, isLost, type JobAction } from "../../../core/work/job.ts";
-import { isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../../platform/async/fair_share.ts";
+import { isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { endExpiredTurn, type SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { Wakeup } from "../../../platform/async/timers.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
@@ -100,7 +100,7 @@ export class SessionJobs {
     const jobs = new JobSession(this.#context.bus, request, client);
     const worker: Worker = { jobs, ref, capacity, wakeup: new Wakeup() };
     this.#workers.set(group, worker);
-    this.#sendJobs(group, worker);
+    this.#sendJobs(group, worker).then(this.#session.reserveRequest("worker", request, ref));
   }
 
   /** Sends jobs until the client leaves the group. */
@@ -138,9 +138,7 @@ export class SessionJobs {
     // If the answer that has made room fails, the client still has that job.
     await lastReply;
     // Live events and the jobs of other groups may have filled the queue meanwhile.
-    for (let wait; (wait = this.#session.waitForCapacity() ?? yieldBeforeEncoding(job.payload.length)) !== undefined;) {
-      await wait;
-    }
+    for (let wait; (wait = this.#session.waitToSend(job)) !== undefined;) await wait;
     // The client may also have left, or lowered its capacity, and the job may have expired.
     if (!jobs.has(name)) return;
     if (jobs.size > worker.capacity || isExpired(job)) return void await jobs.settle(name, { type: "release" });

@@ -12,7 +12,7 @@
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { RawEvent } from "../../../core/event/event.ts";
 import { FilterTree } from "../../../core/filter/filter.ts";
-import { getClient, isTurnOver, waitForTurn, yieldBeforeEncoding } from "../../../platform/async/fair_share.ts";
+import { getClient, isTurnOver, waitForTurn } from "../../../platform/async/fair_share.ts";
 import { BusError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";
@@ -25,21 +25,17 @@ import type { ClientSession } from "./session.ts";
 /** Number of events that a replay sends in a row, in one write. It must be faster than the live events to catch up. */
 const EVENTS_PER_TURN = 32;
 
-/** Approximate memory of a request, besides its texts and further filters. */
-export const REQUEST_BYTES = 4096;
-
 /** The replay of one request. */
 export class Replay {
   /** The request. Some of its filters may have been cancelled since. */
   readonly request: SubscribeRequest;
   /** The filters that have not been cancelled. */
   readonly filters: Set<string>;
-  /** Approximate memory of the request, and of an event that waits for a slow client. */
-  bytes: number;
   readonly #session: ClientSession;
   readonly #fanOut: FanOut;
   readonly #context: HubContext;
   readonly #search: ReplaySearch | undefined;
+  readonly #releaseRequest: () => void;
   readonly #confirmed = Promise.withResolvers<void>();
   /** The filters as a tree. Most replays never need it. */
   #filterTree: FilterTree<string> | undefined;
@@ -62,8 +58,8 @@ export class Replay {
     this.#session = session;
     this.#fanOut = fanOut;
     this.#context = context;
-    const { texts, topic, ref, from, end } = request;
-    this.bytes = REQUEST_BYTES + 2 * JSON.stringify([texts, ref, from, end]).length;
+    const { texts, topic, ref, filters, from, end } = request;
+    this.#releaseRequest = session.reserveRequest("queued", filters, texts, ref, from, end);
     const reportProgress = (time: string) => session.sendControl("__searched", { topic, ref, time });
     this.#search = texts && new ReplaySearch(texts, context.frameCache, reportProgress);
   }
@@ -102,6 +98,7 @@ export class Replay {
   end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
+    this.#releaseRequest();
     this.#subscription?.return();
     this.#confirmed.resolve();
   }
@@ -179,20 +176,8 @@ export class Replay {
     if (this.#isCancelled(event)) return;
     if (this.#search !== undefined && !(this.#session.mayReceive(event) && await this.#search.matches(event))) return;
     // A client can have a hundred replays, and all of them may have found capacity for their next event.
-    for (
-      let wait;
-      (wait = this.#waitToSend(event) ?? yieldBeforeEncoding(event.payload.length)) !== undefined;
-    ) await wait;
+    for (let wait; (wait = this.#session.waitToSend(event)) !== undefined;) await wait;
     if (!this.#hasEnded && !this.#isCancelled(event)) this.#send(event, this.#position);
-  }
-
-  /** Waits for capacity, and counts the event against the quota meanwhile. Returns `undefined` if there is capacity. */
-  #waitToSend({ payload }: RawEvent): Promise<void> | undefined {
-    const capacity = this.#session.waitForCapacity();
-    if (capacity === undefined) return undefined;
-    this.bytes += payload.length;
-    this.#context.replayQuota.add(payload.length);
-    return capacity.then(() => void (this.bytes -= payload.length));
   }
 
   /**

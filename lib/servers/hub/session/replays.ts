@@ -8,8 +8,7 @@ import type { SlicedTask } from "../../../platform/async/sliced_task.ts";
 import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
-import type { HubLimits } from "../options.ts";
-import { type Replay, REQUEST_BYTES } from "./replay.ts";
+import type { Replay } from "./replay.ts";
 import { SentEvents } from "./sent_events.ts";
 import type { ClientSession } from "./session.ts";
 
@@ -18,18 +17,6 @@ const MAX_BOUNDED_REPLAYS = 100;
 
 /** Maximum number of replays that send stored events at once. Each holds a page of the bus in memory. */
 const MAX_CONCURRENT_REPLAYS = 8;
-
-/** Approximate memory of the subscription of a running replay, with its shortest page. */
-const SUBSCRIPTION_BYTES = 32 * 1024;
-
-/** Memory for replays that comes with each connection, so that any number of clients can resume at once. */
-const UNCOUNTED_BYTES = SUBSCRIPTION_BYTES + 4 * REQUEST_BYTES;
-
-/** Returns the memory that one client needs for its most running replays, or for its most requests with their texts. */
-export function estimateMaxReplayBytes(limits: Pick<HubLimits, "maxMessageBytes" | "maxSubscriptions">): number {
-  const runningBytes = REQUEST_BYTES + SUBSCRIPTION_BYTES + limits.maxMessageBytes;
-  return Math.max(MAX_BOUNDED_REPLAYS * runningBytes, 2 * limits.maxSubscriptions * REQUEST_BYTES);
-}
 
 /** The replays of one client, running or waiting. */
 export class SessionReplays {
@@ -57,13 +44,6 @@ export class SessionReplays {
     return this.#byFilter.keys();
   }
 
-  /** Their approximate memory in bytes, beyond what comes with the connection. */
-  get bytes(): number {
-    let bytes = this.#running.size * SUBSCRIPTION_BYTES;
-    for (const replay of [...this.#running, ...this.#waiting]) bytes += replay.bytes;
-    return Math.max(0, bytes - UNCOUNTED_BYTES);
-  }
-
   /** Whether a filter is about to become live by a replay without a `ref`. */
   willBeLive(filter: string): boolean {
     return [...this.#byFilter.get(filter) ?? []].some((replay) => replay.replacesLive);
@@ -76,9 +56,8 @@ export class SessionReplays {
       this.filterCount++;
       yield;
     }
-    // Filters that are live already have not been counted again.
+    // The caller has reported only the filters that are not live yet.
     this.#context.filterQuota.add(replay.filters.size);
-    this.#context.replayQuota.add(replay.bytes + (isBounded(replay) ? SUBSCRIPTION_BYTES : 0));
     if (!this.#session.isOpen) return;
     // A request for the events from now until some time would miss events while it waits.
     if ((replay.request.from ?? "now") === "now") return void this.#run(replay);
@@ -106,6 +85,8 @@ export class SessionReplays {
   /** Cancels all replays, once the session has closed. */
   close(): void {
     this.#waiting.clear();
+    // The socket of a stalled client keeps its session in memory until the close has timed out.
+    for (const replays of this.#byFilter.values()) replays.clear();
     for (const replay of this.#running) replay.end();
   }
 
@@ -135,16 +116,21 @@ export class SessionReplays {
       session.sendError("overloaded", reason, topic, ref, true);
       return this.#remove(replay);
     }
-    const sent = ref === undefined ? session.sentEvents ??= new SentEvents() : undefined;
+    const releaseSubscription = session.reserveRequest("subscription");
+    if (!session.isOpen) return this.#remove(replay);
+    const sent = ref === undefined ? session.sentEvents ??= new SentEvents(this.#context.sentIds) : undefined;
     if (sent !== undefined) sent.replayCount++;
     this.#running.add(replay);
     await replay.run();
+    releaseSubscription();
     this.#remove(replay);
     if (sent === undefined) return;
     // A hub that is behind has yet to receive events that the replay has sent.
     if (isBounded(replay)) await this.#fanOut.catchUp();
     this.#fanOut.distribute();
-    if (--sent.replayCount === 0) session.sentEvents = undefined;
+    if (--sent.replayCount > 0) return;
+    sent.release();
+    session.sentEvents = undefined;
   }
 
   #remove(replay: Replay): void {

@@ -155,11 +155,6 @@ export class ClientRequests implements FilterOwner {
     return this.#subscriptions.count;
   }
 
-  /** Bytes of the client's replays that count against the quota of all clients. */
-  get replayBytes(): number {
-    return this.#subscriptions.replayBytes;
-  }
-
   get user(): FilterOwner["user"] {
     return this.session.visitor.user;
   }
@@ -376,8 +371,7 @@ export class ClientRequests implements FilterOwner {
           return this.#history.add(payload, ref);
         case "__enter":
           this.#subscriptions.reserve(1);
-          if (this.session.isOpen) this.#context.presence.enter(this.session, parsePresenceTopic(payload), ref);
-          return;
+          return this.#context.presence.enter(this.session, parsePresenceTopic(payload), ref);
         case "__exit":
           return this.#context.presence.exit(this.session, parsePresenceTopic(payload));
         case "__work":

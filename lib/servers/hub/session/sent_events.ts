@@ -5,9 +5,13 @@
  * @module
  */
 import { Queue } from "../../../platform/async/queue.ts";
+import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 
 /** Maximum number of ids from each source. A client can read for hours, and a million ids would take 100 MB. */
 const MAX_IDS = 10_000;
+
+/** Number of ids from each source that a client may remember even if all clients have reached their ceiling. */
+const MIN_IDS = 100;
 
 /** The ids of the last events that one client has received. */
 export class SentEvents {
@@ -18,6 +22,12 @@ export class SentEvents {
   readonly #indexById = new Map<string, number>();
   /** The ids in their order. Each source has a limit of its own, so that a long replay displaces no live event. */
   readonly #ids = { live: new Queue<string>(), replay: new Queue<string>() };
+  readonly #total: { count: number };
+
+  /** @param total the number of ids of all clients */
+  constructor(total: { count: number }) {
+    this.#total = total;
+  }
 
   /**
    * Records that an event is sent to the client.
@@ -31,7 +41,14 @@ export class SentEvents {
     this.#indexById.set(id, this.count++);
     const ids = this.#ids[source];
     ids.push(id);
-    if (ids.size > MAX_IDS) this.#indexById.delete(ids.shift() ?? "");
+    const maxIds = this.#total.count < getCeiling("sentIds") ? MAX_IDS : MIN_IDS;
+    if (ids.size > maxIds) this.#indexById.delete(ids.shift() ?? "");
+    else this.#total.count++;
     return true;
+  }
+
+  /** Stops counting the ids against the ceiling, once no replay needs them. */
+  release(): void {
+    this.#total.count -= this.#ids.live.size + this.#ids.replay.size;
   }
 }

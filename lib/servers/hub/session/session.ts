@@ -8,6 +8,7 @@ import type { GapError, UnreadableEventError } from "../../../core/event/errors.
 import type { RawEvent } from "../../../core/event/event.ts";
 import { isExpired } from "../../../core/event/headers.ts";
 import type { RawJob } from "../../../core/work/job.ts";
+import { yieldBeforeEncoding } from "../../../platform/async/fair_share.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import type { ErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -63,6 +64,12 @@ const CLOSE_GOING_AWAY = 1001;
 /** Maximum number of topics that a `__gap` lists. If there are more, it lists none. */
 const MAX_GAP_TOPICS = 1000;
 
+/** Approximate memory of the things that a client can hold open, in bytes, besides their texts. */
+const REQUEST_BYTES = { presence: 512, queued: 6 * 1024, worker: 12 * 1024, subscription: 48 * 1024 };
+
+/** Memory for requests that comes with each connection, so that any number of clients can resume at once. */
+const UNCOUNTED_REQUEST_BYTES = REQUEST_BYTES.subscription + 4 * REQUEST_BYTES.queued;
+
 /** A client of a hub. */
 export class ClientSession implements HubConnection {
   readonly id: number;
@@ -97,6 +104,7 @@ export class ClientSession implements HubConnection {
   readonly #queue: SendQueue;
   readonly #onClose: () => void;
   #isOpen = true;
+  #reservedBytes = 0;
   /** Whether the client has closed the session, and not the hub. */
   isClosedByClient = false;
 
@@ -237,6 +245,37 @@ export class ClientSession implements HubConnection {
   #countDelivered(events: number, bytes: number): void {
     this.#context.counters.delivered += events;
     this.#context.counters.deliveredBytes += bytes;
+  }
+
+  // Memory.
+
+  /** Bytes of the client's open requests that count against the quota of all clients. */
+  get requestBytes(): number {
+    return Math.max(0, this.#reservedBytes - UNCOUNTED_REQUEST_BYTES);
+  }
+
+  /**
+   * Counts an open request against the quota. That may close the session.
+   *
+   * @param members the values from the client that the hub keeps meanwhile
+   * @returns a function to call once, when the request has ended
+   */
+  reserveRequest(kind: keyof typeof REQUEST_BYTES, ...members: unknown[]): () => void {
+    return this.#reserveBytes(REQUEST_BYTES[kind] + 2 * JSON.stringify(members).length);
+  }
+
+  #reserveBytes(bytes: number): () => void {
+    this.#reservedBytes += bytes;
+    this.#context.requestQuota.add(bytes);
+    return () => void (this.#reservedBytes -= bytes);
+  }
+
+  /**
+   * Waits for capacity, or for a turn in which to encode an event. An event that waits for the client counts against
+   * the quota. Returns `undefined` if the event can be sent now.
+   */
+  waitToSend({ payload }: RawEvent): Promise<void> | undefined {
+    return this.waitForCapacity()?.then(this.#reserveBytes(payload.length)) ?? yieldBeforeEncoding(payload.length);
   }
 
   // The queue.

@@ -52,11 +52,6 @@ export class SessionSubscriptions {
     return Math.max(this.#reservedCount, this.#session.liveFilters.size + this.#replays.filterCount + enteredCount);
   }
 
-  /** Bytes of the replays that count against the quota of all clients. */
-  get replayBytes(): number {
-    return this.#replays.bytes;
-  }
-
   /**
    * Counts further filters against the limits. That may close the session.
    *

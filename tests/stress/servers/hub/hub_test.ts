@@ -5,6 +5,8 @@ import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { Hub } from "../../../../lib/servers/hub/hub.ts";
 import { readHistoryPage } from "../../../../lib/servers/shared/history.ts";
 import { HeldSocket, memoryHub } from "../../../servers/hub/held_socket.ts";
+import { LocalHub } from "../../../servers/hub/local_hub.ts";
+import { OPCODE, RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { until } from "../../../support/deadline.ts";
 import { measuredBy } from "../../../support/garbage.ts";
 import { takeTexts } from "../../../support/reading.ts";
@@ -102,68 +104,121 @@ Deno.test("a client runs its replays one at a time while a thousand others stall
   assert.deepEqual(listSteps(), ["__position", "short", "__position", "short"]);
 });
 
-const REPLAY_QUOTA_CLOSE = [1013, "replays take too much memory, and most those of this client"];
+const REQUEST_QUOTA_CLOSE = [1013, "open requests take too much memory, and this client has the most"];
 const FAR_FUTURE = "2999-01-01";
+const LONG_REF = "r".repeat(990);
+
+const subscribeUntil = () => ({ type: "__subscribe", payload: { topic: "n", until: FAR_FUTURE } });
+const work = (ref: number) => ({ type: "__work", payload: { group: `g${ref}`, topic: "job", jobs: 1 } });
+
+/** Serves a database whose topic `n` has more than a stalled client takes. */
+async function serveDatabase() {
+  await using stack = new AsyncDisposableStack();
+  const bus = stack.use(new SqliteBus(`${stack.use(temporaryDirectory()).path}/bus.db`));
+  await bus.publishBatch(Array(10).fill({ topic: "n", payload: "x".repeat(50_000) }));
+  const hub = stack.adopt(new Hub(bus, { log() {} }), (hub) => hub.close());
+  await hub.ready;
+  return Object.assign(stack.move(), { bus, hub });
+}
 
 /** Connects a client that reads nothing, and waits until the hub has handled each of its requests. */
-async function connectStalled(hub: Hub, count: number, payload: object): Promise<HeldSocket> {
+async function connectStalled(hub: Hub, count: number, createRequest: (ref: number) => object): Promise<HeldSocket> {
   const socket = new HeldSocket();
   const { published } = hub.stats;
   hub.addConnection(socket);
-  for (let ref = 1; ref <= count; ref++) socket.say({ type: "__subscribe", payload, ref });
+  for (let ref = 1; ref <= count; ref++) socket.say({ ref, ...createRequest(ref) });
   socket.say({ type: "done", payload: null });
   await until("the last request", () => socket.ended !== undefined || hub.stats.published > published);
   return socket;
 }
 
-for (
-  const [kind, clients, count, payload] of [
-    ["running", 40, 100, { topic: "n", until: FAR_FUTURE }],
-    ["waiting", 4, 10_000, { topic: "n", replay: "all" }],
-  ] as const
-) {
-  Deno.test(`a hub with too many ${kind} replays disconnects the clients with the most`, async () => {
-    using directory = temporaryDirectory();
-    await using bus = new SqliteBus(`${directory.path}/bus.db`);
-    await bus.publishBatch(Array(10).fill({ topic: "n", payload: "x".repeat(50_000) }));
-    const hub = new Hub(bus);
-    await using _closing = { [Symbol.asyncDispose]: () => hub.close() };
-    await hub.ready;
-    const modest = await connectStalled(hub, 10, payload);
-    const greedy = [await connectStalled(hub, count, payload)];
+/** Each kind of request, with the numbers of clients and of their requests that exceed the quota. */
+const OPEN_REQUESTS = [
+  ["running replays", 25, 100, subscribeUntil],
+  ["waiting replays", 3, 10_000, () => ({ type: "__subscribe", payload: { topic: "n", replay: "all" } })],
+  ["requests for history", 30, 1000, () => ({ type: "__history", payload: { topic: "n" } })],
+  ["workers", 90, 100, work],
+  ["entered topics", 15, 3000, () => ({ type: "__enter", payload: { topic: crypto.randomUUID() }, ref: LONG_REF })],
+] as const;
+
+for (const [kind, clients, count, createRequest] of OPEN_REQUESTS) {
+  Deno.test(`a hub with too many ${kind} disconnects the clients with the most`, async () => {
+    await using scene = await serveDatabase();
+    const modest = await connectStalled(scene.hub, 10, createRequest);
+    const greedy = [await connectStalled(scene.hub, count, createRequest)];
     assert.equal(greedy[0].ended, undefined);
-    while (greedy.length < clients) greedy.push(await connectStalled(hub, count, payload));
-    assert.deepEqual(greedy.find(({ ended }) => ended !== undefined)?.ended, REPLAY_QUOTA_CLOSE);
+    while (greedy.length < clients) greedy.push(await connectStalled(scene.hub, count, createRequest));
+    assert.deepEqual(greedy.find(({ ended }) => ended !== undefined)?.ended, REQUEST_QUOTA_CLOSE);
     assert.equal(modest.ended, undefined);
   });
 }
 
-Deno.test("a hub counts the events that replays hold for clients that do not read", async () => {
-  await using scene = await memoryHub();
-  const sockets = [
-    await connectStalled(scene.hub, 100, { topic: "n", until: FAR_FUTURE }),
-    await connectStalled(scene.hub, 100, { topic: "n", until: FAR_FUTURE }),
+for (const [kind, topic, createRequest] of [["replays", "n", subscribeUntil], ["workers", "job", work]] as const) {
+  Deno.test(`a hub counts the events that ${kind} hold for clients that do not read`, async () => {
+    await using scene = await serveDatabase();
+    const { bus, hub } = scene;
+    const sockets = [await connectStalled(hub, 80, createRequest), await connectStalled(hub, 80, createRequest)];
+    await until("the confirmations", () => sockets.every(({ handed }) => handed.length >= 80));
+    await bus.publishBatch(Array(2).fill({ topic, payload: "x".repeat(1_000_000) }));
+    await until("a disconnection", () => hub.stats.connections < 2);
+    assert.deepEqual(sockets.flatMap(({ ended }) => ended ?? []), REQUEST_QUOTA_CLOSE);
+  });
+}
+
+Deno.test("requests that have ended do not count against the quota", async () => {
+  await using scene = await serveDatabase();
+  const socket = new HeldSocket();
+  scene.hub.addConnection(socket);
+  const requests = [
+    { type: "__subscribe", payload: { topic: "none", replay: "all", until: "now" } },
+    { type: "__history", payload: { topic: "none" } },
+    ...["__enter", "__enter", "__exit", "__enter", "__exit", "__enter", "__enter", "__exit", "__enter"]
+      .map((type) => ({ type, payload: { topic: "room" } })),
   ];
-  await scene.bus.publish("n", "x".repeat(1_000_000));
-  await until("a disconnection", () => scene.hub.stats.connections < 2);
-  assert.deepEqual(sockets.flatMap(({ ended }) => ended ?? []), REPLAY_QUOTA_CLOSE);
+  for (let round = 0; round < 40; round++) {
+    for (let i = 0; i < 500; i++) for (const request of requests) socket.say({ ...request, ref: LONG_REF });
+    let answerCount = 0;
+    await until("the answers", () => {
+      assert.equal(socket.ended, undefined);
+      answerCount += socket.handed.splice(0).filter((text) => /"__(ended|page)"/.test(text)).length;
+      return answerCount === 1000;
+    });
+  }
 });
 
 Deno.test("replays of filters that are live already count against the ceiling of filters", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new SqliteBus(`${directory.path}/bus.db`);
-  await bus.publishBatch(Array(10).fill({ topic: "n0", payload: "x".repeat(50_000) }));
-  const hub = new Hub(bus);
-  await using _closing = { [Symbol.asyncDispose]: () => hub.close() };
-  await hub.ready;
-  const topic = Array.from({ length: 500 }, (_, i) => `n${i}`);
+  await using scene = await serveDatabase();
+  const topic = ["n", ...Array.from({ length: 499 }, (_, i) => `n${i}`)];
+  const subscribe = () => ({ type: "__subscribe", payload: { topic } });
   const sockets = [];
-  while (sockets.length < 25) sockets.push(await connectStalled(hub, 1, { topic }));
+  while (sockets.length < 25) sockets.push(await connectStalled(scene.hub, 1, subscribe));
   for (const socket of sockets) {
     for (let ref = 1; ref < 20; ref++) socket.say({ type: "__subscribe", payload: { topic, replay: "all" }, ref });
   }
-  await until("a disconnection", () => hub.stats.connections < 25);
+  await until("a disconnection", () => scene.hub.stats.connections < 25);
   assert.match(sockets.flatMap(({ ended }) => ended ?? []).join(), /too many filters/);
+});
+
+Deno.test("clients with replays without a ref share a ceiling on the ids that they remember", async () => {
+  const held = await measuredBy(`
+    await using bus = new MemoryBus();
+    const hub = new Hub(bus);
+    await hub.ready;
+    const say = (socket, payload) => hub.receive(socket, JSON.stringify({ type: "__subscribe", payload }));
+    for (let i = 0; i < 200; i++) {
+      await new Promise((resolve) => {
+        const socket = { bufferedAmount: 0, send: resolve, close() {} };
+        hub.addConnection(socket);
+        say(socket, { topic: "n" });
+        say(socket, { topic: "none", until: "${FAR_FUTURE}" });
+      });
+    }
+    const before = await heldBytes();
+    for (let i = 0; i < 10_000; i++) await hub.publish("n", "x");
+    while (hub.stats.delivered < 2_000_000) await new Promise((resolve) => setTimeout(resolve));
+    console.log(await heldBytes() - before);
+    await hub.close();`);
+  assert(held < 50_000_000, `${held} bytes are held`);
 });
 
 Deno.test("a replay returns all events while stalled ones hold the memory for pages", async () => {
@@ -227,4 +282,16 @@ Deno.test("a hub refuses a filter or a topic of ten million characters", async (
   assert.match(filter, /^the filter "a\.a\.[a.]+\.\.\." has 10000001 characters, and \d+ are allowed$/);
   assert.match(topic, /has 10000001 characters: it must be at most 200 bytes long as a file name$/);
   assert.equal(socket.ended, undefined);
+});
+
+Deno.test("a hub counts each fragment of an incomplete message, however short it is", async () => {
+  const drop = Promise.withResolvers<string>();
+  await using hub = await LocalHub.start("mem:", { transport: "ws", log: drop.resolve });
+  using sockets = new DisposableStack();
+  const fragments = Array(16_000).fill({ opcode: OPCODE.continuation, fin: false, payload: "x" });
+  for (let i = 0; i < 7; i++) {
+    const socket = sockets.use(await RawWebSocket.connect(hub.port));
+    await socket.send({ opcode: OPCODE.text, fin: false, payload: "x" }, ...fragments);
+  }
+  assert.match(await drop.promise, /too much is being received at once/);
 });
