@@ -48,11 +48,11 @@ const CEILINGS = {
   /** The fids, filters and unanswered requests of 9P. */
   ninepState: { total: 80 * MIB },
   /** Number of replays of WebSockets beyond which each connection runs one at a time. */
-  concurrentReplays: { total: 1000 },
+  concurrentReplays: { total: 64 },
   /** The open requests of WebSockets, such as replays and workers, with the events that they hold for slow clients. */
   requests: { total: 96 * MIB, minItems: 96 },
   /** Number of ids that WebSockets remember, so as not to send an event twice. Each takes about 100 bytes. */
-  sentIds: { total: 300_000 },
+  sentIds: { total: 100_000 },
   /** Number of filters of WebSockets, and of HTTP streams. Each takes up to a kilobyte. */
   filters: { total: 200_000, minItems: 20 },
   /** Number of topic filters of connected MQTT clients. In a directory, each takes up to 15 KB. */

@@ -81,7 +81,7 @@ Deno.test("replays that stall in the latest events of many topics hold only a pa
   assert(held < 20_000_000, `${held} bytes are held`);
 });
 
-Deno.test("a client runs its replays one at a time while a thousand others stall", async () => {
+Deno.test("a client runs its replays one at a time while many others stall", async () => {
   using directory = temporaryDirectory();
   await using bus = new SqliteBus(`${directory.path}/bus.db`);
   await bus.publishBatch(Array(10).fill({ topic: "long", payload: "x".repeat(50_000) }));
@@ -96,8 +96,8 @@ Deno.test("a client runs its replays one at a time while a thousand others stall
     for (let ref = 1; ref <= count; ref++) socket.say({ type: "__subscribe", payload: { topic, replay: "all" }, ref });
     return socket;
   };
-  for (let i = 0; i < 125; i++) replay("long", 8);
-  await until("the stalled replays", () => started === 1000);
+  for (let i = 0; i < 8; i++) replay("long", 8);
+  await until("the stalled replays", () => started === 64);
   const socket = replay("short", 2);
   const listSteps = () => socket.envelopes.map(({ type }) => type).filter((type) => /^(__position|short)$/.test(type));
   await until("both replays", () => listSteps().length === 4);
