@@ -23,7 +23,10 @@ const MAX_READ_BYTES = 16 * 1024;
 /** Maximum bytes of a read for a limited account. They can be hundreds of pings, which take milliseconds. */
 const MAX_LIMITED_READ_BYTES = 2048;
 
-/** Larger chunks are never copied, and count against the send budget. */
+/** Larger chunks are not joined with others, which would copy them. */
+const MAX_COPIED_BYTES = 16 * 1024;
+
+/** Larger chunks count against the send budget. */
 const LARGE_CHUNK_BYTES = 32 * 1024;
 
 /** Unsent bytes at which a writer gets backpressure. No budget counts them, and the kernel has a buffer of its own. */
@@ -114,14 +117,14 @@ export class NodeStream extends Duplex {
 
   override _writev(chunks: readonly { readonly chunk: Uint8Array }[], done: StreamCallback): void {
     const bytes = chunks.map(({ chunk }) => chunk);
-    // Other connections may share a long chunk, so do not copy one.
-    this.#writeAll(bytes.length === 1 || bytes.some(isLargeChunk) ? bytes : [Buffer.concat(bytes)], done);
+    const canJoin = bytes.length > 1 && bytes.every(({ length }) => length <= MAX_COPIED_BYTES);
+    this.#writeAll(canJoin ? [Buffer.concat(bytes)] : bytes, done);
   }
 
   async #writeAll(chunks: readonly Uint8Array[], done: StreamCallback): Promise<void> {
     try {
       for (const chunk of chunks) {
-        if (isLargeChunk(chunk)) {
+        if (chunk.length > LARGE_CHUNK_BYTES) {
           this.#reservation = {
             memory: chunk.buffer,
             owner: { drop: () => this.dropConnection("the client reads too slowly, and others need the memory") },
@@ -185,8 +188,4 @@ export function adaptNodeSocket(socket: Socket): DuplexStream {
     closeWrite: () => new Promise((resolve) => socket.end(resolve)),
     close: () => socket.destroy(),
   };
-}
-
-function isLargeChunk({ length }: Uint8Array): boolean {
-  return length > LARGE_CHUNK_BYTES;
 }

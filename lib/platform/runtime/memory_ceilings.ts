@@ -34,7 +34,7 @@ const CEILINGS = {
   /** Long frames and bodies that clients have yet to read. One that they share counts once. */
   sending: { total: 64 * MIB, minItems: 64 },
   /** Long packets that MQTT clients have yet to read, each a copy, and the events that their sessions hold. */
-  mqttSending: { total: 48 * MIB, minItems: 48 },
+  mqttSending: { total: 32 * MIB, minItems: 32 },
   /** Long events that MQTT subscriptions hold until their clients can take them. One that they share counts once. */
   mqttWaiting: { total: 32 * MIB, minItems: 32 },
   /** Short frames that sockets have yet to send. */
@@ -44,7 +44,7 @@ const CEILINGS = {
   /** Stored events that replays have read ahead of their subscribers. Pages of history have as much. */
   replayPages: { total: 48 * MIB },
   /** Data that the open files of 9P keep for their next reads. One event can take 60 MiB as JSON. */
-  ninepFiles: { total: 128 * MIB },
+  ninepFiles: { total: 80 * MIB },
   /** The fids, filters and unanswered requests of 9P. */
   ninepState: { total: 80 * MIB },
   /** Number of replays of WebSockets beyond which each connection runs one at a time. */

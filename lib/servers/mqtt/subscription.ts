@@ -62,13 +62,18 @@ export class MqttSubscription implements FeedReceiver, Sender {
     while (this.state.needsRetained && this.#retainedQuery === undefined && !this.#hasEnded) {
       this.state.needsRetained = false;
       const options = { from: "retained", until: "now", onGap: onMissed, onUnreadable: onMissed } as const;
-      for await (const event of this.#retainedQuery = bus.subscribe(filters.filters, options)) {
-        if (isTurnOver()) await waitForTurn();
-        await this.#sendWithBackpressure(event);
-      }
+      const query = this.#retainedQuery = bus.subscribe(filters.filters, options);
+      while (await this.#sendNextRetained(query)) if (isTurnOver()) await waitForTurn();
       this.#retainedQuery = undefined;
     }
     this.state.feed.offer();
+  }
+
+  /** Returns whether more may follow. A `for await` would hold each event, uncounted, until the next one is read. */
+  async #sendNextRetained(query: RawSubscription): Promise<boolean> {
+    const { value: event } = await query.next();
+    if (event !== undefined) await this.#sendWithBackpressure(event);
+    return event !== undefined;
   }
 
   #sendWithBackpressure(event: RawEvent): Promise<void> {

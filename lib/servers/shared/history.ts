@@ -11,6 +11,7 @@ import { UnreadableEventError } from "../../core/event/errors.ts";
 import type { EventHead, RawEvent } from "../../core/event/event.ts";
 import { isExpired } from "../../core/event/headers.ts";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
+import { Semaphore } from "../../platform/async/semaphore.ts";
 import { PageBudget } from "../../platform/runtime/memory_budget.ts";
 
 /** Number of events on a page, unless the client names another. */
@@ -24,6 +25,12 @@ const MAX_WINDOW_EVENTS = 2 ** 26;
 
 /** The pages that this process is reading. */
 const pageBudget = new PageBudget();
+
+/** Limits the searches that hold an event longer than their page. None of them waits for its client. */
+const oversizedSearches = new Semaphore(8);
+
+/** Ends a search that must begin again as one of those. */
+class OversizedEventError extends Error {}
 
 const READ_OPTIONS = { until: "now", resumable: true, ...REJECT_ON_LOSS, onGap() {} } as const;
 
@@ -59,9 +66,19 @@ type Entry = RawEvent | (Partial<EventHead> & { readonly payload: "lost" });
  * @throws The reason of the signal, if that is aborted.
  */
 export async function readHistoryPage(bus: RawBus, query: HistoryQuery): Promise<HistoryPage> {
+  try {
+    return await searchPage(bus, query, "refuse");
+  } catch (error) {
+    if (!(error instanceof OversizedEventError)) throw error;
+  }
+  return await oversizedSearches.run(() => searchPage(bus, query, "keep"));
+}
+
+async function searchPage(bus: RawBus, query: HistoryQuery, oversized: "refuse" | "keep"): Promise<HistoryPage> {
+  query.signal.throwIfAborted();
   // One event beyond the limit shows that there are more. If some do not count, the window doubles.
   for (let windowSize = query.limit + 1;; windowSize *= 2) {
-    const { firstId, ...page } = await readWindow(bus, query, windowSize);
+    const { firstId, ...page } = await readWindow(bus, query, windowSize, oversized);
     // A short window does not mark the start: the bus also counts events that it then withholds, or finds removed.
     const isComplete = page.hasMore || firstId === (await findFirst(bus, query, "start"))?.id;
     query.signal.throwIfAborted();
@@ -70,14 +87,18 @@ export async function readHistoryPage(bus: RawBus, query: HistoryQuery): Promise
 }
 
 /** Reads the last events before the cursor, and keeps the newest ones that fit on a page. */
-async function readWindow(bus: RawBus, query: HistoryQuery, last: number) {
+async function readWindow(bus: RawBus, query: HistoryQuery, last: number, oversized: "refuse" | "keep") {
   const { filters, before, limit, mayReceive, signal } = query;
   const stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from: { last, before } });
   try {
     await stored.ready;
     const maxBytes = MAX_PAGE_BYTES * pageBudget.reserve(stored, MAX_PAGE_BYTES);
+    const checkSize = (entry: Entry | undefined) => {
+      if (oversized === "refuse" && (entry?.payload.length ?? 0) > maxBytes) throw new OversizedEventError();
+    };
     // The event of the cursor may have been removed, or have another topic. Then its successor ends the page.
     const successor = before === undefined ? undefined : await findFirst(bus, query, { after: before });
+    checkSize(successor);
     const kept: { readonly event: RawEvent; readonly unreadableBefore: number }[] = [];
     let firstId: string | undefined;
     let bytes = 0;
@@ -86,6 +107,7 @@ async function readWindow(bus: RawBus, query: HistoryQuery, last: number) {
     for (let entry; (entry = await readEntry(stored)) !== undefined;) {
       firstId ??= entry.id;
       if (isBeyondPage(entry, before, successor)) break;
+      checkSize(entry);
       if (isTurnOver()) await waitForTurn();
       if (entry.topic !== undefined && !mayReceive(entry.topic, entry.payload)) continue;
       if (entry.payload === "lost") {

@@ -5,6 +5,7 @@
  */
 import { encodeEventJson } from "../../../core/event/json.ts";
 import { toFilterList } from "../../../core/filter/filter.ts";
+import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { createUncachedResponse } from "../../http/app.ts";
 import { type HistoryPage, type HistoryQuery, readHistoryPage } from "../../shared/history.ts";
@@ -12,7 +13,8 @@ import type { GET_HISTORY } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
 import type { RequestContext } from "./stream.ts";
 
-const utf8 = new TextDecoder();
+const utf8 = new TextEncoder();
+const COMMA = utf8.encode(",");
 
 /**
  * Responds with `{ events, has_more, unreadable }`.
@@ -26,8 +28,12 @@ export async function serveHistory(
 ): Promise<Response> {
   const { before, limit, payload } = query;
   const { events, hasMore, unreadable } = await readPage(filter, { before, limit }, context);
-  const objects = events.map((event) => utf8.decode(encodeEventJson(event, payload)));
-  const page = `{"events":[${objects.join()}],"has_more":${hasMore},"unreadable":${unreadable}}\n`;
+  // A response would keep a text beside its bytes, until the client has read them.
+  const page = concatBytes([
+    utf8.encode('{"events":['),
+    ...events.flatMap((event) => [COMMA, encodeEventJson(event, payload)]).slice(1),
+    utf8.encode(`],"has_more":${hasMore},"unreadable":${unreadable}}\n`),
+  ]);
   return createUncachedResponse(page, "application/json");
 }
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import { checkFilter } from "../../../core/filter/filter.ts";
 import { toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -65,10 +66,11 @@ export class SessionHistory {
     const session = this.#session;
     const { signal } = this.#closeController;
     const mayReceive = (topic: string, payload: Uint8Array | "lost") => session.visitor.mayRead(topic, payload);
+    await session.waitForCapacity();
     if (signal.aborted) return;
     try {
       const page = await readHistoryPage(this.#context.bus, { filters: [topic], before, limit, mayReceive, signal });
-      await session.waitForCapacity();
+      await session.waitForCapacity(page.events.reduce((sum, event) => sum + estimateQueuedBytes(event), 0));
       // The permissions may have changed meanwhile.
       session.checkMaySubscribe(topic);
       const events = page.events.filter((event) => mayReceive(event.topic, event.payload));

@@ -270,14 +270,6 @@ export class ClientSession implements HubConnection {
     return () => void (this.#reservedBytes -= bytes);
   }
 
-  /**
-   * Waits for capacity, or for a turn in which to encode an event. An event that waits for the client counts against
-   * the quota. Returns `undefined` if the event can be sent now.
-   */
-  waitToSend({ payload }: RawEvent): Promise<void> | undefined {
-    return this.waitForCapacity()?.then(this.#reserveBytes(payload.length)) ?? yieldBeforeEncoding(payload.length);
-  }
-
   // The queue.
 
   /** Queues a frame, unless that exceeds the limit. A frame longer than the limit is queued if nothing else is. */
@@ -308,12 +300,22 @@ export class ClientSession implements HubConnection {
     this.#context.scheduler.add(this.#queue);
   }
 
-  /** Resolves when there is capacity for stored events; `undefined` if there is. */
-  waitForCapacity(): Promise<void> | undefined {
-    if (!this.#isOpen) return undefined;
-    const capacity = this.#queue.waitForCapacity();
-    if (capacity !== undefined) this.#context.scheduler.add(this.#queue);
+  /**
+   * Resolves when there is capacity for stored events; `undefined` if there is.
+   *
+   * @param heldBytes bytes of the events that the caller holds meanwhile, which count against the quota
+   */
+  waitForCapacity(heldBytes = 0): Promise<void> | undefined {
+    const capacity = this.#isOpen ? this.#queue.waitForCapacity() : undefined;
+    if (capacity === undefined) return undefined;
+    this.#context.scheduler.add(this.#queue);
+    if (heldBytes > 0) capacity.then(this.#reserveBytes(heldBytes));
     return capacity;
+  }
+
+  /** Waits for capacity, or for a turn in which to encode an event. Returns `undefined` if it can be sent now. */
+  waitToSend({ payload }: RawEvent): Promise<void> | undefined {
+    return this.waitForCapacity(payload.length) ?? yieldBeforeEncoding(payload.length);
   }
 
   /**
