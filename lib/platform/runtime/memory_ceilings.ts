@@ -32,9 +32,9 @@ const CEILINGS = {
   /** Frames that are queued for slow WebSocket clients. */
   sendQueues: { total: 64 * MIB, minItems: 4 },
   /** Long frames and bodies that clients have yet to read. One that they share counts once. */
-  sending: { total: 64 * MIB, minItems: 64 },
+  sending: { total: 48 * MIB, minItems: 48 },
   /** Long packets that MQTT clients have yet to read, each a copy, and the events that their sessions hold. */
-  mqttSending: { total: 32 * MIB, minItems: 32 },
+  mqttSending: { total: 48 * MIB, minItems: 48 },
   /** Long events that MQTT subscriptions hold until their clients can take them. One that they share counts once. */
   mqttWaiting: { total: 32 * MIB, minItems: 32 },
   /** Short frames that sockets have yet to send. */

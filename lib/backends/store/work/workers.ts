@@ -10,7 +10,7 @@ import { type JobAnswer, JobCancelledError, RawJob } from "../../../core/work/jo
 import type { Jobs, RawWorkOptions } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
-import { runForAll } from "../../../platform/async/fair_share.ts";
+import { LARGE_MESSAGE_BYTES, runForAll, waitForLongTurn } from "../../../platform/async/fair_share.ts";
 import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -326,10 +326,13 @@ export class Workers {
       try {
         if (group.workers.values().some(({ isReady, jobs }) => isReady && jobs.demand > 0)) {
           const { claimed, until } = await this.#claimJobs(group, client);
-          // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
-          if (claimed.length > 0 && isTimeSliceOver()) await yieldToEventLoop();
-          const deliver = () => this.#deliverSlice(claimed, client);
-          while (!(claimed.length > 1 ? client.sql.withSnapshot(deliver) : deliver())) await yieldToEventLoop();
+          while (claimed.length > 0) {
+            // A hub reads a megabyte faster than it encodes one. Both take turns, so that the jobs do not pile up.
+            if (isLargeJob(claimed[0])) await waitForLongTurn();
+            else if (isTimeSliceOver()) await yieldToEventLoop();
+            if (claimed.length > 1) client.sql.withSnapshot(() => this.#deliverSlice(claimed, client));
+            else this.#deliverSlice(claimed, client);
+          }
           group.isWaiting = until !== undefined;
           if (until !== undefined) waitMs = programTime.toRealDelay(until - Date.now());
         }
@@ -382,13 +385,12 @@ export class Workers {
     return { claimed, until };
   }
 
-  /** Delivers and removes the jobs of one time slice. Returns whether none is left. */
-  #deliverSlice(claimed: ClaimedJob[], client: JobClient): boolean {
+  /** Delivers and removes the jobs of one time slice, up to the next large one. */
+  #deliverSlice(claimed: ClaimedJob[], client: JobClient): void {
     for (let job; (job = claimed.shift()) !== undefined;) {
       this.#deliver(job, client);
-      if (claimed.at(0)?.worker.jobs.demand && isTimeSliceOver()) return false;
+      if (claimed.at(0)?.worker.jobs.demand && (isLargeJob(claimed[0]) || isTimeSliceOver())) return;
     }
-    return true;
   }
 
   #deliver({ worker, member, row }: ClaimedJob, client: JobClient): void {
@@ -447,6 +449,10 @@ export class Workers {
         : { type: "fail", reason };
     }
   }
+}
+
+function isLargeJob({ row }: ClaimedJob): boolean {
+  return (row.bytes ?? 0) > LARGE_MESSAGE_BYTES;
 }
 
 /** Separates the options of a worker from those of its group. */

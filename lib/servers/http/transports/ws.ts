@@ -181,6 +181,8 @@ export class WsConnections {
     this.#options = options;
     this.#sendBudget = new SendBufferBudget(getCeiling("sending", options.maxMessageBytes));
     this.#logDrop = createDropLog(options.log);
+    // Stop parsing early. Deno counts names and values, and then answers with 400. Node ignores the further headers.
+    this.#server.maxHeadersCount = 2 * (MAX_HEADERS + 1);
     this.#server.on("request", (request, response) => this.#enqueue(asConnection(request.socket), request, response));
     this.#server.on("upgrade", (request, stream, head) => {
       // From here on, `node:http` leaves the stream alone.

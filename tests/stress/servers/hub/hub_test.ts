@@ -11,7 +11,6 @@ import { until } from "../../../support/deadline.ts";
 import { measuredBy } from "../../../support/garbage.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { steppedClock } from "../../../support/turns.ts";
 
 Deno.test("clients that read nothing have 64 MiB of the hub's memory together", async () => {
   await using scene = await memoryHub();
@@ -249,18 +248,16 @@ Deno.test("pages of history are shorter only while hundreds are read at once", a
 Deno.test("only a few searches for pages of history hold a large event at once", async () => {
   using directory = temporaryDirectory();
   await using bus = new SqliteBus(`${directory.path}/bus.db`);
-  await bus.publishBatch(["a", "b"].map((letter) => ({ topic: "n", payload: letter.repeat(600_000) })));
+  await bus.publishBatch([..."aaaaaaaaab"].map((letter) => ({ topic: "n", payload: letter.repeat(600_000) })));
   const { signal } = new AbortController();
   const holders = new Set<number>();
   let mostHolders = 0;
-  // Each search yields after each event.
-  using _clock = steppedClock(10);
   await Promise.all(Array.from({ length: 100 }, async (_, index) => {
     const mayReceive = () => {
       mostHolders = Math.max(mostHolders, holders.add(index).size);
       return true;
     };
-    const page = await readHistoryPage(bus, { filters: ["n"], before: undefined, limit: 5, mayReceive, signal });
+    const page = await readHistoryPage(bus, { filters: ["n"], before: undefined, limit: 50, mayReceive, signal });
     holders.delete(index);
     assert.deepEqual([page.events.map((event) => event.text()[0]), page.hasMore], [["b"], true]);
   }));
