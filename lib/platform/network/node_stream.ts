@@ -27,7 +27,7 @@ const MAX_LIMITED_READ_BYTES = 2048;
 const MAX_COPIED_BYTES = 16 * 1024;
 
 /** Larger chunks count against the send budget. */
-const LARGE_CHUNK_BYTES = 32 * 1024;
+const LARGE_CHUNK_BYTES = 64 * 1024;
 
 /** Unsent bytes at which a writer gets backpressure. No budget counts them, and the kernel has a buffer of its own. */
 const HIGH_WATER_BYTES = 8 * 1024;

@@ -17,7 +17,7 @@ import type { ConnectedClient } from "./connected_client.ts";
 import { CachedEvent, type Delivery } from "./sessions.ts";
 
 /** Maximum number of messages that a client has yet to acknowledge. */
-const MAX_IN_FLIGHT = 32;
+const MAX_IN_FLIGHT = 100;
 
 /** Maximum number of topics for which a client gets an alias. They are the first ones of its connection. */
 const MAX_ALIASES = 16;
