@@ -19,8 +19,8 @@ interface Ceiling {
 
 /** The ceilings in bytes, unless they count something else. Each protocol that a hub serves has its own budgets. */
 const CEILINGS = {
-  /** Default number of connections. Besides what the budgets count, each takes 30 KB, or 150 KB if it stalls. */
-  connections: { total: 2000 },
+  /** Default number of connections. Besides what the budgets count, each takes 30 KB, or 200 KB if it stalls. */
+  connections: { total: 1500 },
   /** Messages, bodies and lines that are partly received. */
   receiving: { total: 48 * MIB, minItems: 16 },
   /** Partly received packets of MQTT clients before their login. They count apart, so they disconnect no others. */
@@ -44,7 +44,7 @@ const CEILINGS = {
   /** Stored events that replays have read ahead of their subscribers. Pages of history have as much. */
   replayPages: { total: 48 * MIB },
   /** Data that the open files of 9P keep for their next reads. One event can take 60 MiB as JSON. */
-  ninepFiles: { total: 80 * MIB },
+  ninepFiles: { total: 64 * MIB },
   /** The fids, filters and unanswered requests of 9P. */
   ninepState: { total: 80 * MIB },
   /** Number of replays of WebSockets beyond which each connection runs one at a time. */
@@ -56,7 +56,7 @@ const CEILINGS = {
   /** Number of filters of WebSockets, and of HTTP streams. Each takes up to a kilobyte. */
   filters: { total: 200_000, minItems: 20 },
   /** Number of topic filters of connected MQTT clients. In a directory, each takes up to 15 KB. */
-  mqttFilters: { total: 12_000, minItems: 12 },
+  mqttFilters: { total: 7500, minItems: 7 },
   /** Number of sessions and subscriptions of offline MQTT clients. */
   mqttOfflineItems: { total: 25_000 },
 } satisfies Record<string, Ceiling>;

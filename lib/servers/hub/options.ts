@@ -144,7 +144,7 @@ export interface HubHandlerOptions extends HubOptions {
   /**
    * Maximum number of WebSockets and event streams.
    *
-   * @default {2000}
+   * @default {1500}
    */
   readonly maxConnections?: number | undefined;
   /**

@@ -56,7 +56,7 @@ export interface ServeOptions {
    * Maximum number of connections. A new one beyond that replaces the one that has kept the server waiting longest,
    * such as for its CONNECT. If there is none, the server closes the new one.
    *
-   * @default {2000}
+   * @default {1500}
    */
   readonly maxConnections?: number | undefined;
   /**

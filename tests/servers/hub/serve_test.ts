@@ -161,7 +161,10 @@ Deno.test("a hub on the transport ws disconnects a client that sends hundreds of
   const log: string[] = [];
   await using hub = await LocalHub.start("mem:", { transport: "ws", log: (line) => log.push(line) });
   const request = (length: number) =>
-    fetch(`${hub.url}/healthz`, { method: "HEAD", headers: Array.from({ length }, (_, i) => [`x${i}`, "1"]) });
+    fetch(`${hub.url}/healthz`, {
+      method: "HEAD",
+      headers: Array.from({ length }, (_, i): [string, string] => [`x${i}`, "1"]),
+    });
   assert.equal((await request(190)).status, 200);
   await assert.rejects(request(201));
   assert.match(log.join(), /the client sent more than 200 headers/);

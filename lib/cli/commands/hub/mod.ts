@@ -80,7 +80,7 @@ tokens or --anonymous. Can be repeated`,
   "max-message": { value: "BYTES", help: "refuse events larger than BYTES (default: 1M)" },
   "max-connections": {
     value: "N",
-    help: "accept at most N WebSockets and event streams (default: 2000); other requests get 64 more connections",
+    help: "accept at most N WebSockets and event streams (default: 1500); other requests get 64 more connections",
   },
   "max-subscriptions": { value: "N", help: "accept at most N filters per connection (default: 10000)" },
   "max-buffer": { value: "BYTES", help: "disconnect a slow client whose send queue exceeds BYTES (default: 1M)" },
