@@ -3,12 +3,11 @@
  *
  * @module
  */
-import { HelpRequest, UsageError } from "./lib/cli/errors.ts";
+import { HelpRequest } from "./lib/cli/errors.ts";
 import { importModule } from "./lib/cli/modules.ts";
-import { checkEncoding, formatList, printHelp } from "./lib/cli/options/args.ts";
-import { findClosestMatch } from "./lib/platform/encoding/spelling.ts";
+import { checkEncoding, printHelp } from "./lib/cli/options/args.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
-import { cronerLoader } from "./lib/platform/time/croner_loader.ts";
+import { runProcess } from "./lib/cli/startup.ts";
 
 /**
  * All subcommands, in the order of the help and the manual.
@@ -108,13 +107,6 @@ function importPath<Module>(path: string): Promise<Module> {
   return importModule(new URL(path, import.meta.url));
 }
 
-cronerLoader.load = async () => {
-  const { importCroner }: typeof import("./lib/platform/time/croner.ts") = await importPath(
-    "./lib/platform/time/croner.ts",
-  );
-  return await importCroner();
-};
-
 /**
  * Runs a command line. All subcommands but `work` and `doctor` first drop the permission of the process to start
  * programs. Most also drop other permissions that they do not need.
@@ -129,7 +121,10 @@ export async function main(args: readonly string[]): Promise<number> {
   if (!SPAWNING_SUBCOMMANDS.includes(name)) Deno.permissions.revokeSync({ name: "run" });
   const isSubcommand = name !== undefined && Object.hasOwn(SUBCOMMANDS, name);
   try {
-    if (!isSubcommand) return await runTopLevel(name, rest);
+    if (!isSubcommand) {
+      const { runTopLevel } = await import("./lib/cli/top_level.ts");
+      return await runTopLevel(args, SUBCOMMANDS, main);
+    }
     checkEncoding(rest);
     const subcommand = await SUBCOMMANDS[name].load();
     // The programs that ollie starts must get the user's own $TZ. `pub` resolves the zone only if it parses a time.
@@ -147,76 +142,4 @@ export async function main(args: readonly string[]): Promise<number> {
   }
 }
 
-/** Handles a command line without a subcommand, or with an unknown one. */
-async function runTopLevel(name: string | undefined, rest: readonly string[]): Promise<number> {
-  switch (name) {
-    case undefined: {
-      // The subcommand is missing, so the help is an error message here.
-      const { formatOverview } = await import("./lib/cli/output/help.ts");
-      const { printError } = await import("./lib/cli/output/failure.ts");
-      printError(formatOverview(SUBCOMMANDS, Deno.stderr));
-      return 2;
-    }
-    case "-h":
-    case "--help":
-    case "help": {
-      const [helpTopic] = rest;
-      const { formatBackendHelp, formatOverview } = await import("./lib/cli/output/help.ts");
-      if (helpTopic === undefined || ["-h", "--help", "help"].includes(helpTopic)) {
-        return await printAndSucceed(formatOverview(SUBCOMMANDS, Deno.stdout));
-      }
-      if (Object.hasOwn(SUBCOMMANDS, helpTopic)) return await main([helpTopic, "--help"]);
-      const { BACKENDS }: typeof import("./lib/backends/registry.ts") = await importPath("./lib/backends/registry.ts");
-      // A subcommand can have the name of a backend, such as 9p. So `help` also takes the start of an address, such as
-      // `tcp:`.
-      const backend = BACKENDS.find(({ name, addresses }) =>
-        name === helpTopic || (/^\w+:/.test(helpTopic) && addresses.some((address) => address.startsWith(helpTopic)))
-      );
-      return backend === undefined
-        ? await main([helpTopic])
-        : await printAndSucceed(formatBackendHelp(backend, Deno.stdout));
-    }
-    case "-V":
-    case "--version": {
-      const { VERSION } = await import("./lib/platform/runtime/version.ts");
-      return await printAndSucceed(`ollie ${VERSION}`);
-    }
-    default: {
-      const names = [...Object.keys(SUBCOMMANDS), "help", "--help", "--version"];
-      // Other programs spell out `publish` and `subscribe`. MQTT and ntfy are options of the hub.
-      const suggestion = ["mqtt", "ntfy"].includes(name)
-        ? `hub --${name} PORT`
-        : findClosestMatch(name, names) ?? names.find((short) => name.startsWith(short));
-      const argumentKind = name.startsWith("-") ? "option" : "subcommand";
-      const subcommands = `the subcommands are ${formatList(Object.keys(SUBCOMMANDS), "and")}`;
-      const hint = suggestion === undefined ? subcommands : `did you mean ${suggestion}?`;
-      throw new UsageError(`unknown ${argumentKind} ${JSON.stringify(name)}; ${hint}`);
-    }
-  }
-}
-
-/** Prints a text and returns the exit status. */
-async function printAndSucceed(text: string): Promise<number> {
-  const { printResult } = await import("./lib/cli/output/stdout.ts");
-  await printResult(`${text}\n`);
-  return 0;
-}
-
-if (import.meta.main) {
-  // `ollie pub -d` waits for no input, and loading the C library would make it take a millisecond longer.
-  const isShortLived = Deno.args[0] === "pub" && Deno.args.includes("-d");
-  const importSignals = () => import("./lib/cli/signals.ts");
-  if (isShortLived && Deno.pid !== 1) {
-    // It may still wait for a server or a lock when `deno run` begins to listen for SIGUSR1, after 500 ms. The first
-    // `setTimeout` of a process takes 13 ms, and this timer a hundredth of that.
-    const timer = Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 250 - performance.now());
-    Promise.resolve(timer.value).then(importSignals).then((signals) => signals.disableDebuggerSignal());
-    Deno.exit(await main(Deno.args));
-  }
-  const { disableDebuggerSignal, exitOnSignals, exitProcess, keepIgnoringSighup } = await importSignals();
-  keepIgnoringSighup();
-  disableDebuggerSignal();
-  // A signal ends process 1 only if the process listens for it.
-  if (Deno.pid === 1) exitOnSignals();
-  exitProcess(await main(Deno.args));
-}
+if (import.meta.main) await runProcess(main);
