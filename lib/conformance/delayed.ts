@@ -106,6 +106,19 @@ async function checkKeyTopics(bus: RawBus): Promise<void> {
   assert.deepEqual((await bus.later?.list())?.map(({ topic }) => topic).sort(), ["a", "b"]);
 }
 
+/** Lists the keys of schedules as they were published, on a bus and through its hub. */
+async function checkListedKeys(bus: RawBus): Promise<void> {
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using client = new HubBus(hub.url);
+  const longKey = "Zoë's 100% ".repeat(20);
+  await client.publish("n", "", { cron: "0 3 29 2 *", timeZone: "UTC", key: "nightly" });
+  await bus.publish("n", "", { due: "2999-01-01T00:00Z" });
+  await bus.publish("n", "", { due: FAR_FUTURE, key: longKey });
+  for (const { later } of [bus, client]) {
+    assert.deepEqual((await later?.list())?.map(({ key }) => key), ["nightly", undefined, longKey]);
+  }
+}
+
 /** Uses a key again after its event was cancelled, and after it was published. */
 async function checkFreedKey(bus: RawBus): Promise<void> {
   await using events = await awaitReady(bus.subscribe("n"));
@@ -125,6 +138,7 @@ export function testDelayedEvents(backend: Backend): void {
   testOn(backend, "the bus and its servers publish an event when it is due", checkBus);
   testOn(backend, "delayed events are listed in the order in which they are due", checkOrder);
   testOn(backend, "delayed events are listed with their sizes, and by their authors", checkAuthors);
+  testOn(backend, "delayed and recurring events are listed with their keys", checkListedKeys);
   testOn(backend, "a delayed or recurring event can be read until it is cancelled", checkRead);
   testOn(backend, "a key replaces only the delayed event of its own topic", checkKeyTopics);
   testOn(backend, "the key of a delayed event is free once that is cancelled or published", checkFreedKey);

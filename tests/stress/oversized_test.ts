@@ -283,7 +283,7 @@ Deno.test("ollie sub -f raw takes less than 250 MB of memory for an event of 600
   using directory = temporaryDirectory();
   const { bus } = await poisoned(directory.path);
   await using _bus = bus;
-  const [program, ...args] = [...OLLIE, "sub", "-m", directory.path];
+  const [program, ...args] = [...OLLIE, "sub", "-m", "-fraw", directory.path];
   const child = new Deno.Command(program, { args, stdin: "null", stdout: "piped", stderr: "null" }).spawn();
   let bytes = 0;
   let peak = NaN;
@@ -304,7 +304,7 @@ Deno.test("ollie sub --cursor resumes after an event of 600 MB that it has print
   await using _bus = bus;
   const env = { BUS: directory.path };
   const first = await shell(`ollie sub -c2 --cursor "$BUS/cursor" "$BUS" | wc -c`, { env });
-  assert.deepEqual([first.stdout, first.stderr], [`${HUGE + 6}\n`, ""]);
+  assert.deepEqual([first.stdout, first.stderr], [`${HUGE + 8}\n`, ""]);
   const second = await shell(`ollie sub -c1 --cursor "$BUS/cursor" "$BUS"`, { env });
   assert.deepEqual([second.code, second.stdout, second.stderr], [0, "after", ""]);
 });

@@ -23,10 +23,12 @@ import {
   hashScheduleKey,
   isKeyedScheduleId,
   type Recurrence,
+  unscopeKey,
 } from "../../core/bus/publish/recurrence.ts";
 import { compareByTime, type EventParts } from "../../core/event/event.ts";
 import { isRetained, PUBLISHED_BY } from "../../core/event/headers.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { formatEpochMs, parseEpochMs, realTime } from "../../platform/time/clock.ts";
 import { parseServerTime } from "./event_id.ts";
 import {
@@ -55,6 +57,8 @@ const TARGET_HEADER = "Nats-Schedule-Target";
 const TIME_ZONE_HEADER = "Nats-Schedule-Time-Zone";
 /** The header with the cron expression as its publisher wrote it. */
 const CRON_HEADER = "Ollie-Cron";
+/** The header with the key of the schedule, percent-encoded. The id has only its hash. */
+const KEY_HEADER = "Ollie-Key";
 
 /** The latest due time. The server counts nanoseconds in 64 bits, so a much later time would overflow into the past. */
 const MAX_DUE_TIME = "2262-01-01T00:00:00.000000000Z";
@@ -187,9 +191,11 @@ export class NatsDelayedEvents implements DelayedEvents {
   /** Stores the schedules of an event. Returns its id, which for a retry is that of the first attempt. */
   async #store(
     { id: movedId, topic, payload, options }: NewEvent,
-    scheduleHeaders: readonly HeaderLine[],
+    timeHeaders: readonly HeaderLine[],
   ): Promise<string> {
-    const { via, headers, producer } = options;
+    const { via, headers, producer, key } = options;
+    const scheduleHeaders = [...timeHeaders];
+    if (key !== undefined) scheduleHeaders.push([KEY_HEADER, encodeURIComponent(key.toWellFormed())]);
     const id = movedId ?? deriveScheduleId(topic, payload, options);
     let firstId: string | undefined;
     const onRepeat = (first: StoredMsg | null) => {
@@ -255,7 +261,14 @@ export class NatsDelayedEvents implements DelayedEvents {
     const lines = parseStoredHeaders(message);
     const author = readHeaders(lines).headers?.[PUBLISHED_BY];
     const topic = subjectToTopic(prefix, message.subject);
-    const event = { id, topic, size: message.data.length, ...author !== undefined && { author } };
+    const key = tryOrUndefined(() => decodeURIComponent(findHeaderValue(lines, KEY_HEADER) ?? ""));
+    const event = {
+      id,
+      topic,
+      size: message.data.length,
+      ...author !== undefined && { author },
+      ...key && { key: unscopeKey(author, key) },
+    };
     const time = parseDueTime(id) ?? findHeaderValue(lines, DUE_HEADER);
     if (time !== undefined) return { ...event, time };
     const cron = findHeaderValue(lines, CRON_HEADER);

@@ -927,8 +927,8 @@ export function readHeaderColumns(
 export type Metadata = Pick<EventParts, "headers" | "via">;
 
 /** Returns the column `metadata` of an event. */
-export function formatMetadata({ headers, via }: Metadata): string | null {
-  return (headers ?? via) === undefined ? null : JSON.stringify({ headers, via });
+export function formatMetadata({ headers, via }: Metadata, scheduleKey?: string): string | null {
+  return (headers ?? via ?? scheduleKey) === undefined ? null : JSON.stringify({ headers, via, key: scheduleKey });
 }
 
 /**

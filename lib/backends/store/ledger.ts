@@ -27,6 +27,9 @@ import { PRODUCER_SCHEMA, Producers } from "./producers.ts";
 /** The author of a row of `schedules`. Another program may have written metadata that is not JSON. */
 export const SCHEDULE_AUTHOR = `iif(json_valid(metadata), json_extract(metadata, '$.headers."${PUBLISHED_BY}"'), NULL)`;
 
+/** The key of a row of `schedules`, for listings. Its id has only a hash of that. */
+export const SCHEDULE_KEY = "iif(json_valid(metadata), CAST(json_extract(metadata, '$.key') AS TEXT), NULL)";
+
 /**
  * The tables. Times that are numbers are milliseconds since 1970.
  *
@@ -68,7 +71,7 @@ export interface NewEvent extends Omit<RawPublishOptions, "due" | "cron" | "time
   readonly topic: string;
   readonly payload: Uint8Array;
   /** The schedule, if the event is a delayed or a recurring one. */
-  readonly schedule?: ScheduleTimes & Partial<Recurrence> & { readonly id: string };
+  readonly schedule?: ScheduleTimes & Partial<Recurrence> & { readonly id: string; readonly key: string | undefined };
   /** The id of a schedule that the event cancels, since it has the same key and is due already. */
   readonly replaces?: string;
   /** The schedule to advance, if the event is one of its occurrences. */
@@ -93,13 +96,16 @@ export function checkEvent(raw: BatchEvent, clock: Clock = systemClock): NewEven
     const id = deriveScheduleId(topic, payload, { ...options, ...recurrence });
     return loadCronSchedule(topic, recurrence).then((times) => {
       const now = toEpochMs(clock());
-      return { ...event, schedule: { id, ...recurrence, due: formatEpochMs(times.next(now)), last: now, since: now } };
+      const due = formatEpochMs(times.next(now));
+      return { ...event, schedule: { id, key: options.key, ...recurrence, due, last: now, since: now } };
     });
   }
   if (due === undefined) return event;
   const id = deriveScheduleId(topic, payload, options);
   const overdue = resolveOverdue(options, clock);
-  return overdue ? { ...event, headers: overdue.headers, replaces: id } : { ...event, schedule: { id, due } };
+  return overdue
+    ? { ...event, headers: overdue.headers, replaces: id }
+    : { ...event, schedule: { id, key: options.key, due } };
 }
 
 /** Whether only the ledger can decide about an event. */
@@ -166,7 +172,8 @@ export class Ledger {
     const select = "SELECT due, last, since FROM schedules WHERE id = ? AND cron = ? AND zone = ? AND since <= ?";
     const existing = this.#sql.get<ScheduleTimes>(select, id, cron, zone, toEpochMs(this.#clock()) + MAX_SKEW_MS);
     const { due, last = null, since = null } = existing ?? schedule;
-    const values = [id, due, event.topic, cron, zone, last, since, formatMetadata(event), event.payload];
+    const metadata = formatMetadata(event, schedule.key);
+    const values = [id, due, event.topic, cron, zone, last, since, metadata, event.payload];
     this.#sql.run("INSERT OR REPLACE INTO schedules VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)", ...values);
     return { id, time: due };
   }

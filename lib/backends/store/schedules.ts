@@ -8,7 +8,7 @@ import type { Published } from "../../core/bus/bus.ts";
 import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
 import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import { deductLateness } from "../../core/bus/publish/options.ts";
-import { hashScheduleKey } from "../../core/bus/publish/recurrence.ts";
+import { hashScheduleKey, unscopeKey } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
@@ -28,7 +28,14 @@ import {
 } from "../../platform/time/clock.ts";
 import type { CronSchedule } from "../../platform/time/cron.ts";
 import { parseMetadata } from "./event_table.ts";
-import { type Advance, advanceSchedule, cancelSchedule, type NewEvent, SCHEDULE_AUTHOR } from "./ledger.ts";
+import {
+  type Advance,
+  advanceSchedule,
+  cancelSchedule,
+  type NewEvent,
+  SCHEDULE_AUTHOR,
+  SCHEDULE_KEY,
+} from "./ledger.ts";
 
 /** Time between two polls, in milliseconds. Other processes add schedules, and a timer does not follow the clock. */
 const POLL_INTERVAL_MS = 1000;
@@ -52,10 +59,12 @@ type ListedRow = [
   topic: string,
   size: number,
   author: string | null,
+  key: string | null,
   ...[cron: string, timeZone: string] | [cron: null, timeZone: null],
 ];
 
-const SELECT_LISTED = `SELECT id, due, topic, length(payload), ${SCHEDULE_AUTHOR}, cron, zone FROM schedules`;
+const SELECT_LISTED =
+  `SELECT id, due, topic, length(payload), ${SCHEDULE_AUTHOR}, ${SCHEDULE_KEY}, cron, zone FROM schedules`;
 
 /** A store that has a ledger. */
 export interface ScheduleHost {
@@ -113,10 +122,15 @@ export class Schedules implements DelayedEvents {
       if (author === undefined) return sql.allArrays<ListedRow>(`${SELECT_LISTED} ORDER BY due, id`);
       return sql.allArrays<ListedRow>(`${SELECT_LISTED} WHERE ${SCHEDULE_AUTHOR} = ? ORDER BY due, id`, author);
     });
-    return (rows ?? []).map(([id, time, topic, size, author, cron, timeZone]) => {
-      const event = author === null ? { id, time, topic, size } : { id, time, topic, size, author };
-      return cron === null ? event : { ...event, cron, timeZone };
-    });
+    return (rows ?? []).map(([id, time, topic, size, author, key, cron, timeZone]) => ({
+      id,
+      time,
+      topic,
+      size,
+      ...author !== null && { author },
+      ...key !== null && { key: unscopeKey(author ?? undefined, key) },
+      ...cron !== null && { cron, timeZone },
+    }));
   }
 
   async read(id: string): Promise<EventParts | undefined> {

@@ -4,18 +4,19 @@
  * @module
  */
 import { type DelayedEvent, formatDelayedJson } from "../../core/bus/delayed.ts";
-import { hashScheduleKey } from "../../core/bus/publish/recurrence.ts";
+import { hashScheduleKey, scopeKey } from "../../core/bus/publish/recurrence.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
-import { scopeKey } from "../../servers/auth/access.ts";
 import { UsageError } from "../errors.ts";
-import { splitAction } from "../options/action.ts";
+import { prependDefaultBus, splitAction } from "../options/action.ts";
 import { createFormatOptions, HELP_OPTION } from "../options/args.ts";
 import { parseBusArgs, parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
 import { resolveBus } from "../options/resolve_bus.ts";
+import { formatLocalTime } from "../options/time.ts";
 import { logLine } from "../output/failure.ts";
+import { warnIfNoScheduler } from "../output/scheduler_hint.ts";
 import { printResult } from "../output/stdout.ts";
 import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
@@ -24,7 +25,7 @@ const options = {
   topic: { short: "t", value: "TOPIC", help: "select only events of TOPIC; several topics may use the same KEY" },
   author: { value: "NAME", help: "select only events scheduled by the user NAME; cancel then needs no ID" },
   ...createFormatOptions(
-    "an object for each event, on a line, with id, time, topic, author and size, and cron and tz if it recurs",
+    "an object for each event, on a line, with id, time, topic, key, author and size, and cron and tz if it recurs",
   ),
   ...HELP_OPTION,
 } as const;
@@ -33,10 +34,6 @@ const ACTIONS = {
   list: "list the events (default)",
   cancel: "cancel events by their IDs, or by the KEY of ollie pub --key",
 } as const;
-
-const COLUMNS: Columns = { DUE: "text", TOPIC: "text", ID: "text" };
-const RECURRING_COLUMNS: Columns = { ...COLUMNS, CRON: "text", ZONE: "text" };
-const ALL_COLUMNS: Columns = { ...RECURRING_COLUMNS, AUTHOR: "text" };
 
 /** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
@@ -47,8 +44,11 @@ export const command: Command = {
     { value: "ID...", optional: true },
   ],
   description: `List or cancel the events scheduled with ollie pub --in, --at or --cron. Each line shows when the event
-is due next, its topic and its id. For a recurring event, it also shows the cron expression and the time zone. The last
-column is the user who scheduled the event. In a pipe or a file, tabs separate the columns.`,
+is due next, its topic, and its key or else its id. It also shows the cron expression and the time zone of a recurring
+event, and the user who scheduled the event.
+
+In a pipe or a file, tabs separate these columns: the time in UTC, the topic, the id, the cron expression, the time zone,
+the user and the key.`,
   options,
   examples: [
     ["ollie later /tmp/a", "list the scheduled events"],
@@ -62,8 +62,9 @@ column is the user who scheduled the event. In a pipe or a file, tabs separate t
 /** Runs `ollie later`. */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
-  const [action, [operand, ...ids]] = splitAction(ACTIONS, operands);
+  const [action, rest] = splitAction(ACTIONS, operands);
   const isCancelling = action === "cancel";
+  const [operand, ...ids] = isCancelling ? prependDefaultBus(rest) : rest;
   if (isCancelling && values.author === undefined && ids.length === 0) {
     throw new UsageError("name the events to cancel: cancel BUS ID..., or --author NAME");
   }
@@ -91,7 +92,9 @@ export async function run(args: readonly string[]): Promise<number> {
       for (const { id } of events) if (await later.cancel(id)) count++;
       logLine("ollie later", `cancelled ${count} of the events of ${values.author}`);
     } else {
-      await printResult(values.json ? formatJsonLines(events) : formatTable(events, Deno.stdout.isTerminal()));
+      const format = values.json ? formatJsonLines : Deno.stdout.isTerminal() ? formatTable : formatRows;
+      await printResult(format(events));
+      if (events.length > 0) warnIfNoScheduler("ollie later", address, events[0].time);
     }
     return 0;
   }
@@ -109,7 +112,7 @@ export async function run(args: readonly string[]): Promise<number> {
   return status;
 }
 
-/** Finds the events with an id or a key. A bus keeps only a hash of a key, to which a hub with tokens adds the author. */
+/** Finds the events with an id or a key. The id is a hash of the key, to which a hub with tokens adds the author. */
 function findIds(events: readonly DelayedEvent[], key: string): string[] {
   return events.filter(({ id, topic, author }) =>
     [key, hashScheduleKey(topic, key), hashScheduleKey(topic, scopeKey({ name: author }, key))].includes(id)
@@ -120,12 +123,32 @@ function formatJsonLines(events: readonly DelayedEvent[]): string {
   return events.map((event) => `${formatDelayedJson(event)}\n`).join("");
 }
 
-function formatTable(events: readonly DelayedEvent[], isTerminal: boolean): string {
+/** Formats the events for people, with the keys and the local times that they have typed. */
+function formatTable(events: readonly DelayedEvent[]): string {
   const hasRecurring = events.some(({ cron }) => cron !== undefined);
   const hasAuthors = events.some(({ author }) => author !== undefined);
-  const columns = hasAuthors ? ALL_COLUMNS : hasRecurring ? RECURRING_COLUMNS : COLUMNS;
-  const rows = events.map(({ id, time, topic, cron = "", timeZone = "", author = "" }) => {
-    return [time, topic, id, cron, timeZone, toPrintable(author)].slice(0, Object.keys(columns).length);
+  const columns: Columns = {
+    DUE: "text",
+    TOPIC: "text",
+    "KEY OR ID": "text",
+    ...hasRecurring && { CRON: "text", ZONE: "text" },
+    ...hasAuthors && { AUTHOR: "text" },
+  };
+  const rows = events.map(({ id, time, topic, key, cron = "", timeZone = "", author = "" }) => [
+    formatLocalTime(time),
+    topic,
+    key ?? id,
+    ...hasRecurring ? [cron, timeZone] : [],
+    ...hasAuthors ? [author] : [],
+  ]);
+  return formatAlignedTable(columns, rows);
+}
+
+/** Formats the events for programs. Each value has a fixed column, and columns that are all empty end no line. */
+function formatRows(events: readonly DelayedEvent[]): string {
+  const rows = events.map(({ id, time, topic, key = "", cron = "", timeZone = "", author = "" }) => {
+    return [time, topic, id, cron, timeZone, toPrintable(author), toPrintable(key)];
   });
-  return isTerminal ? formatAlignedTable(columns, rows) : formatTsv(rows);
+  const width = rows.reduce((width, row) => Math.max(width, row.findLastIndex((cell) => cell !== "") + 1), 0);
+  return formatTsv(rows.map((row) => row.slice(0, width)));
 }

@@ -11,7 +11,7 @@ import { compileFilters } from "../../core/filter/filter.ts";
 import { warn } from "../../platform/runtime/errors.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION } from "../options/args.ts";
-import { parseBusArgs, resolveAddress } from "../options/bus.ts";
+import { parseBusArgs, parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { checkRules, parseLimits, PRUNABLE_BACKENDS } from "../options/limits.ts";
@@ -38,7 +38,7 @@ const options = {
 /** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "prune",
-  operands: [{ value: "BUS", backends: PRUNABLE_BACKENDS }],
+  operands: [{ value: "BUS", backends: PRUNABLE_BACKENDS, optional: true }],
   description: `Apply a retention policy once: remove the events that exceed any of the limits. ollie also removes
 events whose time to live (TTL) has ended. In a directory, it removes files that killed publishers left in tmp/ over an
 hour ago.
@@ -67,8 +67,7 @@ event of a directory takes 4 KB or more. So if payloads are small, give --keep a
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   checkOperands(operands, 1);
-  const [address] = operands;
-  if (address === undefined) throw new UsageError("name the bus: ollie prune BUS");
+  const address = parseBusOperand(operands[0]);
   if (!PRUNABLE_BACKENDS.includes(findBackend(address).name)) {
     throw new UsageError(`cannot prune ${address}: it is not a directory, a database or NATS`);
   }
@@ -82,7 +81,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkRules([{ ...limits, filter }]);
   const keepLatest = values["keep-latest"];
 
-  const resolved = await resolveBus(resolveAddress(address), backendFlags);
+  const resolved = await resolveBus(address, backendFlags);
   await using bus = resolved.bus;
   dropPermissionsExcept(...resolved.permissions);
   const needsLimit = values.event.length > 0 || keepLatest;

@@ -19,7 +19,7 @@ export const options = {
 
   new: { heading: "Where to start (choose one)", short: "n", help: "skip the stored events (default for a server)" },
   historic: { short: "H", help: "start with the oldest stored event (default for a directory or a database)" },
-  since: { value: "TIME", help: "start at TIME, such as 10m (ten minutes ago) or 2026-12-01T08:00 (local time)" },
+  since: { value: "TIME", help: "start at TIME, such as 10m (ten minutes ago), 08:00 or 2026-12-01T08:00" },
   last: { value: "N", help: "start with the last N events" },
   latest: { help: "start with the last event of each topic" },
   retained: { help: "start with the retained event of each topic (see ollie pub --retain)" },
@@ -42,7 +42,8 @@ export const options = {
     value: "FORMAT",
     words: FORMATS,
     takesOthers: true,
-    help: "print each event as raw (its payload), text, json, or a template such as '{topic} {payload}' (default: raw)",
+    help:
+      "print each event as raw (its payload), text, json, or a template such as '{topic} {payload}' (default: its payload)",
   },
   ...JSON_OPTION,
   null: { short: "0", help: "end each event with a NUL character" },
@@ -59,6 +60,9 @@ export const command: Command = {
   operands: [{ value: "BUS", optional: true }],
   description: `Print the first event that matches, and exit. With --monitor, print all events, and wait for new ones.
 With --since, --last, --latest or --retained, print those events and exit, unless you add --monitor.
+
+Without --format, ollie prints a single event exactly as it was published. If the options can select several events, it
+ends each with a newline, unless the payload has one. With -f raw, it adds nothing.
 
 ollie waits for a missing directory, and creates a missing database or stream. TOPICS AND FILTERS, below, explains
 FILTER. A template may have {id}, {time}, {topic}, {payload}, {headers.NAME}, and the escapes \\n, \\t, \\0, \\\\

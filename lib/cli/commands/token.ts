@@ -13,8 +13,7 @@ import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs, parseChoice
 import type { Command, OptionValues } from "../options/command.ts";
 import { readOptionFile } from "../options/file.ts";
 import { parseFilter, TOPIC_ALIASES } from "../options/filters.ts";
-import { parseAge } from "../options/quantity.ts";
-import { parseTimeOption } from "../options/time.ts";
+import { parseFutureTime } from "../options/time.ts";
 import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
 import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.ts";
@@ -128,9 +127,7 @@ function formatPermissions(
 }
 
 function parseExpires(text: string): string {
-  const milliseconds = /^[\d.]+[a-z]+$/.test(text)
-    ? Date.now() + parseAge(text, "--expires")
-    : parseEpochMs(parseTimeOption(text, "--expires", "90d (from now)"));
+  const milliseconds = parseEpochMs(parseFutureTime(text, "--expires"));
   if (milliseconds <= Date.now()) {
     throw new UsageError(
       `--expires takes a time in the future, such as 90d or 2099-12-24T18:00Z, not ${JSON.stringify(text)}`,

@@ -1,10 +1,10 @@
 /**
- * The first operand of `ollie jobs` and `ollie later`, which is an action or already the BUS.
+ * The operands of `ollie jobs` and `ollie later`: an action, the BUS and ids, of which the first two may be left out.
  *
  * @module
  */
 import { parseChoice } from "./args.ts";
-import { mayBeBus } from "./bus.ts";
+import { mayBeBus, parseBusOperand } from "./bus.ts";
 import type { Choices } from "./command.ts";
 
 /**
@@ -19,4 +19,13 @@ export function splitAction<Actions extends Choices>(
   const [first, ...rest] = operands;
   const isAction = first !== undefined && (Object.hasOwn(actions, first) || !mayBeBus(first));
   return isAction ? [parseChoice(actions, first, "ACTION"), rest] : [undefined, operands];
+}
+
+/**
+ * Adds the default bus to operands that begin with an id: a word without a slash or a scheme that names no directory.
+ *
+ * @throws {UsageError} If there is no default bus.
+ */
+export function prependDefaultBus(operands: readonly string[]): readonly string[] {
+  return operands.length === 0 || mayBeBus(operands[0]) ? operands : [parseBusOperand(undefined), ...operands];
 }

@@ -4,10 +4,11 @@
  * @module
  */
 import type { RawSubscribeOptions } from "../../core/bus/bus.ts";
+import { isLiteral } from "../../core/filter/filter.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { UsageError } from "../errors.ts";
 import { parseCount } from "./quantity.ts";
-import { parsePastTimeOption } from "./time.ts";
+import { parseEndTime, parseStartTime } from "./time.ts";
 
 /** The given options that select events. `ollie events` lacks the last three. */
 export interface RangeOptions {
@@ -47,8 +48,9 @@ export interface EventRange {
 export function parseRange(options: RangeOptions): EventRange {
   const { monitor, latest, retained, last, since, until, cursor } = options;
   const from = parseStartPosition(options);
-  const end = until === undefined || until === "now" ? until : { before: parsePastTimeOption(until, "--until") };
-  if (typeof from === "object" && "since" in from && typeof end === "object" && end.before < from.since) {
+  const start = typeof from === "object" && "since" in from ? from.since : undefined;
+  const end = until === undefined || until === "now" ? until : { before: parseEndTime(until, "--until", start) };
+  if (start !== undefined && typeof end === "object" && end.before < start) {
     throwConflict(`--since ${since}`, `--until ${until}`, "the period ends before it begins; swap them");
   }
   const isPeriod = latest || last !== undefined || since !== undefined;
@@ -82,6 +84,14 @@ export function parseRange(options: RangeOptions): EventRange {
   };
 }
 
+/** Whether a range has at most one event, whatever the bus holds. */
+export function selectsOneEvent({ from, until, count }: EventRange, filters: readonly string[]): boolean {
+  if (count === 1) return true;
+  if (until !== "now") return false;
+  if (from === "latest" || from === "retained") return filters.length === 1 && isLiteral(filters[0]);
+  return typeof from === "object" && "last" in from && from.last === 1;
+}
+
 /** Reads the option for the first event. */
 function parseStartPosition(options: RangeOptions): RawSubscribeOptions["from"] {
   const { historic, latest, retained, last, since, after } = options;
@@ -102,7 +112,7 @@ function parseStartPosition(options: RangeOptions): RawSubscribeOptions["from"] 
   if (retained) return "retained";
   if (last !== undefined) return { last: parseCount(last, "--last") };
   if (after !== undefined) return { after };
-  return since === undefined ? undefined : { since: parsePastTimeOption(since, "--since") };
+  return since === undefined ? undefined : { since: parseStartTime(since, "--since") };
 }
 
 function throwConflict(one: string, other: string, reason: string): never {

@@ -51,7 +51,7 @@ const DAY_MS = 86_400_000;
 /**
  * Parses a duration.
  *
- * @param text a duration such as `500ms`, `1.5s`, `2m`, `1h`, `7d`, or `5` for five seconds; at most a hundred years
+ * @param text a duration such as `500ms`, `1.5s`, `2m`, `1h30m`, `7d`, or `5` for five seconds; at most a hundred years
  * @returns milliseconds
  * @throws {UsageError} If the text is not one.
  */
@@ -90,7 +90,7 @@ export function parseTimeout(text: string, option: string): number {
 function parseDurationUpTo(maxDays: number, text: string, option: string): number {
   const milliseconds = parseDurationText(text)?.milliseconds;
   if (milliseconds === undefined) {
-    throw new UsageError(`${option} takes a duration such as 500ms, 5s, 2m or 1h, not ${JSON.stringify(text)}`);
+    throw new UsageError(`${option} takes a duration such as 500ms, 5s, 2m or 1h30m, not ${JSON.stringify(text)}`);
   }
   if (milliseconds > maxDays * DAY_MS) {
     throw new UsageError(`${option} takes at most ${maxDays}d, not ${JSON.stringify(text)}`);

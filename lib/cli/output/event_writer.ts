@@ -16,7 +16,7 @@ import type { BufferedStdout } from "./stdout.ts";
 
 /** The formats that have a name. */
 export const FORMATS = {
-  raw: "the payload as it is; on a terminal without --format, control characters are escaped, and a newline is added",
+  raw: "the payload as it is, with no newline added, and with no control character escaped on a terminal",
   text: "the topic and the payload, on a line, for people: line breaks inside the payload are shown as \\n and \\r",
   json:
     "an object with id, time, topic and payload, on a line; payload_base64 is added if payload cannot hold each byte",

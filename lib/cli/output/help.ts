@@ -99,7 +99,10 @@ function formatExamples(examples: Command["examples"]): string {
 export function formatOperands(operands: readonly Operand[]): string {
   const [first, ...others] = operands;
   if (first === undefined) return "";
-  if (first.skippable) return `[${first.value}] ${formatOperands(others)}`.trimEnd();
+  // After `--`, a command needs none of the operands before it.
+  if (first.skippable || (first.optional && others[0]?.value.startsWith("-- "))) {
+    return `[${first.value}] ${formatOperands(others)}`.trimEnd();
+  }
   const all = `${first.value} ${formatOperands(others)}`.trimEnd();
   return first.optional ? `[${all}]` : all;
 }

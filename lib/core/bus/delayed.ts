@@ -17,6 +17,8 @@ export interface DelayedEvent {
   readonly time: string;
   /** Topic of the event. */
   readonly topic: string;
+  /** The `key` with which the event was published, if it has one. */
+  readonly key?: string | undefined;
   /** The cron expression, if the event recurs. Its id then stays the same from one occurrence to the next. */
   readonly cron?: string | undefined;
   /** The time zone of the cron expression. */
@@ -28,8 +30,8 @@ export interface DelayedEvent {
 }
 
 /** Formats an event as `ollie later --json` and a hub do. */
-export function formatDelayedJson({ id, time, topic, cron, timeZone: tz, author, size }: DelayedEvent): string {
-  return formatPortableJson({ id, time, topic, cron, tz, author, size });
+export function formatDelayedJson({ id, time, topic, key, cron, timeZone: tz, author, size }: DelayedEvent): string {
+  return formatPortableJson({ id, time, topic, key, cron, tz, author, size });
 }
 
 /** The delayed events of a bus that have not been published yet, and its recurring events. */

@@ -96,9 +96,9 @@ const RATE: Syntax<Rate> = {
   expected: "a rate such as 10/s, 10/m or 5/30s",
   parse(text) {
     // `10/m` is `10/1m`.
-    const [, attempts = "", length, unit] = /^(\d+)\/([\d.]*)([a-z]+)$/.exec(text) ?? [];
+    const [, attempts = "", period = ""] = /^(\d+)\/(.*[a-z])$/.exec(text) ?? [];
     const jobs = createIntegerSyntax(1).parse(attempts);
-    const periodMs = Math.round(DURATION.parse(`${length || 1}${unit}`) ?? 0);
+    const periodMs = Math.round(DURATION.parse(period.replace(/^(?=[a-z]+$)/, "1")) ?? 0);
     return jobs !== undefined && periodMs > 0 ? { jobs, periodMs } : undefined;
   },
   format: ({ jobs, periodMs }) => `${formatInteger(jobs)}/${DURATION.format(periodMs)}`,

@@ -39,9 +39,10 @@ export function EventDialog({ id, summary }: { id: string; summary: DelayedSumma
   };
   const event = value === "gone" ? undefined : value;
   const problem = cancelError ?? (value === "gone" ? GONE : error);
-  const { topic = "Scheduled event", time, cron, tz } = event ?? summary ?? {};
+  const { topic = "Scheduled event", time, key, cron, tz } = event ?? summary ?? {};
   const due = time && `${formatFullTime(time)} (${formatRelativeTime(time, currentTime.value)})`;
-  const facts = cron === undefined ? { ...due && { due }, id } : { schedule: `${cron} (${tz})`, "next run": due, id };
+  const times = cron === undefined ? { ...due && { due } } : { schedule: `${cron} (${tz})`, "next run": due };
+  const facts = { ...times, ...key && { key }, id };
   return (
     <Dialog id="scheduled-event" title={topic} onClose={close}>
       <div class="detail">
@@ -64,8 +65,16 @@ async function readEvent(id: string, summary: DelayedSummary | undefined) {
   const event = await connection.later.read(id);
   if (event === undefined) return "gone";
   const { topic, time, payload, headers } = event;
-  const { cron, tz } = summary ?? await findRecurringEvent(id, topic) ?? {};
-  return { topic, time, cron, tz, headers, payload: formatFullPayload(formatEnvelope({ topic, payload, headers })) };
+  const { key, cron, tz } = summary ?? await findRecurringEvent(id, topic) ?? {};
+  return {
+    topic,
+    time,
+    key,
+    cron,
+    tz,
+    headers,
+    payload: formatFullPayload(formatEnvelope({ topic, payload, headers })),
+  };
 }
 
 /** Looks an event up in the hub's list, since only the list has schedules. */

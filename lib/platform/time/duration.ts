@@ -1,9 +1,10 @@
 /**
- * Durations as people type them, such as `500ms`, `1.5s`, `2m`, `1h` or `7d`.
+ * Durations as people type them, such as `500ms`, `1.5s`, `2m`, `1h30m` or `7d`.
  *
  * @module
  */
-const DURATION_PATTERN = /^(\d+(?:\.\d+)?|\.\d+)(ms|s|m|h|d)?$/;
+const BARE_NUMBER = /^(?:\d+(?:\.\d+)?|\.\d+)$/;
+const NUMBER_AND_UNIT = /(\d+(?:\.\d+)?|\.\d+)(ms|s|m|h|d)/gy;
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /** A parsed duration. */
@@ -16,14 +17,18 @@ export interface Duration {
 /**
  * Parses a duration.
  *
- * @param text a number and a unit
+ * @param text a number of seconds, or numbers that each have a unit
  * @returns `undefined` if the text is not a duration
  */
 export function parseDuration(text: string): Duration | undefined {
-  const [, number, unit] = DURATION_PATTERN.exec(text) ?? [];
-  return number === undefined
-    ? undefined
-    : { milliseconds: Number(number) * UNIT_MS[unit ?? "s"], hasUnit: unit !== undefined };
+  if (BARE_NUMBER.test(text)) return { milliseconds: Number(text) * UNIT_MS.s, hasUnit: false };
+  let milliseconds = 0;
+  let parsedLength = 0;
+  for (const [part, number, unit] of text.matchAll(NUMBER_AND_UNIT)) {
+    milliseconds += Number(number) * UNIT_MS[unit];
+    parsedLength += part.length;
+  }
+  return text !== "" && parsedLength === text.length ? { milliseconds, hasUnit: true } : undefined;
 }
 
 /**

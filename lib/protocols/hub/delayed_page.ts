@@ -21,6 +21,8 @@ export interface DelayedPageQuery {
 
 /** An event on a page. Its `time` is when it is due next. */
 export interface DelayedSummary extends EventHead {
+  /** The key with which the event was published. */
+  readonly key?: string;
   /** The cron expression and its time zone, if the event recurs. */
   readonly cron?: string;
   readonly tz?: string;

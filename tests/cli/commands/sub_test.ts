@@ -22,8 +22,8 @@ Deno.test("ollie sub applies filters, counts, formats and terminators", async ()
   const { ids } = await createBus(directory.path, COLORS);
   const print = async (...args: string[]) => (await callOllie(["sub", ...args, directory.path])).stdout;
   assert.equal(await print("-c", "3"), "red\none\nblue\n");
-  assert.equal(await print("-c", "2", "-e", "color"), "red\ngreen");
-  assert.equal(await print("-c", "3", "-e", "color", "-e", "color.>"), "red\nblue\ngreen");
+  assert.equal(await print("-c", "2", "-e", "color"), "red\ngreen\n");
+  assert.equal(await print("-c", "3", "-e", "color", "-e", "color.>"), "red\nblue\ngreen\n");
   assert.equal(await print("-c", "4", "-f", "text"), "color red\nnumber one\ncolor.dark blue\ncolor green\n");
   assert.equal(await print("-c", "2", "-0"), "red\n\0one\n\0");
   assert.equal(await print("-c", "2", "-0ftext"), "color red\0number one\0");
@@ -35,6 +35,25 @@ Deno.test("ollie sub applies filters, counts, formats and terminators", async ()
   ]]);
   assert.match(lines[0].time, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z$/);
   assert.equal(await print("-c", "1", "--after", ids[1]), "blue\n");
+});
+
+Deno.test("ollie sub ends each event with a newline if its options can select several, except with -f raw", async () => {
+  using directory = temporaryDirectory();
+  await createBus(directory.path, [["a", "21"], ["a", ""], ["b", "two\nlines\n"], ["a", "5"]]);
+  const outputs = {
+    "-m -c 4": "21\n\ntwo\nlines\n5\n",
+    "--all -e a": "21\n\n5\n",
+    "--last 2": "two\nlines\n5\n",
+    "--latest": "two\nlines\n5\n",
+    "--all -f raw": "21two\nlines\n5",
+    "-e a": "21",
+    "-m -c 1": "21",
+    "--last 1": "5",
+    "--latest -e a": "5",
+  };
+  for (const [options, output] of Object.entries(outputs)) {
+    assert.equal((await callOllie(["sub", ...options.split(" "), directory.path])).stdout, output, options);
+  }
 });
 
 Deno.test("-f text prints an event on one line, also if its payload has several, unless -0 ends it by a NUL", async () => {

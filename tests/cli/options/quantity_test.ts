@@ -30,6 +30,8 @@ Deno.test("lengths of time", () => {
     [".5s", 500],
     ["2m", 120_000],
     ["1h", 3_600_000],
+    ["1h30m", 5_400_000],
+    ["1d12h0.5s250ms", 129_600_750],
     ["7d", 604_800_000],
     ["3650d", 315_360_000_000],
     ["0", 0],
@@ -38,10 +40,10 @@ Deno.test("lengths of time", () => {
   assert.throws(() => parseDuration("36501d", "--older-than"), /--older-than takes at most 36500d, not "36501d"/);
   assert.equal(parseTimeout("24d", "--timeout"), 2_073_600_000);
   assert.throws(() => parseTimeout("25d", "--timeout"), /--timeout takes at most 24d, not "25d"/);
-  for (const text of ["", "s", "5 s", "-1s", "1y", "1h30m", "Infinity"]) {
+  for (const text of ["", "s", "5 s", "-1s", "1y", "1h30", "1h 30m", "h30m", "1h.", "Infinity"]) {
     assert.throws(
       () => parseDuration(text, "--timeout"),
-      /--timeout takes a duration such as 500ms, 5s, 2m or 1h, not "/,
+      /--timeout takes a duration such as 500ms, 5s, 2m or 1h30m, not "/,
     );
   }
 });

@@ -134,7 +134,7 @@ Deno.test("a command of ollie work trusts the --ca of its worker, also in anothe
     ollie sub --all -e result bus`,
     { cwd: made.path },
   );
-  assert.equal(stdout, "done", stderr);
+  assert.equal(stdout, "done\n", stderr);
 });
 
 Deno.test("a server in its sandbox trusts --ca for its bus", async () => {

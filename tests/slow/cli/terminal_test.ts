@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { ScriptedHub } from "../../servers/hub/scripted_hub.ts";
-import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startServer } from "../../support/ollie.ts";
+import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startListening, startServer } from "../../support/ollie.ts";
 import { awaitPortRelease } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -171,5 +171,41 @@ for (const subcommand of ["hub", "serve9p"]) {
     terminal.signal("SIGKILL");
     await terminal.status;
     await awaitPortRelease(port);
+  });
+}
+
+Deno.test("ollie later shows a key and a local time on a terminal, and also the id in a pipe", async () => {
+  using directory = temporaryDirectory();
+  const env = { BUS: directory.path, TZ: "Asia/Tokyo" };
+  const { stdout } = await ollie(["pub", "-v", "--at", "2999-12-24T18:00", "--key", "tea", "-d", "", env.BUS], { env });
+  assert.deepEqual((await onTerminal('later "$BUS"', env)).split("\n", 2), [
+    "DUE                        TOPIC  KEY OR ID",
+    "2999-12-24T18:00:00+09:00  event  tea",
+  ]);
+  const columns = ["2999-12-24T09:00:00.000000000Z", "event", stdout.trimEnd(), "", "", "", "tea"];
+  assert.equal((await ollie(["later", env.BUS])).stdout, `${columns.join("\t")}\n`);
+});
+
+for (const scheme of ["", "sqlite:"]) {
+  Deno.test(`ollie pub says on a terminal if no process would publish an event of ${scheme}PATH when it is due`, async () => {
+    const starts = [
+      (bus: string) => Running.sub("-m", bus),
+      async (bus: string) => (await startServer("--listen", "tcp:0", bus)).running,
+      async (bus: string) => (await startListening("hub", ["--listen", "0", bus])).running,
+    ];
+    for (const start of starts) {
+      using directory = temporaryDirectory();
+      const env = { BUS: `${scheme}${directory.path}/bus`, TZ: "UTC" };
+      assert.equal(await onTerminal('pub -d now "$BUS"', env), "");
+      {
+        await using _running = await start(env.BUS);
+        assert.equal(await onTerminal('pub --in 1h -d later "$BUS"', env), "");
+      }
+      assert.match(
+        await onTerminal('pub --at 2999-12-24T18:00 -d later "$BUS"', env),
+        /^ollie pub: an event is due at 2999-12-24T18:00:00\+00:00, but only a running ollie publishes it; .* tick /,
+      );
+      assert.match(await onTerminal('later "$BUS"', env), /^ollie later: an event is due at /m);
+    }
   });
 }

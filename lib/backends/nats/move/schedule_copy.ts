@@ -14,6 +14,7 @@ import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import type { CronSchedule } from "../../../platform/time/cron.ts";
 import { parseMetadata } from "../../store/event_table.ts";
+import { SCHEDULE_KEY } from "../../store/ledger.ts";
 import type { MoveSource } from "../../store/move/source.ts";
 import { findLastOccurrence } from "../../store/schedules.ts";
 import { MIN_MINOR_VERSION, type NatsDelayedEvents } from "../delayed_events.ts";
@@ -24,7 +25,7 @@ import { topicToSubject } from "../subject.ts";
 import { describeExcess, dropReservedHeaders, measureMessage } from "./events.ts";
 import type { MessageLimits } from "./limits.ts";
 
-/** Upper bound of the headers of a schedule and of its due event, in bytes, apart from the topic in them. */
+/** Upper bound of the headers of a schedule and of its due event, in bytes, apart from the topic and the key. */
 const SCHEDULE_HEADER_BYTES = 1024;
 
 /** Number of schedules that are in memory at once, and the bytes after which no further one is read. */
@@ -34,12 +35,14 @@ type ScheduleRow = [
   id: string,
   due: string,
   topic: string,
+  key: string | null,
   metadata: string | null,
   payload: Uint8Array,
   ...[cron: string, timeZone: string] | [cron: null, timeZone: null],
 ];
 
-const SELECT_SCHEDULES = "SELECT id, due, topic, metadata, payload, cron, zone FROM schedules ORDER BY due, id";
+const SELECT_SCHEDULES =
+  `SELECT id, due, topic, ${SCHEDULE_KEY}, metadata, payload, cron, zone FROM schedules ORDER BY due, id`;
 
 /** A schedule that can move. */
 interface PlannedSchedule {
@@ -62,7 +65,7 @@ export async function* planSchedules(source: MoveSource, limits: MessageLimits):
   let bytes = 0;
   for (const row of source.store.sql.iterateArrays<ScheduleRow>(SELECT_SCHEDULES)) {
     const planned = await planSchedule(source, row, limits);
-    if (typeof planned === "string") source.reportLoss(describeLoss(row[0], row[2], planned));
+    if (typeof planned === "string") source.reportLoss(describeLoss(row[3] ?? row[0], row[2], planned));
     else if (batch.push(planned) === BATCH.schedules || (bytes += planned.event.payload.length) > BATCH.bytes) {
       yield batch;
       [batch, bytes] = [[], 0];
@@ -74,19 +77,19 @@ export async function* planSchedules(source: MoveSource, limits: MessageLimits):
 /** Returns a schedule as it moves, or why it cannot. */
 async function planSchedule(
   source: MoveSource,
-  [id, due, topic, metadata, payload, cron, timeZone]: ScheduleRow,
+  [id, due, topic, key, metadata, payload, cron, timeZone]: ScheduleRow,
   limits: MessageLimits,
 ): Promise<PlannedSchedule | string> {
   if (limits.minorVersion < MIN_MINOR_VERSION) return `it needs NATS 2.${MIN_MINOR_VERSION}, not ${limits.version}`;
   const { via, headers: allHeaders } = parseMetadata(metadata);
   const headers = dropReservedHeaders(allHeaders, (description) => source.reportLoss(description));
-  const bytes = measureMessage({ topic, payload, headers, via }) + SCHEDULE_HEADER_BYTES + 2 * measureUtf8(topic);
-  const excess = describeExcess(bytes, limits);
+  const headerBytes = SCHEDULE_HEADER_BYTES + 2 * measureUtf8(topic) + 3 * measureUtf8(key ?? "");
+  const excess = describeExcess(measureMessage({ topic, payload, headers, via }) + headerBytes, limits);
   if (excess !== undefined) return excess;
   if (readPriority(headers) !== 0) {
     source.reportLoss(`the priorities of schedules: ${MISSING_FEATURES.priority.reason}`);
   }
-  const event = { id, topic, payload, options: { headers, via } };
+  const event = { id, topic, payload, options: { headers, via, key: key ?? undefined } };
   if (cron === null) return { event, due };
   const times = await loadCronSchedule(topic, { cron, timeZone }).catch(errorMessage);
   if (typeof times === "string") return times;
@@ -106,7 +109,7 @@ export async function copySchedules(
 ): Promise<void> {
   const publishLate = ({ topic, payload, options }: NewEvent, dueAt: number) => {
     const headers = deductLateness(options.headers, Date.now() - dueAt);
-    return retained.publish(topicToSubject(stream.prefix, topic), payload, { ...options, headers });
+    return retained.publish(topicToSubject(stream.prefix, topic), payload, { via: options.via, headers });
   };
   const copySchedule = async ({ event, due, recurrence }: PlannedSchedule) => {
     const dueAt = parseEpochMs(due);
@@ -119,13 +122,13 @@ export async function copySchedules(
     } catch (error) {
       // Only the server knows its time zones.
       if (toErrorCode(error) !== "failed") throw error;
-      return source.reportLoss(describeLoss(event.id, event.topic, errorMessage(error)));
+      return source.reportLoss(describeLoss(event.options.key ?? event.id, event.topic, errorMessage(error)));
     }
     if (dueAt <= Date.now()) await publishLate(event, findLastOccurrence(times, dueAt, Date.now()));
   };
   for await (const batch of planSchedules(source, limits)) await Promise.all(batch.map(copySchedule));
 }
 
-function describeLoss(id: string, topic: string, reason: string): string {
-  return `the schedule ${id} of ${topic}: ${reason}`;
+function describeLoss(name: string, topic: string, reason: string): string {
+  return `the schedule ${name} of ${topic}: ${reason}`;
 }

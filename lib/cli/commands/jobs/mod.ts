@@ -17,9 +17,9 @@ import { sleep } from "../../../platform/async/timers.ts";
 import { toPrintable, toSingleLine } from "../../../platform/encoding/printable.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { UsageError } from "../../errors.ts";
-import { splitAction } from "../../options/action.ts";
+import { prependDefaultBus, splitAction } from "../../options/action.ts";
 import { createFormatOptions, HELP_OPTION } from "../../options/args.ts";
-import { mayBeBus, parseBusArgs, parseBusOperand } from "../../options/bus.ts";
+import { parseBusArgs, parseBusOperand } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { requireBus } from "../../options/missing_bus.ts";
 import { resolveBus } from "../../options/resolve_bus.ts";
@@ -118,7 +118,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const normalizedArgs = args.map((arg, at) => arg === "-f" && isFormat(args[at + 1]) ? "--format" : arg);
   const { values, backendFlags, operands } = await parseBusArgs(options, normalizedArgs);
   const [action, rest] = splitAction(ACTIONS, operands);
-  const [operand, ...ids] = action === undefined ? rest : prependDefaultBus(action, rest);
+  const takesIds = action !== undefined && action !== "list" && !isGroupAction(action);
+  const [operand, ...ids] = takesIds ? prependDefaultBus(rest) : rest;
   checkIds(values, action, operand ?? "BUS", ids);
   const address = parseBusOperand(operand);
   checkOptions(values, action);
@@ -158,15 +159,6 @@ export async function run(args: readonly string[]): Promise<number> {
 
 function isGroupAction(action: Action | undefined): action is "pause" | "resume" | "remove-filter" | "delete" {
   return action === "pause" || action === "resume" || action === "remove-filter" || action === "delete";
-}
-
-/**
- * Adds the default bus to operands that begin with an id: a word without a slash or a scheme that names no directory.
- */
-function prependDefaultBus(action: Action, operands: readonly string[]): readonly string[] {
-  const [first = ""] = operands;
-  if (mayBeBus(first) || action === "list" || isGroupAction(action)) return operands;
-  return [parseBusOperand(undefined), ...operands];
 }
 
 function checkIds({ state }: Values, action: Action | undefined, address: string, ids: readonly string[]): void {

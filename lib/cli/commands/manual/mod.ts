@@ -65,6 +65,7 @@ export function formatManualPage(commands: readonly DescribedCommand[], version:
       ...commands.map((command) => formatSubcommand(command, highlighter)),
     ),
     formatSection("TOPICS AND FILTERS", text(TOPICS), table(FILTERS)),
+    formatSection("DURATIONS AND TIMES", text(DURATIONS), table(TIMES)),
     formatSection(
       "ADDRESSES",
       text(ADDRESSES),
@@ -172,6 +173,20 @@ const FILTERS: Choices = {
   "anything else": "matches exactly that text",
   "\\color/#, \\color*": `matches exactly the topic after the backslash. Without the backslash, ollie takes such a
 FILTER for a mistaken wildcard of MQTT or of a shell, refuses it, and suggests the right one`,
+};
+
+/** The forms of a duration. */
+const DURATIONS = `A DURATION has one or more numbers, each with the unit ms, s, m, h or d, such as 500ms or 1h30m. A
+number alone counts seconds; an age, as in --older-than, needs its unit. A TIME has one of these forms:`;
+
+/** The forms of a time. */
+const TIMES: Choices = {
+  "2026-12-24, 2026-12-24T18:00":
+    "a local time. For another zone, append Z, +01:00 or [Europe/Berlin] to the time of day",
+  "18:00": `a time of day: the next one for --at and --expires, and the last one for --since. For --until, it is the
+first one after --since, or else today's`,
+  "10m, 1h30m": "that long after now for --at and --expires, and that long ago for --since and --until",
+  now: "the present time",
 };
 
 /** The introduction to the kinds of buses. */

@@ -55,9 +55,9 @@ const options = {
   in: {
     heading: "Delayed and recurring events (--key KEY replaces the one with that KEY)",
     value: "DURATION",
-    help: "publish after a delay, such as 10m or 2h",
+    help: "publish after a delay, such as 10m or 1h30m",
   },
-  at: { value: "TIME", help: "publish at TIME, such as 2099-12-24T18:00 (local time)" },
+  at: { value: "TIME", help: "publish at TIME, such as 18:00 or 2099-12-24T18:00 (local time)" },
   cron: { value: "EXPRESSION", help: "publish on a cron schedule, such as '0 3 * * *' for 3:00 each day" },
   tz: { value: "ZONE", help: "use the time zone ZONE for --cron, such as Europe/Berlin (default: your time zone)" },
 } as const;
@@ -161,10 +161,19 @@ async function parseCommandLine(args: readonly string[]): Promise<CommandLine> {
   const topic = operands[1] ?? values.topic ?? "event";
   checkTopic(topic);
   const headers = rawHeaders && (await loadHeaderRules()).normalizeHeaders(topic, rawHeaders);
-  if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).initTimeZone();
-  const hasTiming = (values.in ?? values.at ?? values.cron ?? values.ttl) !== undefined;
+  const usesLocalTime = values.json || (values.at ?? values.cron) !== undefined || mayPrintSchedulerHint(values);
+  if (usesLocalTime) (await loadTimeZone()).initTimeZone();
+  const hasTiming = isScheduled(values) || values.ttl !== undefined;
   const getTiming = hasTiming ? await (await loadTiming()).parseTiming(topic, values) : undefined;
   return { address, backendFlags, values, topic, headers, readsLines: values.lines || values.json, getTiming };
+}
+
+function isScheduled(values: Values): boolean {
+  return (values.in ?? values.at ?? values.cron) !== undefined;
+}
+
+function mayPrintSchedulerHint(values: Values): boolean {
+  return isScheduled(values) && Deno.stderr.isTerminal();
 }
 
 /** Refuses options that contradict each other. */
@@ -251,7 +260,7 @@ async function openTarget({ address, backendFlags, values, readsLines, getTiming
     await confineIfExposed(listWrittenFiles(address, { creates: true }));
     // A plain event is only a file. Keys, schedules and the lines of --json need more code.
     const isPlain = values.key === undefined && getTiming === undefined && !values.json;
-    const mayNeedLedger = values.json || (values.key ?? values.in ?? values.at ?? values.cron) !== undefined;
+    const mayNeedLedger = values.json || values.key !== undefined || isScheduled(values);
     if (mayNeedLedger) await (await loadSqliteImporter()).importSqlite();
     const FilePublisher = isPlain ? DirectoryPublisher : (await loadCompletePublisher()).CompletePublisher;
     return { publisher: new FilePublisher(path, { sync }), permissions: ["read", "write"] };
@@ -280,12 +289,14 @@ async function publishOne(commandLine: CommandLine, { publisher }: Target, repor
   await report(published, payload);
 }
 
-async function createReporter({ values }: CommandLine, { bus }: Target): Promise<Reporter> {
+async function createReporter({ address, values }: CommandLine, { bus }: Target): Promise<Reporter> {
   // A server chooses the ids, and could put a terminal's control characters into them.
   const escapesIds = values.verbose && bus !== undefined && Deno.stdout.isTerminal();
   const printable = escapesIds ? await import("../../../platform/encoding/printable.ts") : undefined;
+  const hint = mayPrintSchedulerHint(values) ? await loadSchedulerHint() : undefined;
   let isFirst = true;
-  return async ({ id, duplicate }, payload) => {
+  return async ({ id, time, duplicate }, payload) => {
+    if (isFirst && Date.parse(time) > Date.now()) hint?.warnIfNoScheduler("ollie pub", address, time);
     const missing = isFirst ? bus?.capabilities.missingStream : undefined;
     isFirst = false;
     if (missing !== undefined) await warn(`published, but ${missing.address} keeps no events, since ${missing.reason}`);
@@ -328,6 +339,10 @@ function loadTimeZone(): Promise<typeof import("../../options/time_zone.ts")> {
 
 function loadTiming(): Promise<typeof import("./timing.ts")> {
   return importModule(new URL("./timing.ts", import.meta.url));
+}
+
+function loadSchedulerHint(): Promise<typeof import("../../output/scheduler_hint.ts")> {
+  return importModule(new URL("../../output/scheduler_hint.ts", import.meta.url));
 }
 
 function loadSinglePublisher(): Promise<typeof import("../../../backends/sqlite/single_publisher.ts")> {

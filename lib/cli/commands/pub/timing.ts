@@ -10,7 +10,7 @@ import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import { UsageError } from "../../errors.ts";
 import { parseDuration } from "../../options/quantity.ts";
-import { parseTimeOption } from "../../options/time.ts";
+import { parseFutureTime } from "../../options/time.ts";
 import { logLine } from "../../output/failure.ts";
 
 /**
@@ -41,8 +41,9 @@ export async function parseTiming(
     return () => ({ due: formatEpochMs(Date.now() + milliseconds), ttlMs });
   }
   if (at === undefined) return () => ({ ttlMs });
-  const due = parseTimeOption(at, "--at");
+  const startedAt = formatEpochMs(Date.now());
+  const due = parseFutureTime(at, "--at");
   // A script may compute a time that is overdue, and its event must not be lost.
-  if (due < formatEpochMs(Date.now())) logLine("ollie pub", `--at ${at} has passed: publishing now`);
+  if (due < startedAt) logLine("ollie pub", `--at ${at} has passed: publishing now`);
   return () => ({ due, ttlMs });
 }

@@ -86,6 +86,21 @@ export function hashScheduleKey(topic: string, key: string | readonly unknown[])
   return `key-${hash("sha256", JSON.stringify([topic, key]), "hex").slice(0, 20)}`;
 }
 
+/**
+ * Returns a key that no other user has. With another user's idempotency key or producer, a client could suppress an
+ * event, or discover its id.
+ */
+export function scopeKey({ name = "" }: { readonly name?: string }, key: string): string {
+  // The quotes end the name unambiguously.
+  return `${JSON.stringify(name)}${key}`;
+}
+
+/** Returns the key of a schedule as its author has written it, without the prefix of {@linkcode scopeKey}. */
+export function unscopeKey(author: string | undefined, key: string): string {
+  const prefix = scopeKey({ name: author }, "");
+  return key.startsWith(prefix) ? key.slice(prefix.length) : key;
+}
+
 /** Maximum bytes of a key or a producer's id that is stored as it is. Rising keys share pages, and hashes do not. */
 const MAX_STORED_ID_BYTES = 128;
 

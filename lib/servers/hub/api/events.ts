@@ -469,6 +469,7 @@ const DELAYED_EVENT = defineModel(
   {
     ...EVENT_HEAD,
     time: describe(TIME, "When the event is due next."),
+    key: describeOptional(v.string(), "The key with which the event was published."),
     cron: describeOptional(v.string(), "The cron expression, if the event recurs."),
     tz: describeOptional(v.string(), "The time zone of the cron expression."),
     author: describeOptional(v.string(), "The user who has scheduled the event."),

@@ -98,10 +98,10 @@ async function readPage(context: RequestContext, query: DelayedPageQuery): Promi
 }
 
 async function summarizeEvent(context: RequestContext, event: DelayedEvent): Promise<DelayedSummary> {
-  const { id, time, topic, cron, timeZone: tz } = event;
+  const { id, time, topic, key, cron, timeZone: tz } = event;
   const { payload, headers } = await readVisibleEvent(context, id) ?? {};
   const content = payload && { size: payload.length, preview: decodePreview(payload) };
-  return { id, time, topic, cron, tz, author: headers?.[PUBLISHED_BY], ...content };
+  return { id, time, topic, key, cron, tz, author: headers?.[PUBLISHED_BY], ...content };
 }
 
 /** Returns the start of a payload; `undefined` if that is not UTF-8. */

@@ -24,7 +24,7 @@ import { toError } from "../../../platform/runtime/errors.ts";
 import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
-import { scopeKey } from "../../auth/access.ts";
+import { scopeKey } from "../../../core/bus/publish/recurrence.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { ClientSession } from "./session.ts";

@@ -70,7 +70,7 @@ for (const scheme of ["ws", "wss"] as const) {
       const { code, stdout, stderr } = await ollie(args, { env });
       assert.equal(code, 0, `${args[0]}: ${stdout}${stderr}`);
     }
-    assert.equal((await ollie(["sub", "--all", `${hub.path}/bus`])).stdout, "redgreen");
+    assert.equal((await ollie(["sub", "--all", `${hub.path}/bus`])).stdout, "red\ngreen\n");
   });
 
   Deno.test(`ollie pub reaches ${scheme}:// through SOCKS`, async () => {

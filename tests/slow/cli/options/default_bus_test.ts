@@ -1,6 +1,6 @@
 /** `$OLLIE_BUS`, the bus of command lines without a BUS. */
 import assert from "node:assert/strict";
-import { ollie } from "../../../support/ollie.ts";
+import { ollie, shell } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("subcommands use the BUS operand, then $OLLIE_BUS, then the current directory", async () => {
@@ -30,4 +30,18 @@ Deno.test("a hub does not serve itself when $OLLIE_BUS is its own address", asyn
     stderr,
     /^ollie hub: cannot serve ws:\/\/localhost:8080 at its own address: name another bus/,
   );
+});
+
+Deno.test("prune, later cancel and work take their bus from $OLLIE_BUS", async () => {
+  using directory = temporaryDirectory();
+  const script = `set -e
+    ollie pub -d red -t color
+    ollie pub -d blue -t color
+    ollie pub --in 1h30m --key tea -d ready -t reminder
+    ollie later cancel tea
+    ollie later
+    ollie prune --keep 1 >&2
+    ollie work -g paint --rate 10/1m30s --drain -- cat`;
+  const { code, stdout, stderr } = await shell(script, { env: { OLLIE_BUS: `${directory.path}/bus` } });
+  assert.deepEqual([code, stdout], [0, "blue"], stderr);
 });
