@@ -38,7 +38,9 @@ export async function writeImage(unpacked: string, output: string): Promise<void
     const licenses = `${root}/usr/share/licenses/ollie`;
     for (const file of ["LICENSE", NOTICES]) await copy(`${unpacked}/${file}`, `${licenses}/${file}`);
     await Deno.writeTextFile(`${licenses}/${NOTICES}`, generateLibraryNotices(libraries), { append: true });
-    await Deno.mkdir(`${directory}/context/bus`);
+    // The image must not depend on the umask of its builder.
+    await run("chmod", "-R", "u=rwX,go=rX", root);
+    await run("mkdir", "-m", "777", `${root}/bus`);
     // Only this format of images has a health check.
     const options = ["--format", "docker", "--timestamp", "0", "--tag", name, "--file", CONTAINERFILE];
     await run(...podman, "build", "--quiet", ...options, `${directory}/context`);

@@ -10,11 +10,15 @@ const IMAGE = `localhost/ollie:${PACKAGE_METADATA.version}`;
 
 const OPTIONS = ["--read-only", "--cap-drop=all", ...COMMON];
 
-Deno.test("the image serves a healthy hub, and stops it on SIGTERM", async () => {
-  await using podman = new Podman();
+async function loadImage(podman: Podman): Promise<void> {
   await unpackTo(`${podman.path}/unpacked`);
   await writeImage(`${podman.path}/unpacked`, `${podman.path}/image.tar`);
   assert.equal((await podman.run("load", "--quiet", "--input", `${podman.path}/image.tar`)).code, 0);
+}
+
+Deno.test("the image serves a healthy hub, and stops it on SIGTERM", async () => {
+  await using podman = new Podman();
+  await loadImage(podman);
 
   const help = await podman.run("run", "--rm", ...OPTIONS, IMAGE, "--version");
   assert.deepEqual(help, { code: 0, stdout: `ollie ${PACKAGE_METADATA.version}`, stderr: "" });
@@ -51,4 +55,21 @@ Deno.test("the image serves a healthy hub, and stops it on SIGTERM", async () =>
 
   await podman.run("kill", "--signal", "TERM", "hub");
   assert.equal((await podman.run("wait", "hub")).stdout, "0");
+});
+
+Deno.test("each user can publish to /bus and serve it, also after another user", async () => {
+  await using podman = new Podman();
+  await loadImage(podman);
+  // Podman may give a new volume to the user of its first container. So the default user comes first.
+  const users = ["65532:65532", "1234", "1234:0", "4321:4321", "0"];
+  const getOptions = (user: string) => [...OPTIONS, "--user", user, "--volume", "events:/bus", IMAGE];
+  for (const user of users) {
+    const published = await podman.run("run", "--rm", ...getOptions(user), "pub", "--data", user, "/bus", "user");
+    assert.deepEqual({ user, ...published }, { user, code: 0, stdout: "", stderr: "" });
+  }
+
+  await podman.run("run", "--detach", "--name", "hub", ...getOptions("1234"), "hub", "/bus");
+  await until("a healthy hub", async () => (await podman.run("healthcheck", "run", "hub")).code === 0);
+  const served = await podman.run("exec", "hub", "/usr/bin/ollie", "events", "--format", "text", "ws://127.0.0.1:8080");
+  assert.deepEqual(served, { code: 0, stdout: users.map((user) => `user ${user}`).join("\n"), stderr: "" });
 });
