@@ -1,6 +1,7 @@
 /**
  * The shell examples of the README, on the bundle and without other programs. `--doc` runs its TypeScript.
- * `tests/integration/docs` runs the same examples with npx and curl, and the one that mounts.
+ * `tests/system/install_test.ts` runs the same examples with the installed command and curl, and
+ * `tests/integration/docs/mount_test.ts` the one that mounts.
  */
 import { needsLinux } from "../support/linux.ts";
 import { runPage } from "../support/page.ts";

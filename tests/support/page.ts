@@ -5,12 +5,10 @@
  * A block is `sh`, or `sh background` for programs that run until the end of the page, or `cron` for lines of a
  * crontab. A `text` block has the output of the block before it. If that block prints nothing, it has the output of the
  * last program in the background. A block marked `ignore` needs another machine. One marked `mount` needs a kernel that
- * mounts, so `tests/integration/docs/mount_test.ts` runs it. If a page defines the function `ollie`, each terminal gets
- * that one, and so runs the source.
+ * mounts, so `tests/integration/docs/mount_test.ts` runs it.
  */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
-import { fileURLToPath } from "node:url";
 import { OLLIE_IN_SHELL, Running, shell } from "./ollie.ts";
 import { freePort } from "./ports.ts";
 import { temporaryDirectory } from "./temporary.ts";
@@ -44,7 +42,7 @@ export function parseExamples(page: string): Example[] {
 
 /** Returns whether {@linkcode runPage} runs an example. */
 export function runsHere({ language, mark, code }: Example): boolean {
-  // `.ci/run` and `tests/stress/demo_test.ts` run the tasks of the README.
+  // `.ci/run`, `tests/stress/demo_test.ts` and `tests/system/install_test.ts` run the tasks of the README.
   return ["sh", "cron"].includes(language) && ["", "background"].includes(mark) && !code.includes("npx ");
 }
 
@@ -88,7 +86,7 @@ export function writeNamedExamples(page: string, home: string, numbers: Readonly
 export interface PageOptions {
   /** The ports of running servers that the examples use, by the ports in the page. */
   readonly ports?: Readonly<Record<string, number>>;
-  /** Shell functions for each terminal, in place of the page's definition of `ollie`. */
+  /** Lines that each terminal runs first, such as shell functions. */
   readonly definition?: string;
   /** Runs after the last example, while the programs in the background go on. It gets their directory. */
   readonly afterwards?: (home: string) => Promise<void>;
@@ -100,7 +98,7 @@ export interface PageOptions {
  * @param page its path from the root of the project
  */
 export async function runPage(page: string, options: PageOptions = {}): Promise<void> {
-  const { ports, afterwards } = options;
+  const { ports, definition = "", afterwards } = options;
   using directory = temporaryDirectory();
   const home = directory.path;
   // Examples use these buses, and read these files.
@@ -113,11 +111,9 @@ export async function runPage(page: string, options: PageOptions = {}): Promise<
     free[port] ??= await freePort();
   }
   writePythonFiles(page, home, free);
-  const definition = options.definition ?? parseExamples(page).find(({ code }) => code.includes("ollie() {"))?.code;
-  const setUp = definition === undefined ? "" : `cd "${fileURLToPath(ROOT)}"\n${definition}cd "${home}"\n`;
   const homeInShell = home.replaceAll(" ", "\\ ");
   const adapted = (code: string) =>
-    setUp + code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")
+    definition + code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")
       .replace(/^python3(?= .*\.py$)/gm, PYTHON)
       // Another $HOME would be without Deno's cache.
       .replaceAll("/tmp/", `${homeInShell}/tmp/`).replaceAll("~/", `${homeInShell}/`).replace(PORTS, (port) =>

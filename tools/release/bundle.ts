@@ -53,6 +53,9 @@ const SHARED_MODULES = new Set(
 /** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
 const NATIVE_PACKAGE = "npm:@number0/iroh";
 
+/** The pattern of the files in a bundle that import that package. */
+export const IROH_MODULES = "*lib-backends-iroh-package.js";
+
 /** Optional packages that Ollie does not use: two helpers of `ws`, two of the Redis client, and one of `debug`. */
 const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"];
 

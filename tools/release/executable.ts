@@ -7,11 +7,8 @@
  */
 import { globSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { writeBundle, writeImportMap } from "./bundle.ts";
+import { IROH_MODULES, writeBundle, writeImportMap } from "./bundle.ts";
 import { getBundleArguments, ROOT } from "./program.ts";
-
-/** With these modules, Deno would embed the native library of Iroh. */
-const EXCLUDED_MODULES = "*lib-backends-iroh-package.js";
 
 /**
  * Compiles the executable.
@@ -24,7 +21,8 @@ export async function compileOllie(output: string, ...flags: readonly string[]):
   const directory = await Deno.makeTempDir({ prefix: "ollie-bundle-" });
   try {
     await writeBundle(directory);
-    for (const name of globSync(EXCLUDED_MODULES, { cwd: directory })) await Deno.remove(`${directory}/${name}`);
+    // With these modules, Deno would embed the native library of Iroh.
+    for (const name of globSync(IROH_MODULES, { cwd: directory })) await Deno.remove(`${directory}/${name}`);
     return await compileBundle(directory, output, ...flags);
   } finally {
     await Deno.remove(directory, { recursive: true });

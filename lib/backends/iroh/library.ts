@@ -12,7 +12,7 @@ import { errorReason, formatMissingPermission } from "../../platform/runtime/err
 import { hasPermission } from "../../platform/runtime/system.ts";
 
 /** The builds of the library. The keys are target triples. */
-const BUILDS_BY_TARGET: Readonly<Record<string, string>> = {
+export const BUILDS_BY_TARGET: Readonly<Record<string, string>> = {
   "x86_64-unknown-linux-gnu": "linux-x64-gnu",
   "aarch64-unknown-linux-gnu": "linux-arm64-gnu",
   "aarch64-apple-darwin": "darwin-arm64",

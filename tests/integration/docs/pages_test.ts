@@ -1,4 +1,4 @@
-/** The shell examples of the README and of the guides run, and print what the pages say. */
+/** The shell examples of the guides run, and print what the pages say. */
 import { globSync } from "node:fs";
 import { NatsServer } from "../backends/nats/nats_server.ts";
 import { TestRedis } from "../backends/redis/redis_server.ts";
@@ -14,7 +14,7 @@ const CURRENT_NATS = `nats-server() { ${NatsServer.program} "$@"; }\n`;
 
 const pages = globSync("docs/**/*.md").filter((path) => !TESTED_ELSEWHERE.test(path)).sort();
 
-for (const page of ["README.md", ...pages]) {
+for (const page of pages) {
   const code = parseExamples(page).filter(runsHere).map(({ code }) => code).join("");
   if (code === "") continue;
   Deno.test(`the shell examples of ${page} run, and print what it says`, async () => {
