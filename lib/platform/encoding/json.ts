@@ -31,14 +31,6 @@ const MAX_PORTABLE_DEPTH = 100;
 const SYNTAX_CHARACTERS = new Uint8Array(128);
 for (const character of "\t\n\r +-.0123456789,:[]{}Eaeflnrstu") SYNTAX_CHARACTERS[character.charCodeAt(0)] = 1;
 
-/** Declares `JSON.rawJSON`, which is newer than TypeScript's types. */
-declare global {
-  interface JSON {
-    /** Returns a value that `JSON.stringify` writes as this text. Some browsers lack it. */
-    rawJSON?(text: string): unknown;
-  }
-}
-
 /**
  * Parses JSON so that `JSON.stringify` writes its numbers as they were: 12345678901234567890 does not fit a double.
  * Where the platform lacks `JSON.rawJSON`, numbers are doubles.
@@ -50,7 +42,8 @@ declare global {
  */
 export function parseJson(text: string): unknown {
   const plain = parsePlainJson(text);
-  const { rawJSON } = JSON;
+  // TypeScript's types lack `rawJSON`, and JSR refuses a package that adds to global types.
+  const { rawJSON } = JSON as { rawJSON?(text: string): unknown };
   if (rawJSON === undefined || canRoundTripNumbers(text)) return plain;
   return JSON.parse(text, (_name, value, context?: { readonly source?: string }) => {
     // V8 15.0 can misread a name that has an escape. The member then has no source.

@@ -23,10 +23,7 @@ const POLYFILLED = [
 ];
 
 /** Uses that first check whether the browser has the API. */
-const GUARDED = [
-  "lib/dashboard/events/detail.tsx: JSON.isRawJSON",
-  "lib/platform/encoding/json.ts: JSON.rawJSON",
-];
+const GUARDED = ["lib/dashboard/events/detail.tsx: JSON.isRawJSON"];
 
 const project = new Project({
   compilerOptions: {

@@ -111,9 +111,11 @@ Deno.test("a payload keeps its text without its white space, and takes no other 
 
 Deno.test("an envelope keeps a megabyte of numbers without an object for each", () => {
   const payload = `[${Array(250_000).fill("1e5").join(",")}]`;
-  const { rawJSON } = JSON;
+  // TypeScript's types lack `rawJSON`.
+  const json = JSON as { rawJSON?(text: string): unknown };
+  const { rawJSON } = json;
   let objects = 0;
-  JSON.rawJSON = (text) => {
+  json.rawJSON = (text) => {
     objects++;
     return rawJSON?.(text);
   };
@@ -123,7 +125,7 @@ Deno.test("an envelope keeps a megabyte of numbers without an object for each", 
     assert.equal(formatEnvelope(event("a", payload)), `{"type":"a","id":"","payload":${payload}}`);
     assert.equal(objects, 0);
   } finally {
-    JSON.rawJSON = rawJSON;
+    json.rawJSON = rawJSON;
   }
 });
 
