@@ -26,6 +26,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+      # The checkout belongs to the runner's user, so git would refuse it to the container's root.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
       - if: ${{ !inputs.all }}
         run: .ci/run

@@ -1,4 +1,5 @@
 # Releases a tag such as v0.1.0: the files that people download, and the module. The tag has to be the version in deno.json.
+# Only the last job makes anything public. After a failure, run the failed jobs or all jobs again.
 name: release
 
 on:
@@ -7,6 +8,8 @@ on:
 
 # Each job says for itself what it may do.
 permissions: {}
+
+concurrency: release-${{ github.ref }}
 
 env:
   REPOSITORY: ${{ github.server_url }}/${{ github.repository }}
@@ -31,7 +34,6 @@ jobs:
       - uses: denoland/setup-deno@v2
         with:
           deno-version: 2.9.6
-      # Finds errors that would otherwise stop the last job, after the release is published.
       - run: deno publish --dry-run
       - run: deno task release --tag "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v7
@@ -39,6 +41,7 @@ jobs:
           name: release
           path: dist/release/
           if-no-files-found: error
+          overwrite: true
 
   # Run each executable on a machine of its kind before it is released.
   smoke:
@@ -101,13 +104,7 @@ jobs:
         with:
           name: release
           path: dist/release
-      - run: deno run --allow-all tools/release/npm.ts "$REPOSITORY"
       - run: deno run --allow-all tools/release/linux_packages.ts "$REPOSITORY"
-      - uses: actions/upload-artifact@v7
-        with:
-          name: npm
-          path: dist/npm/
-          if-no-files-found: error
       - uses: actions/upload-artifact@v7
         with:
           name: download-packages
@@ -115,6 +112,7 @@ jobs:
             dist/release/*.deb
             dist/release/*.rpm
           if-no-files-found: error
+          overwrite: true
 
   image:
     needs: smoke
@@ -138,6 +136,7 @@ jobs:
           path: dist/release
       # Podman creates files that belong to other users, so it has to run as root.
       - run: |
+          sudo apt-get update
           sudo apt-get install -y podman
           sudo "$(command -v deno)" run --allow-all tools/release/image.ts
       - uses: actions/upload-artifact@v7
@@ -145,9 +144,10 @@ jobs:
           name: download-image-${{ matrix.os }}
           path: dist/release/*-image.tar.gz
           if-no-files-found: error
+          overwrite: true
 
   # This job signs the files. CONTRIBUTING.md says how to make the key for that.
-  download:
+  draft:
     needs: [check, packages, image]
     permissions:
       contents: write
@@ -172,42 +172,24 @@ jobs:
           merge-multiple: true
           path: dist/release
       - run: |
+          sudo apt-get update
           sudo apt-get install -y minisign
           printf '%s\n' "$MINISIGN_KEY" > "$RUNNER_TEMP/minisign.key"
           deno run --allow-all tools/release/installers.ts "$REPOSITORY" "$RUNNER_TEMP/minisign.key"
         env:
           MINISIGN_KEY: ${{ secrets.MINISIGN_KEY }}
-      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --generate-notes dist/release/*
+      - run: tools/release/draft.sh
         env:
           GH_TOKEN: ${{ github.token }}
 
-  # The registry trusts this workflow, so no secret is needed. The main package comes last, since it needs the others.
-  npm:
-    needs: download
+  publish:
+    needs: draft
     permissions:
-      contents: read
+      contents: write
+      # Shows JSR and npm which workflow this is, so that no secret is needed.
       id-token: write
     runs-on: ubuntu-24.04
-    timeout-minutes: 15
-    steps:
-      - uses: actions/setup-node@v6
-        with:
-          node-version: 24
-      - uses: actions/download-artifact@v7
-        with:
-          name: npm
-          path: dist/npm
-      - run: for package in dist/npm/{client,platform-*,ollie}.tgz; do npm publish --access public "./$package"; done
-
-  # A published version of the module cannot be removed, so this is the last step.
-  module:
-    needs: download
-    permissions:
-      contents: read
-      # Shows the registry which project this is, so that no secret is needed.
-      id-token: write
-    runs-on: ubuntu-24.04
-    timeout-minutes: 15
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
         with:
@@ -215,4 +197,10 @@ jobs:
       - uses: denoland/setup-deno@v2
         with:
           deno-version: 2.9.6
-      - run: deno publish
+      # Trusted publishing needs npm 11.5.1, which the runner's own Node lacks.
+      - uses: actions/setup-node@v6
+        with:
+          node-version: ^24.7
+      - run: tools/release/publish.sh
+        env:
+          GH_TOKEN: ${{ github.token }}
