@@ -5,6 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { generate } from "mqtt-packet";
+import { getCeiling } from "../../../lib/platform/runtime/memory_ceilings.ts";
 import { MAX_PIPELINED_REQUESTS } from "../../../lib/servers/http/transports/node_messages.ts";
 import { writeAll } from "../../../tests/servers/hub/bytes_reader.ts";
 import { encodeFrame, envelopeFrame, OPCODE, RawWebSocket } from "../../../tests/servers/hub/raw_websocket.ts";
@@ -12,11 +13,15 @@ import { sleep } from "../interrupt.ts";
 
 const FAR_FUTURE = "2999-01-01T00:00:00Z";
 
+/** Number of subscriptions with `until` that fit in the hub's ceiling of open requests. */
+const MAX_UNTIL_SUBSCRIPTIONS = 2000;
+
 /** The loads by their labels. */
 export const LOADS: Readonly<Record<string, (user: HostileUser) => Promise<unknown>>> = {
   async "subscriptions with `until`"(user) {
     const request = (ref: number) => ({ type: "__subscribe", payload: { topic: user.room, until: FAR_FUTURE }, ref });
-    await user.openAll((socket) => socket.say(...Array.from({ length: 99 }, (_, ref) => request(ref))));
+    const length = user.divideCeiling(MAX_UNTIL_SUBSCRIPTIONS);
+    await user.openAll((socket) => socket.say(...Array.from({ length }, (_, ref) => request(ref))));
     await user.publish(900, 10);
   },
   "WebSocket pings": (user) => user.flood(encodeFrame({ opcode: OPCODE.ping })),
@@ -34,7 +39,10 @@ export const LOADS: Readonly<Record<string, (user: HostileUser) => Promise<unkno
     return user.flood(encode({ type: "__subscribe", payload, ref: 1 }));
   },
   "new filters"(user) {
-    const topic = Array.from({ length: 450 }, (_, index) => `${user.room}.${index}.*`);
+    const topic = Array.from(
+      { length: Math.min(450, user.divideCeiling(getCeiling("filters"))) },
+      (_, index) => `${user.room}.${index}.*`,
+    );
     return user.flood(...["__subscribe", "__unsubscribe"].map((type) => encode({ type, payload: { topic } })));
   },
   presence: (user) =>
@@ -66,7 +74,7 @@ export const LOADS: Readonly<Record<string, (user: HostileUser) => Promise<unkno
   },
   async "MQTT subscriptions"(user) {
     const topic = user.room.replaceAll(".", "/");
-    const subscriptions = Array.from({ length: 99 }, (_, index) => (
+    const subscriptions = Array.from({ length: user.divideCeiling(getCeiling("mqttFilters")) }, (_, index) => (
       { topic: index === 0 ? topic : `$share/${user.name}-${index}/${topic}`, qos: 0 as const }
     ));
     await user.sendOnAll(user.mqttPort, [
@@ -86,12 +94,19 @@ class HostileUser {
   /** A name may have 100 connections. One is left for its publisher. */
   connectionCount = 99;
   readonly #port: number;
+  readonly #nameCount: number;
 
-  constructor(name: string, port: number, mqttPort: number) {
+  constructor(name: string, port: number, mqttPort: number, nameCount: number) {
     this.name = name;
     this.room = `chat.${name}`;
     this.#port = port;
     this.mqttPort = mqttPort;
+    this.#nameCount = nameCount;
+  }
+
+  /** Returns a connection's share of a ceiling. Beyond it, the hub would disconnect the load instead of bearing it. */
+  divideCeiling(total: number): number {
+    return Math.floor(total / this.#nameCount / this.connectionCount);
   }
 
   connect(): Promise<RawWebSocket> {
@@ -159,7 +174,7 @@ async function discardInput(connection: Deno.Conn, pauseMs = 0): Promise<void> {
 
 if (import.meta.main) {
   const [load, port, mqttPort, ...names] = Deno.args;
-  const users = names.map((name) => new HostileUser(name, Number(port), Number(mqttPort)));
+  const users = names.map((name) => new HostileUser(name, Number(port), Number(mqttPort), names.length));
   Promise.all(users.map(({ connected }) => connected.promise)).then(() => console.log("connected"));
   await Promise.all(users.map(LOADS[load]));
 }
