@@ -11,12 +11,18 @@ import { findReachedNodes, loadDeclarations } from "../release/npm_types.ts";
 /** Types that stable signatures name, but that are outside semantic versioning themselves. */
 const UNSTABLE_TYPES = ["RawBus", "Transport"];
 
+/** Entry points that docs/stability.md calls experimental. */
+const EXPERIMENTAL_ENTRIES = ["./iroh", "./ntfy"];
+
 const HEADING = `// The stable API of Ollie: the exports of each entry point, and then all types that they refer to.
-// "deno task api" writes this file. ${UNSTABLE_TYPES.join(" and ")} are outside semantic versioning.`;
+// "deno task api" writes this file. ${
+  UNSTABLE_TYPES.join(", ")
+} and all names of presence are outside semantic versioning.`;
 
 /** Returns the text of `docs/api.txt`. */
 export async function formatApiListing(): Promise<string> {
-  const entries = Object.entries(project.exports).filter(([name]) => !name.startsWith("./unstable/"));
+  const entries = Object.entries(project.exports)
+    .filter(([name]) => !name.startsWith("./unstable/") && !EXPERIMENTAL_ENTRIES.includes(name));
   const modules = await loadDeclarations(entries.map(([, path]) => path));
   const exportLists = modules.map((module, index) => {
     const names = module.getExportSymbols().map((symbol) => `  ${symbol.getName()}\n`).sort();
