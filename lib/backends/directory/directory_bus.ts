@@ -34,6 +34,7 @@ import { isExpired } from "../../core/event/headers.ts";
 import type { Jobs, RawWorkGroups, RawWorkOptions } from "../../core/work/work.ts";
 import { type BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
+import { requestDirectory } from "../../platform/files/permission_prompt.ts";
 import { PinnedPath, resolveTrustedPath } from "../../platform/files/pinned_path.ts";
 import { resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
@@ -154,11 +155,12 @@ export class DirectoryBus extends AbstractBus {
    *
    * @param path the directory, which may be missing. A later change of a link in the path, or of the working directory,
    * has no effect
-   * @throws {BusError} Outside Deno, and on Windows.
+   * @throws {BusError} Outside Deno, on Windows, and if the user denies Deno's prompt for the directory.
    */
   constructor(path: string, options: DirectoryBusOptions = {}) {
     super();
     checkDirectorySupport(path);
+    requestDirectory(`open ${path}`, path);
     const bus = this.#bus = new PinnedPath(path);
     this.#sync = options.sync;
     this.#onProgress = options.onProgress;

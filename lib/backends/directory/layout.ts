@@ -8,10 +8,21 @@
  * @module
  */
 import { getParentDirectory, ignoreNotFound, lstatIfExists } from "../../platform/files/paths.ts";
+import { requestLinkTarget } from "../../platform/files/permission_prompt.ts";
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
 import { caller, checkPath, confirmPath, createCheckedDirectories } from "../../platform/files/trust.ts";
-import { createDirectory, ignorePrivateGroup, inheritPermissions } from "../../platform/files/writer.ts";
-import type { FileInfo } from "../../platform/runtime/system.ts";
+import {
+  createDirectory,
+  createFile,
+  generateTemporaryPath,
+  ignorePrivateGroup,
+  inheritPermissions,
+  PRIVATE_FILE,
+  probeUserId,
+  removeQuietly,
+} from "../../platform/files/writer.ts";
+import { hasCode, tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { type FileInfo, hasPermission } from "../../platform/runtime/system.ts";
 import { checkFence } from "../store/move/fence.ts";
 
 /** A subdirectory of a bus, or `.` for the bus itself. Check a parent before its children. */
@@ -22,6 +33,11 @@ export type Subdirectory = "." | "events" | "tmp" | "via" | "headers" | "cursors
  * systems count in steps of two seconds.
  */
 export const MTIME_GRANULARITY_MS = 2000;
+
+/** The reason and the remedy if {@linkcode refusesColons} is true. */
+export const NO_COLONS_REASON =
+  "its file system allows no colons in file names, and the name of each event has some; " +
+  'use a database there, with an address such as "sqlite:bus.db"';
 
 /** Maximum size of {@linkcode checkedDirectories}. */
 const MAX_CHECKED_DIRECTORIES = 1000;
@@ -47,6 +63,7 @@ export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): 
   }
   const key = `${info.ino} ${info.uid} ${info.mode} ${path}`;
   if (!checkedDirectories.has(key)) {
+    requestLinkTarget(`use ${busPath}`, busPath);
     confirmPath(busPath);
     // Only root refuses a subdirectory that others can change.
     if (!caller.isConfined && !caller.uid && (info.uid !== 0 || isSharedDirectory(info))) checkPath(path);
@@ -71,6 +88,8 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
     if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
     throw new Error(`${path} is not a directory, or is behind a link without a target`);
   }
+  // A delayed event would otherwise be accepted, and fail only when it is due.
+  if (subdirectory === "work" && refusesColons(busPath)) throw new Error(NO_COLONS_REASON);
   // A user who can open a database can lock it for ever.
   const kind = subdirectory === "index" || subdirectory === "work" ? "writers' directory" : "directory";
   const permissions = inheritPermissions(ignorePrivateGroup(Deno.statSync(getParentDirectory(path))), kind);
@@ -79,6 +98,29 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
   const deniedBits = (~eventsMode & 0o011) * 0o7;
   createDirectory(path, { ...permissions, mode: permissions.mode & ~deniedBits });
   return checkSubdirectory(busPath, subdirectory);
+}
+
+/**
+ * Whether the file system of a bus refuses a colon in a name, as FAT, exFAT and some SMB shares do. It creates a file
+ * to find out, and returns `false` if this process cannot.
+ */
+export function refusesColons(busPath: string): boolean {
+  const part = (["tmp", "."] as const).find((part) => tryOrUndefined(() => checkSubdirectory(busPath, part)));
+  const directory = `${busPath}/${part}`;
+  if (part === undefined || !hasPermission("write", directory)) return false;
+  const probe = generateTemporaryPath(`${directory}/:`);
+  try {
+    createFile(probe, "", PRIVATE_FILE).close();
+    removeQuietly(probe);
+    return false;
+  } catch (error) {
+    return mayBeRefusedName(error) && tryOrUndefined(() => probeUserId(directory)) !== undefined;
+  }
+}
+
+/** Whether an error is one that drivers report for a forbidden character: ENOENT in exfat-fuse, EINVAL in Linux. */
+export function mayBeRefusedName(error: unknown): boolean {
+  return hasCode(error, "ENOENT", "EINVAL");
 }
 
 /** Whether a publisher is writing an event under a name, or has done so. The sidecar files of that name are its own. */

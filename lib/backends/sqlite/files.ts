@@ -40,11 +40,11 @@ import {
   isMountPoint,
   OTHERS_WRITE,
   type Permissions,
+  placeNewFile,
   PRIVATE_FILE,
   removeQuietly,
   STICKY_BIT,
   syncParent,
-  tryLinkFile,
 } from "../../platform/files/writer.ts";
 import {
   createSystemError,
@@ -177,10 +177,10 @@ function createDatabase(path: string, requested: Permissions | undefined): void 
       PRAGMA fullfsync = ON; BEGIN; PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${FORMAT};
       ${schema}; INSERT INTO identity VALUES ('${generateIdentity()}'); COMMIT; PRAGMA journal_mode = WAL`);
     resources.dispose();
+    placeNewFile(temporary, path);
+  } catch (error) {
     // Another process may have been faster.
-    if (!tryLinkFile(temporary, path) && lstatIfExists(path) === undefined) {
-      throw new Error("its file system has no hard links; create the bus on another one, and copy the file here");
-    }
+    if (!isSystemError(error, "AlreadyExists")) throw error;
   } finally {
     removeQuietly(temporary);
   }

@@ -4,7 +4,7 @@
  * @module
  */
 import { createSystemError, CWD_REMOVED_REASON, isSystemError, tryOrUndefined } from "../runtime/errors.ts";
-import { type FileInfo, system } from "../runtime/system.ts";
+import { type FileInfo, hasPermission, system } from "../runtime/system.ts";
 
 /**
  * Returns the directory of a file.
@@ -66,8 +66,11 @@ export function normalizePath(path: string): string {
     .reduce((parent, name) => name === ".." ? parent.slice(0, parent.lastIndexOf("/")) : `${parent}/${name}`, "");
 }
 
-/** Returns a path if it exists, or else its nearest parent that does; an empty text if it has none. */
+/**
+ * Returns a path if it exists, or else its nearest parent that does; an empty text if it has none. It skips those that
+ * Deno would ask the user about.
+ */
 export function findExistingPath(path: string): string {
-  if (path === "" || tryOrUndefined(() => system.lstatSync(path)) !== undefined) return path;
+  if (path === "" || tryOrUndefined(() => hasPermission("read", path) && system.lstatSync(path))) return path;
   return findExistingPath(path.slice(0, Math.max(0, path.lastIndexOf("/"))));
 }

@@ -188,7 +188,7 @@ export function writeFileAtomically(
     file.tryLockSync?.(true);
     file.syncSync();
     if (disposition === "replace") system.renameSync(temporary, path);
-    else system.linkSync(temporary, path);
+    else placeNewFile(temporary, path);
     removeQuietly(temporary);
     syncParent(path);
     return file;
@@ -196,6 +196,23 @@ export function writeFileAtomically(
     removeQuietly(temporary);
     file.close();
     throw error;
+  }
+}
+
+/**
+ * Gives a finished file a name that must be free. The caller removes the temporary name, which may remain.
+ *
+ * @throws {Deno.errors.AlreadyExists} If the name is taken.
+ */
+export function placeNewFile(temporary: string, path: string): void {
+  try {
+    system.linkSync(temporary, path);
+  } catch (error) {
+    if (!hasCode(error, "EPERM", "ENOSYS", "ENOTSUP")) throw error;
+    // FAT has no hard links, and a rename alone would replace the file of a faster process. So an empty file takes the
+    // name first. A process that finds it in that moment refuses it.
+    createFile(path, "", PRIVATE_FILE).close();
+    system.renameSync(temporary, path);
   }
 }
 

@@ -18,6 +18,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event
 import { Queue } from "../../../platform/async/queue.ts";
 import { BusError, toErrorCode, toUnacknowledgedError } from "../../../platform/errors/bus_error.ts";
 import { ignoreNotFound, lstatIfExists } from "../../../platform/files/paths.ts";
+import { needsPrompt, requestPermission } from "../../../platform/files/permission_prompt.ts";
 import type { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { openRegularFile } from "../../../platform/files/regular_file.ts";
 import {
@@ -352,6 +353,10 @@ class Batch {
   /** Creates the files of an event. Returns the one in `tmp/`; `undefined` if the name is taken. */
   stage(name: string, event: EventFile): OpenFile | undefined {
     const { payload, sync = true } = event;
+    // A program that started with `--allow-read` was not asked when it opened the bus.
+    if (this.#names.size === 0 && needsPrompt("write", `${this.#busPath}/tmp`)) {
+      requestPermission(`publish to ${this.#busPath}`, "write", this.#busPath);
+    }
     const permissions = this.#checkSubdirectory("events");
     this.#checkSubdirectory("tmp");
     const temporary = `${this.#busPath}/tmp/${name}`;

@@ -13,6 +13,7 @@ import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { type Clock, createIncreasingClock, systemClock } from "../../../platform/time/clock.ts";
 import { formatName, parseNameTime } from "../../store/event_name.ts";
+import { mayBeRefusedName, NO_COLONS_REASON, refusesColons } from "../layout.ts";
 import { type BatchLedger, type EventFile, EventWriter, findOrigin } from "./event_writer.ts";
 
 /** Options of a {@linkcode DirectoryPublisher}. */
@@ -79,6 +80,9 @@ export class DirectoryPublisher implements Publisher {
       return await writing;
     } catch (error) {
       if (error instanceof BusError) throw error;
+      if (mayBeRefusedName(error) && refusesColons(this.bus.path)) {
+        throw wrapError(error, `cannot publish to ${this.bus.name}: ${NO_COLONS_REASON}`);
+      }
       const isDenied = error instanceof Deno.errors.PermissionDenied;
       const remedy = isDenied ? "; ollie doctor checks the permissions of a bus" : "";
       throw wrapError(error, `cannot publish to ${this.bus.name}: ${errorReason(error, this.bus.path)}${remedy}`);

@@ -21,7 +21,13 @@ import {
 } from "../../../platform/files/writer.ts";
 import { type Log, logToConsole } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage, errorReason, isOutOfDescriptors, tryOrUndefined } from "../../../platform/runtime/errors.ts";
-import { type FileInfo, onExit, onUncaughtError, type OpenFile } from "../../../platform/runtime/system.ts";
+import {
+  type FileInfo,
+  hasPermission,
+  onExit,
+  onUncaughtError,
+  type OpenFile,
+} from "../../../platform/runtime/system.ts";
 import { DurableSqlite, resizeReserve } from "../../../platform/sqlite/durable_sqlite.ts";
 import { FailedSyncError, recoverFromFailedSync } from "../../../platform/sqlite/failed_sync.ts";
 import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
@@ -109,7 +115,7 @@ export class SharedDatabase implements AsyncDisposable {
   get isOnNetwork(): boolean {
     return this.#isOnNetwork ??= tryOrUndefined(() => {
       const path = findExistingPath(this.bus.path) || ".";
-      return isOnNetworkFileSystem(path, Deno.statSync(path));
+      return hasPermission("read", path) && isOnNetworkFileSystem(path, Deno.statSync(path));
     }) ?? false;
   }
 

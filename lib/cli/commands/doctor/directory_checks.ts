@@ -6,7 +6,13 @@
 import { hasIdentity, readOrCreateIdentity } from "../../../backends/directory/identity.ts";
 import { LARGE_DIRECTORY_FILES, LARGE_DIRECTORY_REMEDY } from "../../../backends/directory/index/listing.ts";
 import { repairIndex } from "../../../backends/directory/index/repair.ts";
-import { checkSubdirectory, statEvent, type Subdirectory } from "../../../backends/directory/layout.ts";
+import {
+  checkSubdirectory,
+  NO_COLONS_REASON,
+  refusesColons,
+  statEvent,
+  type Subdirectory,
+} from "../../../backends/directory/layout.ts";
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
 import { INCOMPLETE_EVENT_REMEDY, readSidecars } from "../../../backends/directory/sidecars.ts";
 import { SharedDatabase } from "../../../backends/directory/work/database.ts";
@@ -66,6 +72,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
   } catch (error) {
     return [problem("bus", `cannot look into ${path}: ${errorReason(error, path)}`, "ask its owner for access")];
   }
+  if (refusesColons(path)) return [errorToFinding("disk", NO_COLONS_REASON, "")];
   if (!found) {
     return [problem("bus", `there is no bus at ${path}`, "check the path, or publish an event to create one")];
   }

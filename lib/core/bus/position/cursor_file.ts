@@ -27,6 +27,7 @@ import {
   writeLocked,
 } from "../../../platform/files/locked_file.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
+import { requestDirectory } from "../../../platform/files/permission_prompt.ts";
 import { resolveTrustedPath } from "../../../platform/files/pinned_path.ts";
 import { caller, confirmPath, resolveTrustedSymlink } from "../../../platform/files/trust.ts";
 import {
@@ -81,6 +82,7 @@ export class CursorFile implements Cursor {
    * @throws {BusError} If the file is damaged, in use, or cannot be read and written.
    */
   static async open(path: string): Promise<CursorFile> {
+    requestDirectory(`use the cursor ${path}`, path, getParentDirectory(path));
     const cursor = new CursorFile(path);
     try {
       cursor.#path = resolveTrustedPath(resolveTrustedSymlink(path));
