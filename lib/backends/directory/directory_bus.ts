@@ -181,6 +181,7 @@ export class DirectoryBus extends AbstractBus {
     this.#host = new DirectoryHost({
       database: this.#publisher.database,
       isStalled,
+      countStalls: () => this.#reader.follower.stalls,
       getFollower: () => (isStalled() ? this.#fallbackReader : this.#reader).follower,
       update: () => this.#queryIndex((index) => index),
       read: (name) => this.#files.read(name),

@@ -103,6 +103,8 @@ export class DirectoryFollower {
   head: TableHead = { epoch: "0", seq: 0 };
   /** Why new events cannot be indexed; `undefined` if they can. */
   stallReason: string | undefined;
+  /** Number of errors so far that have begun or prolonged a stall. */
+  stalls = 0;
   /** Without a listener, new rows are not read. */
   listener: TailListener<Offset> | undefined;
   readonly #bus: PinnedPath;
@@ -236,6 +238,7 @@ export class DirectoryFollower {
     if (stallReason !== undefined && stallReason !== this.stallReason) {
       warn({ message: `new events in ${this.#bus.name} wait: ${stallReason}` });
     }
+    if (stallReason !== undefined) this.stalls++;
     this.stallReason = stallReason;
   }
 

@@ -8,17 +8,25 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "./bus_files.ts";
 import { replace } from "./scripted_watch.ts";
 
-Deno.test("a subscriber and a worker wait for an event while their process has too many open files", async () => {
+/** Runs the program that has too many open files for a while, and checks that it receives each event and its job. */
+async function checkProgram(...args: string[]): Promise<void> {
   using directory = temporaryDirectory();
   Deno.writeTextFileSync(`${directory.path}/event`, "red");
   Deno.writeTextFileSync(`${directory.path}/second`, "green");
   const program = fileURLToPath(new URL("out_of_files_program.ts", import.meta.url));
+  const command = [Deno.execPath(), "run", "--no-check", "-A", program, directory.path, ...args];
   const { stdout, stderr } = await new Deno.Command("sh", {
-    args: ["-c", 'ulimit -n 100; exec "$@"', "-", Deno.execPath(), "run", "--no-check", "-A", program, directory.path],
+    args: ["-c", 'ulimit -n 100; exec "$@"', "-", ...command],
   }).output();
   const text = new TextDecoder();
   assert.equal(text.decode(stdout), "event red\njob red, attempt 1\nevent green\n", text.decode(stderr));
-});
+}
+
+Deno.test("a subscriber and a worker wait for an event while their process has too many open files", () =>
+  checkProgram());
+
+Deno.test("a worker gets the job of an event that another process has numbered during a stall", () =>
+  checkProgram("stalled"));
 
 Deno.test("a subscription begins once there are file descriptors, and the directory is then watched", async () => {
   using directory = temporaryDirectory();

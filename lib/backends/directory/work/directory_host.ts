@@ -38,6 +38,8 @@ export interface GroupBus extends Pick<GroupHost, "publish"> {
   getFollower(): DirectoryFollower;
   /** Whether the bus's index has stalled. */
   isStalled(): boolean;
+  /** Returns a number that grows with each stall. */
+  countStalls(): number;
   /** Brings the index of {@linkcode getFollower} up to date, and returns it. */
   update(): Promise<EventIndex | undefined>;
   read(name: string): RawEvent | "gone" | "none";
@@ -117,10 +119,13 @@ export class DirectoryHost extends TableHost implements GroupHost {
 
   override follow(group: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {
     super.follow(group, { onEvents, onError }, signal);
-    const stopPoll = startPoll(
-      () => this.#bus.isStalled() && this.update(signal).then(onEvents, onError),
-      STALLED_POLL_INTERVAL_MS,
-    );
+    let endedStalls = 0;
+    const stopPoll = startPoll(() => {
+      // Look once more after a stall: the index in memory may have lacked an event that the shared one has reported.
+      if (this.#bus.countStalls() === endedStalls) return;
+      if (!this.#bus.isStalled()) endedStalls = this.#bus.countStalls();
+      this.update(signal).then(onEvents, onError);
+    }, STALLED_POLL_INTERVAL_MS);
     signal.addEventListener("abort", stopPoll);
   }
 
