@@ -7,7 +7,7 @@ import { interruptSignal, runInterruptibly, sleep } from "./interrupt.ts";
 import { createTemporaryDirectory, execute } from "./measure.ts";
 import { PARTS } from "./parts.ts";
 import { PAGE, replaceSection } from "./report.ts";
-import { describeSetup } from "./setup.ts";
+import { describeDate, describeSetup } from "./setup.ts";
 
 /** Time after which a part has failed, in minutes. A part that waits for a lost event would never exit. */
 const PART_TIMEOUT_MINUTES = 20;
@@ -36,7 +36,7 @@ async function main(): Promise<number> {
     const seconds = Math.round((performance.now() - startedAt) / 1000);
     console.error(`${name}: ${table === undefined ? "FAILED after " : ""}${seconds} s`);
     if (table === undefined) failed.push(name);
-    else await report(name, table);
+    else await report(name, `${table}\n\n${describeDate()}`);
   }
   if (failed.length > 0) console.error(`cannot measure ${failed.join(", ")}: see the errors above`);
   return failed.length > 0 ? 1 : 0;

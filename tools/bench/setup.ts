@@ -21,6 +21,11 @@ export async function describeSetup(): Promise<string> {
   ].join("\n");
 }
 
+/** Returns the line that dates a table, since later runs may measure only some parts. */
+export function describeDate(): string {
+  return `Measured on ${Temporal.Now.plainDateISO("UTC")}, on ${cpus()[0].model}.`;
+}
+
 async function readVersion(command: readonly string[]): Promise<string> {
   // The parts that need a missing program fail; the others still run.
   const output = await execute(command, { stderr: "null" }).catch(() => "");
