@@ -83,6 +83,11 @@ Deno.test("a user who follows what the task prints has the command, without the 
     assert.equal(printed, "b 1\nb 2\nb 3\n1\n");
   });
 
+  await t.step("a job gets the PATH of its worker, also one without node", async () => {
+    const work = `env PATH=/none "$(command -v ollie)" work -g path -e a --drain ./bus -- /bin/sh -c 'echo $PATH'`;
+    assert.equal(await succeed(work), "/none\n".repeat(3));
+  });
+
   await t.step("it has only the permissions of the executable", async () => {
     await succeed(`echo 'console.log(Deno.permissions.querySync({ name: "env", variable: "HOME" }).state)' > probe.js`);
     const probe = await succeed(`sed 's|--no-config .*|--no-config probe.js|' "$(command -v ollie)" | sh`);

@@ -56,6 +56,8 @@ async function installCommand(command: string, store: string): Promise<void> {
 function formatScript(store: string, bundle: string): string {
   const words = [`${store}/deno`, "run", "--quiet", ...getBundleArguments(bundle)];
   return `${SCRIPT_HEADER}export DENO_NO_UPDATE_CHECK=1
+# Otherwise Deno adds itself as node to the PATH of jobs.
+export DENO_DISABLE_NODE_SHIM=1
 # Deno does not start without a path for its cache, but it need not be able to write there.
 [ -n "\${HOME-}\${DENO_DIR-}" ] || export DENO_DIR=${quoteShellWord(`${store}/cache`)}
 exec ${words.map(quoteShellWord).join(" ")} "$@"
