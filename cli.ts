@@ -7,7 +7,7 @@ import { HelpRequest } from "./lib/cli/errors.ts";
 import { importModule } from "./lib/cli/modules.ts";
 import { checkEncoding, printHelp } from "./lib/cli/options/args.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
-import { runProcess } from "./lib/cli/startup.ts";
+import { provideCroner, runProcess } from "./lib/cli/startup.ts";
 
 /**
  * All subcommands, in the order of the help and the manual.
@@ -142,4 +142,5 @@ export async function main(args: readonly string[]): Promise<number> {
   }
 }
 
+provideCroner();
 if (import.meta.main) await runProcess(main);

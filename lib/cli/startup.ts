@@ -9,12 +9,18 @@ import { importModule } from "./modules.ts";
 /** Time from the start of the process by which it must handle SIGUSR1, in milliseconds. `deno run` does after 500. */
 const DEBUGGER_DEADLINE_MS = 250;
 
-cronerLoader.load = async () => {
-  const { importCroner }: typeof import("../platform/time/croner.ts") = await importModule(
-    new URL("../platform/time/croner.ts", import.meta.url),
-  );
-  return await importCroner();
-};
+/**
+ * Lets this thread load `croner` by its URL. This is no side effect of the module, since the bundle also runs that in
+ * workers, which may not read the file.
+ */
+export function provideCroner(): void {
+  cronerLoader.load = async () => {
+    const { importCroner }: typeof import("../platform/time/croner.ts") = await importModule(
+      new URL("../platform/time/croner.ts", import.meta.url),
+    );
+    return await importCroner();
+  };
+}
 
 /** Runs the command line of this process, and exits with the status that `main` returns. */
 export async function runProcess(main: (args: readonly string[]) => Promise<number>): Promise<never> {

@@ -10,13 +10,12 @@ import { toPrintable } from "../../platform/encoding/printable.ts";
 import { UsageError } from "../errors.ts";
 import { prependDefaultBus, splitAction } from "../options/action.ts";
 import { createFormatOptions, HELP_OPTION } from "../options/args.ts";
-import { parseBusArgs, parseBusOperand } from "../options/bus.ts";
+import { looksLikeBus, parseBusArgs, parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
 import { resolveBus } from "../options/resolve_bus.ts";
 import { formatLocalTime } from "../options/time.ts";
 import { logLine } from "../output/failure.ts";
-import { warnIfNoScheduler } from "../output/scheduler_hint.ts";
 import { printResult } from "../output/stdout.ts";
 import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
@@ -64,7 +63,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   const [action, rest] = splitAction(ACTIONS, operands);
   const isCancelling = action === "cancel";
-  const [operand, ...ids] = isCancelling ? prependDefaultBus(rest) : rest;
+  const [operand, ...ids] = isCancelling ? completeOperands(rest, values.author) : rest;
   if (isCancelling && values.author === undefined && ids.length === 0) {
     throw new UsageError("name the events to cancel: cancel BUS ID..., or --author NAME");
   }
@@ -94,7 +93,6 @@ export async function run(args: readonly string[]): Promise<number> {
     } else {
       const format = values.json ? formatJsonLines : Deno.stdout.isTerminal() ? formatTable : formatRows;
       await printResult(format(events));
-      if (events.length > 0) warnIfNoScheduler("ollie later", address, events[0].time);
     }
     return 0;
   }
@@ -110,6 +108,12 @@ export async function run(args: readonly string[]): Promise<number> {
     status = 1;
   }
   return status;
+}
+
+/** Adds the default bus to the operands of `cancel`. A single one is a key, even if it has a colon or a slash. */
+function completeOperands(operands: readonly string[], author: string | undefined): readonly string[] {
+  const isSoleKey = operands.length === 1 && author === undefined && !looksLikeBus(operands[0]);
+  return isSoleKey ? [parseBusOperand(undefined), ...operands] : prependDefaultBus(operands);
 }
 
 /** Finds the events with an id or a key. The id is a hash of the key, to which a hub with tokens adds the author. */
@@ -144,7 +148,7 @@ function formatTable(events: readonly DelayedEvent[]): string {
   return formatAlignedTable(columns, rows);
 }
 
-/** Formats the events for programs. Each value has a fixed column, and columns that are all empty end no line. */
+/** Formats the events for programs. Trailing columns that are empty in every row are left out. */
 function formatRows(events: readonly DelayedEvent[]): string {
   const rows = events.map(({ id, time, topic, key = "", cron = "", timeZone = "", author = "" }) => {
     return [time, topic, id, cron, timeZone, toPrintable(author), toPrintable(key)];

@@ -11,8 +11,9 @@ import { compileFilters } from "../../core/filter/filter.ts";
 import { warn } from "../../platform/runtime/errors.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION } from "../options/args.ts";
-import { parseBusArgs, parseBusOperand } from "../options/bus.ts";
+import { BUS_VARIABLE, parseBusArgs, parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
+import { readOptionalEnv } from "../options/environment.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { checkRules, parseLimits, PRUNABLE_BACKENDS } from "../options/limits.ts";
 import { resolveBus } from "../options/resolve_bus.ts";
@@ -38,7 +39,7 @@ const options = {
 /** The subcommand's definition, from which its help, completions and manual page are made. */
 export const command: Command = {
   name: "prune",
-  operands: [{ value: "BUS", backends: PRUNABLE_BACKENDS, optional: true }],
+  operands: [{ value: "BUS", backends: PRUNABLE_BACKENDS, optional: true, hasNoFallback: true }],
   description: `Apply a retention policy once: remove the events that exceed any of the limits. ollie also removes
 events whose time to live (TTL) has ended. In a directory, it removes files that killed publishers left in tmp/ over an
 hour ago.
@@ -67,6 +68,10 @@ event of a directory takes 4 KB or more. So if payloads are small, give --keep a
 export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   checkOperands(operands, 1);
+  // The current directory may only look like a bus, and would lose the old files in its `tmp/`.
+  if ((operands[0] ?? readOptionalEnv(BUS_VARIABLE)) === undefined) {
+    throw new UsageError(`name the bus: ollie prune BUS, or set $${BUS_VARIABLE}`);
+  }
   const address = parseBusOperand(operands[0]);
   if (!PRUNABLE_BACKENDS.includes(findBackend(address).name)) {
     throw new UsageError(`cannot prune ${address}: it is not a directory, a database or NATS`);

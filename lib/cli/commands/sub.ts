@@ -43,7 +43,7 @@ export const options = {
     words: FORMATS,
     takesOthers: true,
     help:
-      "print each event as raw (its payload), text, json, or a template such as '{topic} {payload}' (default: its payload)",
+      "print each event as raw (its payload), text, json, or a template such as '{topic} {payload}' (default: its payload, on a line if there can be several)",
   },
   ...JSON_OPTION,
   null: { short: "0", help: "end each event with a NUL character" },
@@ -61,8 +61,9 @@ export const command: Command = {
   description: `Print the first event that matches, and exit. With --monitor, print all events, and wait for new ones.
 With --since, --last, --latest or --retained, print those events and exit, unless you add --monitor.
 
-Without --format, ollie prints a single event exactly as it was published. If the options can select several events, it
-ends each with a newline, unless the payload has one. With -f raw, it adds nothing.
+Without --format, ollie prints a single event exactly as it was published, also with --last 1, or with --latest and one
+topic. If the options can select several events, it ends each with a newline, unless the payload has one. With -f raw,
+it adds nothing.
 
 ollie waits for a missing directory, and creates a missing database or stream. TOPICS AND FILTERS, below, explains
 FILTER. A template may have {id}, {time}, {topic}, {payload}, {headers.NAME}, and the escapes \\n, \\t, \\0, \\\\

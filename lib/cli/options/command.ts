@@ -75,6 +75,8 @@ export interface Operand extends ValueSpec {
    * operand must be none of them.
    */
   readonly skippable?: true;
+  /** Whether only `$OLLIE_BUS` stands in for a missing BUS, and never the current directory. */
+  readonly hasNoFallback?: true;
 }
 
 /** Whether an operand is the address of a bus. */

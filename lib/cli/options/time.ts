@@ -22,8 +22,8 @@ import { parseAge } from "./quantity.ts";
 const TIME_PATTERN =
   /^(?=\d)(?:(\d{4}-\d\d-\d\d)(?:[T ](?=\d\d:)|(?=\[|$)))?(?:(\d\d?:\d\d[\d:.,]*)(Z|[+-][\d:]+)?)?(?:\[(.+)\])?$/;
 
-/** Chooses the day of a time of day. Returns a time from which the first occurrence counts. */
-type DayChooser = (now: Temporal.ZonedDateTime) => Temporal.ZonedDateTime;
+/** Returns the day on which an option means a time of day. */
+type DayChooser = (timeOfDay: Temporal.PlainTime, now: Temporal.ZonedDateTime) => Temporal.PlainDate;
 
 /**
  * Parses a time to come. A duration counts from now, and a time of day is its next occurrence.
@@ -33,7 +33,7 @@ type DayChooser = (now: Temporal.ZonedDateTime) => Temporal.ZonedDateTime;
  */
 export function parseFutureTime(text: string, option: string): string {
   if (parseDuration(text)?.hasUnit) return formatEpochMs(Date.now() + parseAge(text, option));
-  return parseClockTime(text, option, "from now", (now) => now);
+  return parseClockTime(text, option, "from now", findNextDay);
 }
 
 /**
@@ -43,20 +43,25 @@ export function parseFutureTime(text: string, option: string): string {
  * @throws {UsageError} As {@linkcode parseFutureTime} does.
  */
 export function parseStartTime(text: string, option: string): string {
-  return parseTimeAgo(text) ?? parseClockTime(text, option, "ago", (now) => now.subtract({ days: 1 }));
+  const chooseDay: DayChooser = (timeOfDay, now) => findNextDay(timeOfDay, now).subtract({ days: 1 });
+  return parseTimeAgo(text) ?? parseClockTime(text, option, "ago", chooseDay);
 }
 
 /**
- * Parses the end of a period. A duration counts back from now. A time of day is its first occurrence in the period, or
- * today's if the period has no start.
+ * Parses the end of a period. A duration counts back from now. A time of day is its first occurrence after the
+ * start, but at the latest today's.
  *
  * @param start the start of the period, in the form of `formatTime`
  * @returns the time in the same form
  * @throws {UsageError} As {@linkcode parseFutureTime} does.
  */
 export function parseEndTime(text: string, option: string, start: string | undefined): string {
-  const chooseDay: DayChooser = (now) =>
-    start === undefined ? now.startOfDay() : Temporal.Instant.from(start).toZonedDateTimeISO(now.timeZoneId);
+  const chooseDay: DayChooser = (timeOfDay, now) => {
+    const today = now.toPlainDate();
+    if (start === undefined) return today;
+    const day = findNextDay(timeOfDay, Temporal.Instant.from(start).toZonedDateTimeISO(now.timeZoneId));
+    return Temporal.PlainDate.compare(day, today) < 0 ? day : today;
+  };
   return parseTimeAgo(text) ?? parseClockTime(text, option, "ago", chooseDay);
 }
 
@@ -77,13 +82,10 @@ function parseClockTime(text: string, option: string, direction: "ago" | "from n
     );
   }
   const clockTime = timeOfDay?.replace(/^\d:/, "0$&") ?? "00:00";
-  const resolveOn = (day: string | Temporal.PlainDate) =>
-    Temporal.ZonedDateTime.from(`${day}T${clockTime}${offset ?? ""}[${zone}]`);
   let time;
   try {
-    time = date === undefined
-      ? findOccurrence(chooseDay(Temporal.Now.zonedDateTimeISO(zone)), resolveOn)
-      : resolveOn(date);
+    const day = date ?? chooseDay(Temporal.PlainTime.from(clockTime), Temporal.Now.zonedDateTimeISO(zone));
+    time = Temporal.ZonedDateTime.from(`${day}T${clockTime}${offset ?? ""}[${zone}]`);
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     throw createError(
@@ -99,14 +101,9 @@ function parseClockTime(text: string, option: string, direction: "ago" | "from n
   return formatTime(time.epochNanoseconds);
 }
 
-/** Returns the first occurrence of a time of day that is not before `earliest`. */
-function findOccurrence(
-  earliest: Temporal.ZonedDateTime,
-  resolveOn: (day: Temporal.PlainDate) => Temporal.ZonedDateTime,
-): Temporal.ZonedDateTime {
-  const day = earliest.toPlainDate();
-  const sameDay = resolveOn(day);
-  return sameDay.epochNanoseconds >= earliest.epochNanoseconds ? sameDay : resolveOn(day.add({ days: 1 }));
+/** Returns the day on which the clocks first show a time of day, from some time on. */
+function findNextDay(timeOfDay: Temporal.PlainTime, from: Temporal.ZonedDateTime): Temporal.PlainDate {
+  return from.toPlainDate().add({ days: Temporal.PlainTime.compare(timeOfDay, from) < 0 ? 1 : 0 });
 }
 
 /** Formats a time for a terminal, in the local zone and in a form that the options take. */

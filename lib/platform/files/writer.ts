@@ -210,7 +210,7 @@ export function placeNewFile(temporary: string, path: string): void {
   } catch (error) {
     if (!hasCode(error, "EPERM", "ENOSYS", "ENOTSUP")) throw error;
     // FAT has no hard links, and a rename alone would replace the file of a faster process. So an empty file takes the
-    // name first. A process that finds it in that moment refuses it.
+    // name first. Until the rename, or after a crash before it, other processes refuse that file.
     createFile(path, "", PRIVATE_FILE).close();
     system.renameSync(temporary, path);
   }

@@ -28,10 +28,12 @@ Deno.test("a time of day ends a period at its first occurrence in it", () => {
   assert.throws(() => parseEndTime("02:30[Europe/Berlin]", "--until", start), /the clocks of Europe\/Berlin skip/);
 });
 
-Deno.test("a time of day ends a period without a start today", () => {
+Deno.test("a time of day ends a period today at the latest, and today if the period has no start", () => {
   const getToday = () => new Date().toISOString().slice(0, 10);
-  const [before, end, after] = [getToday(), parseEndTime("00:00Z", "--until", undefined), getToday()];
-  assert([before, after].map((day) => `${day}T00:00:00.000000000Z`).includes(end), end);
+  for (const start of [undefined, new Date().toISOString()]) {
+    const [before, end, after] = [getToday(), parseEndTime("00:00Z", "--until", start), getToday()];
+    assert([before, after].map((day) => `${day}T00:00:00.000000000Z`).includes(end), end);
+  }
 });
 
 Deno.test("each kind of time takes a date, a duration and now", () => {

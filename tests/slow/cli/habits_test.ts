@@ -28,7 +28,7 @@ async function workplace(): Promise<TemporaryDirectory> {
 /** Command lines, in the order in which they run, each with its output. */
 const WORKING: readonly (readonly [line: string, stdout: string | RegExp, stdin?: string])[] = [
   ["sub -t size ./bus", "big\n"],
-  ["sub --all --topic=size -e color ./bus", "redbig\nblue"],
+  ["sub --all --topic=size -e color ./bus", "red\nbig\nblue\n"],
   ["topics -t size ./bus", /^size\t1\t.*\n$/],
   ["work -g sizes -t size --drain ./bus -- cat", "big\n"],
   ["token add tokens bob -t size", /^\S+\n$/],

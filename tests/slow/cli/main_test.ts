@@ -90,7 +90,7 @@ Deno.test("a wrong command line is reported in one line that names the remedy, w
       "ollie sub: --format takes raw, text or json, or a template such as '{time} {payload}', not \"xml\"",
     ],
     [["sub", "-c", "0", bus], 'ollie sub: --count takes a whole number from 1, not "0"'],
-    [["sub", "-W", "soon", bus], 'ollie sub: --timeout takes a duration such as 500ms, 5s, 2m or 1h, not "soon"'],
+    [["sub", "-W", "soon", bus], 'ollie sub: --timeout takes a duration such as 500ms, 5s, 2m or 1h30m, not "soon"'],
     [
       ["sub", "--format=jsno", bus],
       "ollie sub: --format takes raw, text or json, or a template such as '{time} {payload}', not \"jsno\"; did you mean json?",

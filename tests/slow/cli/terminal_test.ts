@@ -54,7 +54,7 @@ Deno.test("ollie sub ends each payload with a newline on a terminal, in every fo
   const env = { BUS: directory.path };
   assert.equal(await onTerminal('sub --all "$BUS"', env), "one\ntwo\n\n");
   assert.equal(await onTerminal('sub --all -f raw "$BUS"', env), "onetwo\n");
-  assert.equal((await ollie(["sub", "--all", directory.path])).stdout, "onetwo\n");
+  assert.equal((await ollie(["sub", "--all", directory.path])).stdout, "one\ntwo\n\n");
 });
 
 Deno.test("ollie sub says on a terminal that it waits, and that -m follows", async () => {
@@ -203,9 +203,8 @@ for (const scheme of ["", "sqlite:"]) {
       }
       assert.match(
         await onTerminal('pub --at 2999-12-24T18:00 -d later "$BUS"', env),
-        /^ollie pub: an event is due at 2999-12-24T18:00:00\+00:00, but only a running ollie publishes it; .* tick /,
+        /^ollie pub: the event is due at 2999-12-24T18:00:00\+00:00, but only a running ollie publishes it; .*ollie tick/,
       );
-      assert.match(await onTerminal('later "$BUS"', env), /^ollie later: an event is due at /m);
     }
   });
 }

@@ -184,14 +184,14 @@ const TIMES: Choices = {
   "2026-12-24, 2026-12-24T18:00":
     "a local time. For another zone, append Z, +01:00 or [Europe/Berlin] to the time of day",
   "18:00": `a time of day: the next one for --at and --expires, and the last one for --since. For --until, it is the
-first one after --since, or else today's`,
+first one after --since, but at the latest today's`,
   "10m, 1h30m": "that long after now for --at and --expires, and that long ago for --since and --until",
   now: "the present time",
 };
 
 /** The introduction to the kinds of buses. */
 const ADDRESSES = `A BUS is one of the addresses below. Where BUS is optional, the default is $OLLIE_BUS. Without that
-variable, it is mem: for a server, and the current directory for other subcommands.`;
+variable, it is mem: for a server, and the current directory for other subcommands, except prune.`;
 
 /** Exit statuses. */
 const EXIT_STATUS: Choices = {

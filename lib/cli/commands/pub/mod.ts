@@ -296,7 +296,7 @@ async function createReporter({ address, values }: CommandLine, { bus }: Target)
   const hint = mayPrintSchedulerHint(values) ? await loadSchedulerHint() : undefined;
   let isFirst = true;
   return async ({ id, time, duplicate }, payload) => {
-    if (isFirst && Date.parse(time) > Date.now()) hint?.warnIfNoScheduler("ollie pub", address, time);
+    if (hint !== undefined && isFirst && Date.parse(time) > Date.now()) hint.warnIfNoScheduler(address, time);
     const missing = isFirst ? bus?.capabilities.missingStream : undefined;
     isFirst = false;
     if (missing !== undefined) await warn(`published, but ${missing.address} keeps no events, since ${missing.reason}`);
@@ -341,8 +341,8 @@ function loadTiming(): Promise<typeof import("./timing.ts")> {
   return importModule(new URL("./timing.ts", import.meta.url));
 }
 
-function loadSchedulerHint(): Promise<typeof import("../../output/scheduler_hint.ts")> {
-  return importModule(new URL("../../output/scheduler_hint.ts", import.meta.url));
+function loadSchedulerHint(): Promise<typeof import("./scheduler_hint.ts")> {
+  return importModule(new URL("./scheduler_hint.ts", import.meta.url));
 }
 
 function loadSinglePublisher(): Promise<typeof import("../../../backends/sqlite/single_publisher.ts")> {

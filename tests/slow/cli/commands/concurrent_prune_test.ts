@@ -29,7 +29,7 @@ Deno.test("ollie sub with a cursor reports a gap once, continues, and exits with
   make(`${path}/bus`, names, "x");
   await ollie(["prune", "--keep", "9", `${path}/bus`]);
   // Events that were removed before the cursor began are no gap.
-  assert.deepEqual(await sub("-c", "2"), [0, "xx", ""]);
+  assert.deepEqual(await sub("-c", "2"), [0, "x\nx\n", ""]);
   await ollie(["prune", "--keep", "7", `${path}/bus`]);
   assert.deepEqual(await sub("-c", "1"), [0, "x", ""], "it had read the removed events");
   await ollie(["prune", "--keep", "3", `${path}/bus`]);

@@ -105,3 +105,12 @@ Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => 
   }
   assert.deepEqual([...Deno.readDirSync(directory.path)], []);
 });
+
+Deno.test("a hub accepts a recurring event, and publishes it", async () => {
+  using directory = temporaryDirectory();
+  const { running, address } = await startListening("hub", ["--listen", "0", directory.path]);
+  await using _hub = running;
+  const { code, stderr } = await ollie(["pub", "--cron", "* * * * * *", "-d", "1", address, "n"]);
+  assert.deepEqual([code, stderr], [0, ""]);
+  await until("the event", () => listNames(directory.path).length > 0);
+});

@@ -57,7 +57,7 @@ Deno.test("ollie prune refuses impossible limits and creates nothing", async () 
   const { path } = directory;
   const mistakes: [code: number, args: string[], message: string][] = [
     [2, ["prune", "-e", "a", path], "ollie prune: give a limit: --older-than, --keep or --max-bytes"],
-    [2, ["prune", "--keep", "1"], "ollie prune: the current directory is not a bus"],
+    [2, ["prune", "--keep", "1"], "ollie prune: name the bus: ollie prune BUS"],
     [2, ["prune", "--keep", "0", path], "--keep 0 would remove all events; name the topics to erase"],
     [2, ["prune", "--older-than", "soon", path], "--older-than takes a duration"],
     [2, ["prune", "--older-than", "30", path], "--older-than takes a duration with its unit, such as 12h, 7d or 365d"],

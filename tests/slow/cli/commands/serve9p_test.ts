@@ -105,14 +105,14 @@ Deno.test("ollie pub and ollie sub accept a 9P server as their BUS", async () =>
   assert.equal((await ollie(["sub", "-H", "-c", "2", "-f", "text", address])).stdout, "color old\ncolor red\n");
   assert.equal((await ollie(["sub", "--after", id.trim(), address])).stdout, "1");
   const cursor = `${directory.path}/cursor`;
-  assert.equal((await ollie(["sub", "-c", "3", "--cursor", cursor, address])).stdout, "oldred\n1");
+  assert.equal((await ollie(["sub", "-c", "3", "--cursor", cursor, address])).stdout, "old\nred\n1\n");
   assert.equal((await ollie(["sub", "--after", id.trim(), "-c", "1", "--cursor", `${cursor}2`, address])).stdout, "1");
   assert.equal((await ollie(["sub", "-c", "1", "--cursor", `${cursor}2`, address])).stdout, "2");
   const fromNow = ["-n", "--cursor", `${cursor}3`, address];
   await (await Running.sub(...fromNow))[Symbol.asyncDispose]();
   await shell(`ollie pub -d new ${bus} color`);
   assert.equal((await ollie(["sub", ...fromNow])).stdout, "new");
-  assert.equal((await ollie(["sub", "-c", "2", "--cursor", cursor, address])).stdout, "23");
+  assert.equal((await ollie(["sub", "-c", "2", "--cursor", cursor, address])).stdout, "2\n3\n");
 });
 
 Deno.test("a 9P server on a mem: bus reports that it has no stored events", async () => {

@@ -8,10 +8,10 @@ Deno.test("ollie sub exits with 124 after its timeout, and has printed the event
   using directory = temporaryDirectory();
   await createBus(directory.path, COLORS);
   // Double the timeout until this machine has had time to start ollie.
-  for (let milliseconds = 300, printed = ""; printed !== "red\ngreen"; milliseconds *= 2) {
+  for (let milliseconds = 300, printed = ""; printed !== "red\ngreen\n"; milliseconds *= 2) {
     const { code, stdout, stderr } = await ollie(["sub", "-me", "color", "-W", `${milliseconds}ms`, directory.path]);
     assert.deepEqual([code, stderr], [124, ""]);
-    assert(["", "red\n", "red\ngreen"].includes(stdout), stdout);
+    assert(["", "red\n", "red\ngreen\n"].includes(stdout), stdout);
     printed = stdout;
   }
   assert.equal((await ollie(["sub", "-n", "-W", ".1", directory.path])).code, 124);

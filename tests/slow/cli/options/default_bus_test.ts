@@ -38,10 +38,18 @@ Deno.test("prune, later cancel and work take their bus from $OLLIE_BUS", async (
     ollie pub -d red -t color
     ollie pub -d blue -t color
     ollie pub --in 1h30m --key tea -d ready -t reminder
+    ollie pub --at 18:00 --key user:42 -d ready -t reminder
     ollie later cancel tea
+    ollie later cancel user:42
     ollie later
     ollie prune --keep 1 >&2
     ollie work -g paint --rate 10/1m30s --drain -- cat`;
   const { code, stdout, stderr } = await shell(script, { env: { OLLIE_BUS: `${directory.path}/bus` } });
   assert.deepEqual([code, stdout], [0, "blue"], stderr);
+});
+
+Deno.test("prune does not take the current directory, which may only look like a bus", async () => {
+  using directory = temporaryDirectory();
+  const script = "mkdir events tmp; touch -d 2020-01-01 tmp/notes; ollie prune; echo $? tmp/*";
+  assert.equal((await shell(script, { cwd: directory.path })).stdout, "2 tmp/notes\n");
 });
