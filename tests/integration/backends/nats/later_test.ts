@@ -102,7 +102,7 @@ Deno.test("of the schedules with one key that are added together on NATS, the la
     ...["1", "2", "3"].map((n) => schedule(n, { due: FAR })),
   ]);
   const { id } = results[3];
-  assert.deepEqual(await bus.later?.list(), [{ id, time: FAR, topic: "n", size: 1 }]);
+  assert.deepEqual(await bus.later?.list(), [{ id, time: FAR, topic: "n", key: "k", size: 1 }]);
   assert.equal(new TextDecoder().decode((await bus.later?.read(id))?.payload), "3");
   assert.deepEqual(await storedTexts(bus), ["now"]);
 });
