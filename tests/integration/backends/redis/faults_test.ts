@@ -40,6 +40,7 @@ Deno.test("each event is stored once, and in order, when the server is killed 20
     await new Promise((resolve) => setTimeout(resolve, kills % 4));
     await server.kill();
     publish();
+    await server.repairLog();
     await server.restart();
   }
   await within(Promise.all(published), "the acknowledgements", 60_000);

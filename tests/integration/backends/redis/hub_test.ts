@@ -26,6 +26,7 @@ Deno.test("a client of one hub receives each event of another one while Redis is
     await Promise.race(published.slice(-20));
     await server.kill();
     published.push(publisher.publish("n", `${published.length}`));
+    await server.repairLog();
     await server.restart();
   }
   await within(Promise.all(published), "the acknowledgements");

@@ -2,6 +2,7 @@
  * Runs a real server on a free port: `redis-server`, or the one that $REDIS_SERVER names. Tests can kill it, and
  * restart it with its data.
  */
+import assert from "node:assert/strict";
 import "../../../../lib/backends/redis/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { freePort } from "../../../support/ports.ts";
@@ -74,6 +75,17 @@ export class TestRedis extends ServerProcess {
   async run(...command: readonly string[]): Promise<string> {
     const { stdout } = await new Deno.Command(CLIENT, { args: ["-p", `${this.port}`, ...command] }).output();
     return new TextDecoder().decode(stdout).trimEnd();
+  }
+
+  /**
+   * Removes a transaction that a kill has cut off from the end of the log. Redis 7.0 would cut only its last command, and
+   * at a later restart run the others with the next transaction.
+   */
+  async repairLog(): Promise<void> {
+    const manifest = `${this.directory.path}/appendonlydir/appendonly.aof.manifest`;
+    const args = ["-c", 'echo y | "$0" --fix "$1"', SERVER.replace(/server$/, "check-aof"), manifest];
+    const { success, stdout, stderr } = await new Deno.Command("sh", { args }).output();
+    assert(success, await new Blob([stdout, stderr]).text());
   }
 
   override async restart(): Promise<void> {
