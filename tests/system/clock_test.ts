@@ -1,4 +1,4 @@
-/** A clock that was wrong for a while, and has been corrected. */
+/** A clock that was wrong for a while and has been corrected, or that leaves summer time. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/mod.ts";
 import { RETAIN_HEADER } from "../../lib/core/event/headers.ts";
@@ -162,4 +162,17 @@ Deno.test("jobs that ended in the future do not push later ones out of the histo
   await succeed("pub", "-d", "", path, "new");
   await ollie(work);
   assert.equal(JSON.parse(await succeed("jobs", "list", "--json", path)).topic, "new");
+});
+
+Deno.test("in the hour that the clocks repeat, --at takes the occurrence that is still to come", async () => {
+  // Berlin has 02:10 at both of these times.
+  for (const hour of ["00", "01"]) {
+    using directory = temporaryDirectory();
+    const seconds = Math.round((Date.parse(`2099-10-25T${hour}:10Z`) - Date.now()) / 1000);
+    for (const time of ["02:50", "2099-10-25T02:50"]) {
+      await runShifted(`+${seconds}`, "pub", "--at", `${time}[Europe/Berlin]`, "-d", "", directory.path);
+    }
+    const times = (await succeed("later", directory.path)).match(/^\S+/gm);
+    assert.deepEqual(times, Array(2).fill(`2099-10-25T${hour}:50:00.000000000Z`));
+  }
 });

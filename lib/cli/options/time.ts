@@ -84,8 +84,14 @@ function parseClockTime(text: string, option: string, direction: "ago" | "from n
   const clockTime = timeOfDay?.replace(/^\d:/, "0$&") ?? "00:00";
   let time;
   try {
-    const day = date ?? chooseDay(Temporal.PlainTime.from(clockTime), Temporal.Now.zonedDateTimeISO(zone));
-    time = Temporal.ZonedDateTime.from(`${day}T${clockTime}${offset ?? ""}[${zone}]`);
+    const now = Temporal.Now.zonedDateTimeISO(zone);
+    const day = date ?? chooseDay(Temporal.PlainTime.from(clockTime), now);
+    const completeText = `${day}T${clockTime}${offset ?? ""}[${zone}]`;
+    time = Temporal.ZonedDateTime.from(completeText);
+    // In the hour that the clocks repeat, a time that has passed may come again.
+    if (direction === "from now" && Temporal.ZonedDateTime.compare(time, now) < 0) {
+      time = Temporal.ZonedDateTime.from(completeText, { disambiguation: "later" });
+    }
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     throw createError(
