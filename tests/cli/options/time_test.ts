@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { parseEndTime, parseFutureTime, parseStartTime } from "../../../lib/cli/options/time.ts";
 
 const HOUR_MS = 3_600_000;
@@ -51,6 +52,18 @@ Deno.test("each kind of time takes a date, a duration and now", () => {
     }
     for (const text of ["24:00Z", "18:60Z", "18:00[Nowhere]"]) {
       assert.throws(() => parse(text, "--at"), /there is no such time/, text);
+    }
+  }
+});
+
+Deno.test("in the hour that the clocks repeat, a time to come is the occurrence that has not passed", () => {
+  // Berlin has 02:10 at both of these times.
+  for (const hour of ["00", "01"]) {
+    const now = Temporal.Instant.from(`2026-10-25T${hour}:10Z`);
+    const clock = mock.method(Temporal.Now, "zonedDateTimeISO", (zone: string) => now.toZonedDateTimeISO(zone));
+    using _restore = { [Symbol.dispose]: () => clock.mock.restore() };
+    for (const time of ["02:50", "2026-10-25T02:50"]) {
+      assert.equal(parseFutureTime(`${time}[Europe/Berlin]`, "--at"), `2026-10-25T${hour}:50:00.000000000Z`);
     }
   }
 });
