@@ -6,7 +6,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { PERMISSIONS, UNSTABLE_FLAGS } from "../../tools/release/program.ts";
-import { type Ended, ollie, Running, type RunOptions } from "./ollie.ts";
+import { type Ended, IS_COMPILED, ollie, Running, type RunOptions } from "./ollie.ts";
 import type { Call, CallResult } from "./shared_process_main.ts";
 
 const MAIN = fileURLToPath(new URL("shared_process_main.ts", import.meta.url));
@@ -24,7 +24,7 @@ export function callOllie(args: readonly string[], options: Omit<RunOptions, "un
   const { stdin = "", env = {}, cwd = Deno.cwd() } = options;
   const isUnshared = UNSHARED_SUBCOMMANDS.includes(args[0]) && args[1] !== "--help";
   // A cursor stays locked until its process exits, and the runtime reads its time zone at the start.
-  if (Deno.env.has("OLLIE") || isUnshared || args.includes("--cursor") || "TZ" in env) return ollie(args, options);
+  if (IS_COMPILED || isUnshared || args.includes("--cursor") || "TZ" in env) return ollie(args, options);
   const input = typeof stdin === "string" ? new TextEncoder().encode(stdin) : stdin;
   const ended = lastCall.then(() => sendCall({ args, env, cwd, stdin: input.toBase64() }));
   lastCall = ended.catch(stopProcess);

@@ -1,7 +1,6 @@
 /**
  * Compiles the bundle into the executable. `deno task compile` builds `dist/ollie` for this machine, and a release
- * builds it in the same way for each of its targets. The environment variable OLLIE_COMPILER names another `deno` to
- * compile with.
+ * builds it in the same way for each of its targets.
  *
  * @module
  */
@@ -21,21 +20,21 @@ export async function compileOllie(output: string, ...flags: readonly string[]):
   const directory = await Deno.makeTempDir({ prefix: "ollie-bundle-" });
   try {
     await writeBundle(directory);
-    // With these modules, Deno would embed the native library of Iroh.
-    for (const name of globSync(IROH_MODULES, { cwd: directory })) await Deno.remove(`${directory}/${name}`);
     return await compileBundle(directory, output, ...flags);
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
 }
 
-/** Compiles the bundle in a directory, as {@linkcode compileOllie} does. */
-async function compileBundle(directory: string, output: string, ...flags: readonly string[]): Promise<boolean> {
+/** Compiles the bundle in a directory, as {@linkcode compileOllie} does. It changes that bundle. */
+export async function compileBundle(directory: string, output: string, ...flags: readonly string[]): Promise<boolean> {
+  // With these modules, Deno would embed the native library of Iroh.
+  for (const name of globSync(IROH_MODULES, { cwd: directory })) Deno.removeSync(`${directory}/${name}`);
   writeImportMap(directory);
   // Deno embeds the dates, and the same source must produce the same executable.
   for (const path of globSync("**/*", { cwd: directory })) Deno.utimeSync(`${directory}/${path}`, 0, 0);
   const included = globSync("*", { cwd: directory }).sort();
-  const command = new Deno.Command(Deno.env.get("OLLIE_COMPILER") ?? Deno.execPath(), {
+  const command = new Deno.Command(Deno.execPath(), {
     args: [
       "compile",
       "--quiet",

@@ -3,7 +3,7 @@
  * systems: sockets, paths, locks, watches and child processes. It prints the name of each check before it runs.
  *
  * ```sh
- * deno run --allow-all tools/release/smoke.ts [--skip CHECK]... [--] PROGRAM [ARGUMENT]...
+ * deno run --allow-all tools/release/smoke.ts [--] PROGRAM [ARGUMENT]...
  * ```
  *
  * @module
@@ -18,10 +18,7 @@ const TIMEOUT_MS = 120_000;
 
 const IS_WINDOWS = Deno.build.os === "windows";
 
-const { values: { skip = [] }, positionals: [path, ...leadingArgs] } = parseArgs({
-  options: { skip: { type: "string", multiple: true } },
-  allowPositionals: true,
-});
+const { positionals: [path, ...leadingArgs] } = parseArgs({ allowPositionals: true });
 const executable = resolve(IS_WINDOWS && !path.endsWith(".exe") ? `${path}.exe` : path);
 
 function spawnOllie(ownArgs: string[]): Deno.ChildProcess {
@@ -120,7 +117,6 @@ async function checkFiles(directory: string): Promise<void> {
 }
 
 async function runCheck(name: string, check: () => Promise<void>): Promise<void> {
-  if (skip.includes(name)) return;
   console.log(name);
   await check();
 }

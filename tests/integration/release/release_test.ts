@@ -29,12 +29,12 @@ function release(args: readonly string[], env: Record<string, string> = {}): Pro
   return run(Deno.execPath(), ["task", "--quiet", "release", ...args], { cwd: ROOT, env: { NO_COLOR: "1", ...env } });
 }
 
-async function runSmokeTest(executable: string, skipped: readonly string[] = []): Promise<void> {
+async function runSmokeTest(executable: string): Promise<void> {
   const checks = ["transport-deno", "transport-ws", "database", "9p-tcp", "directory", "9p-unix", "work"];
-  const smoke = ["tools/release/smoke.ts", ...skipped.map((name) => `--skip=${name}`), executable];
+  const smoke = ["tools/release/smoke.ts", executable];
   assert.deepEqual(await run(Deno.execPath(), ["run", "--quiet", "--allow-all", ...smoke], { cwd: ROOT }), {
     code: 0,
-    stdout: checks.filter((name) => !skipped.includes(name)).map((name) => `${name}\n`).join(""),
+    stdout: checks.map((name) => `${name}\n`).join(""),
     stderr: "",
   });
 }
@@ -93,8 +93,7 @@ Deno.test("a release for this machine is an archive with a correct checksum, whi
   }
   const { Spoke } = await import(`file://${unpacked}/spoke.js`);
   assert.equal(typeof Spoke.prototype.state, "function");
-  // The older base of `.ci/old` cannot run that transport.
-  await runSmokeTest(executable, Deno.env.has("OLD_DENO") ? ["transport-ws"] : []);
+  await runSmokeTest(executable);
 });
 
 Deno.test("the program that the tests run passes each check of the smoke test", async () => {
@@ -128,11 +127,9 @@ Deno.test("a user's compiled program runs no module that another user has put th
     `import { importModule } from "./modules.ts";
     for (const name of ["own.ts", "planted.ts"]) await importModule(new URL(name, import.meta.url));`,
   );
-  const old = Deno.env.get("OLD_DENO");
-  const compiler = new Deno.Command(old === undefined ? Deno.execPath() : `${old}/node_modules/.bin/deno`, {
+  const compiler = new Deno.Command(Deno.execPath(), {
     args: ["compile", "--no-check", "--include=own.ts", "--output=app", "main.ts"],
     cwd: path,
-    env: old === undefined ? {} : { DENORT_BIN: `${old}/base` },
   });
   assert((await compiler.output()).success);
   Deno.mkdirSync(`${path}/deno-compile-app`);

@@ -6,6 +6,7 @@ import project from "../../../deno.json" with { type: "json" };
 import { ROOT } from "../../../tools/release/program.ts";
 import { TARGETS } from "../../../tools/release/targets.ts";
 import { within } from "../../support/deadline.ts";
+import { shell } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 const NAMES = Array.from(Deno.readDirSync(new URL(".github/workflows", ROOT)), ({ name }) => name);
@@ -123,4 +124,17 @@ Deno.test("each artifact of a release replaces that of an earlier attempt", () =
     step.includes("upload-artifact")
   );
   assert.deepEqual(steps.filter((step) => !step.includes("overwrite: true")), []);
+});
+
+Deno.test(".ci/install says what to set if Deno has no base for executables", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  Deno.mkdirSync(`${path}/clone`);
+  Deno.writeTextFileSync(`${path}/npx`, "#!/bin/sh\necho no download >&2; exit 1\n", { mode: 0o755 });
+  const install = fileURLToPath(new URL(".ci/install", ROOT));
+  const { code, stderr } = await shell(`PATH=${path}:$PATH DENORT_BIN= '${install}' ${path}/cache 2.9.6 gate`, {
+    cwd: `${path}/clone`,
+  });
+  assert.match(stderr, /^no download\n.*; set DENORT_BIN to the denort of Deno 2\.9\.6\n$/);
+  assert.equal(code, 1);
 });

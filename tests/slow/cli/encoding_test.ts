@@ -1,6 +1,6 @@
 /** Input that is not UTF-8 keeps its bytes, or is refused. */
 import assert from "node:assert/strict";
-import { ollie, shell, succeed } from "../../support/ollie.ts";
+import { IS_COMPILED, ollie, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const REFUSED = {
@@ -14,12 +14,16 @@ const REFUSED = {
   "a variable": "OLLIE_BUS=./$text ollie pub -d x",
 };
 
+const REFUSAL = /argument \d: it is not UTF-8.*standard input|\$OLLIE_BUS: it is not UTF-8/;
+
 for (const [name, command] of Object.entries(REFUSED)) {
   Deno.test(`${name} that is not UTF-8 is refused`, async () => {
     using directory = temporaryDirectory();
-    const { code, stderr } = await shell(`text=$'caf\\xe9'; ${command}`, { cwd: directory.path });
-    assert.match(stderr, /argument \d: it is not UTF-8.*standard input|\$OLLIE_BUS: it is not UTF-8/);
-    assert.deepEqual({ code, files: [...Deno.readDirSync(directory.path)] }, { code: 2, files: [] });
+    const { code, stderr } = await shell(`ulimit -c 0; text=$'caf\\xe9'; ${command}`, { cwd: directory.path });
+    // The runtime of the executable aborts on such an argument, before Ollie starts.
+    const aborts = IS_COMPILED && name !== "a variable";
+    assert.match(stderr, aborts ? /panicked .*\n.*caf\\xE9"/ : REFUSAL);
+    assert.deepEqual({ code, files: [...Deno.readDirSync(directory.path)] }, { code: aborts ? 134 : 2, files: [] });
   });
 }
 

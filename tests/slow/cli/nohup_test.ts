@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { until, within } from "../../support/deadline.ts";
-import { OLLIE, Running } from "../../support/ollie.ts";
+import { IS_COMPILED, OLLIE, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /**
@@ -45,7 +45,8 @@ for (const args of SUBCOMMANDS) {
         return (await within(copies.next(), "the copy")).value?.text().trim();
       };
       assert.equal(await copy("red"), "red");
-      await catchesHangUp(running);
+      // The executable has a handler only under `nohup`.
+      if (isNohup || !IS_COMPILED) await catchesHangUp(running);
       running.signal("SIGHUP");
       if (isNohup) assert.equal(await copy("green"), "green");
       else assert.equal((await within(running.status, "its end")).signal, "SIGHUP");
