@@ -48,7 +48,7 @@ as in GraphQL Yoga's event target.`,
     ca: CA_OPTION,
   },
   examples: [
-    ["ollie sub -m -H redis://127.0.0.1/app", "print the stored events of the stream app, then new ones"],
+    ["ollie sub -m redis://127.0.0.1/app", "print the stored events of the stream app, then new ones"],
     [
       "ollie pub --keep-events 7d -d red redis://127.0.0.1/app color",
       "publish an event, and remove those older than a week",

@@ -17,8 +17,15 @@ export const options = {
   event: { ...FILTER_OPTION, help: "print only events whose topic matches FILTER, such as 'order.*'; can be repeated" },
   ...HELP_OPTION,
 
-  new: { heading: "Where to start (choose one)", short: "n", help: "skip the stored events (default for a server)" },
-  historic: { short: "H", help: "start with the oldest stored event (default for a directory or a database)" },
+  new: {
+    heading: "Where to start (choose one)",
+    short: "n",
+    help: "skip the stored events (default at a hub or a 9P server)",
+  },
+  historic: {
+    short: "H",
+    help: "start with the oldest stored event (default on a directory, SQLite, NATS or a Redis stream)",
+  },
   since: { value: "TIME", help: "start at TIME, such as 10m (ten minutes ago), 08:00 or 2026-12-01T08:00" },
   last: { value: "N", help: "start with the last N events" },
   latest: { help: "start with the last event of each topic" },

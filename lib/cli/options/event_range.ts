@@ -76,7 +76,7 @@ export function parseRange(options: RangeOptions): EventRange {
     throwConflict(snapshotFlag, "--until", `${snapshotFlag} prints the last events that there are now`);
   }
   return {
-    // Only a directory or a database is sure to keep events, so ask for stored ones only with these options.
+    // Not every bus keeps events, so ask for stored ones only with these options.
     from: from ?? (isStored || cursor !== undefined ? "start" : undefined),
     until: isAll && !isPast ? "now" : end,
     count,
