@@ -5,6 +5,7 @@
  */
 import { ninep } from "../../backends/ninep/backend.ts";
 import { NinepClient, type RemoteFile } from "../../backends/ninep/client.ts";
+import { explainForeignWildcard } from "../../core/filter/foreign_wildcard.ts";
 import { createChunkEscaper, toPrintable } from "../../platform/encoding/printable.ts";
 import { wrapError } from "../../platform/errors/bus_error.ts";
 import { ConnectionLostError } from "../../protocols/ninep/address.ts";
@@ -18,7 +19,6 @@ import { checkOperands, formatList, HELP_OPTION, parseArgs, parseChoice } from "
 import { BUS_VARIABLE } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { readOptionalEnv } from "../options/environment.ts";
-import { explainForeignWildcard } from "../options/filters.ts";
 import { parseServerAddress } from "../options/network.ts";
 import { logLine } from "../output/failure.ts";
 import { print } from "../output/stdout.ts";

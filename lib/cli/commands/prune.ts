@@ -82,7 +82,7 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new UsageError("--keep 0 would remove all events; name the topics to erase with -e FILTER");
   }
   const limits = isErasure ? { ...parseLimits({ ...values, keep: undefined }), keep: 0 } : parseLimits(values);
-  const filter = parseFilters(values.event);
+  const filter = values.event.length === 0 ? ">" : values.event;
   checkRules([{ ...limits, filter }]);
   const keepLatest = values["keep-latest"];
 
@@ -110,7 +110,7 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   await print(`${formatSummary(pruned, dryRun)}\n`);
   if (stop.signal.aborted) return toSignalStatus(stop.signal.reason);
-  const reasons = isErasure && !dryRun ? await explainKept(bus, filter, pruned) : [];
+  const reasons = isErasure && !dryRun ? await explainKept(bus, parseFilters(values.event), pruned) : [];
   if (pruned.unerasedReason !== undefined) reasons.push(pruned.unerasedReason);
   for (const reason of reasons) warn({ message: `ollie prune: cannot erase all payloads: ${reason}` });
   return isErasure && reasons.length > 0 ? 1 : 0;

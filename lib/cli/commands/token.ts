@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { unescapeFilter } from "../../core/filter/foreign_wildcard.ts";
 import { resolveParentSegments } from "../../platform/files/trust.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
@@ -12,7 +13,7 @@ import { CommandError, UsageError } from "../errors.ts";
 import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs, parseChoice } from "../options/args.ts";
 import type { Command, OptionValues } from "../options/command.ts";
 import { readOptionFile } from "../options/file.ts";
-import { parseFilter, TOPIC_ALIASES } from "../options/filters.ts";
+import { TOPIC_ALIASES } from "../options/filters.ts";
 import { parseFutureTime } from "../options/time.ts";
 import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
@@ -116,9 +117,9 @@ function formatPermissions(
   { topics, pub, sub, schedule, priority, groups, link, expires }: OptionValues<typeof options>,
 ): string[] {
   return [
-    ...[...topics, ...pub].map((filter) => `pub=${parseFilter(filter)}`),
-    ...[...topics, ...sub].map((filter) => `sub=${parseFilter(filter)}`),
-    ...schedule.map((filter) => `schedule=${parseFilter(filter)}`),
+    ...[...topics, ...pub].map((filter) => `pub=${unescapeFilter(filter)}`),
+    ...[...topics, ...sub].map((filter) => `sub=${unescapeFilter(filter)}`),
+    ...schedule.map((filter) => `schedule=${unescapeFilter(filter)}`),
     ...priority === undefined ? [] : [`priority=${priority}`],
     ...groups.map((group) => `work=${group}`),
     ...link ? ["link"] : [],

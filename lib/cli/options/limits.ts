@@ -8,7 +8,6 @@ import { hasLimit, listRules } from "../../backends/store/retention/rules.ts";
 import type { PruneLimits, PruneRule } from "../../core/bus/upkeep.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
-import { parseFilters } from "./filters.ts";
 import { parseAge, parseBytes, parseCount } from "./quantity.ts";
 
 /** Limits as the user typed them. */
@@ -99,5 +98,5 @@ function parseRule(text: string): PruneRule {
       );
     }
   }
-  return { filter: parseFilters(filters), ...parseLimits(limits, "--retention "), keepLatest };
+  return { filter: filters.length === 0 ? ">" : filters, ...parseLimits(limits, "--retention "), keepLatest };
 }

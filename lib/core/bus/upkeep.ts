@@ -30,7 +30,10 @@ export interface PruneLimits {
 
 /** Limits for some topics. They count only the events to which the rule applies. Without a limit, these all stay. */
 export interface PruneRule extends PruneLimits {
-  /** The topics of the rule: one filter or several. `@default {">"}` */
+  /**
+   * The topics of the rule: one filter or several. One that only looks like a pattern, such as `*:c7` or `file-*`, is
+   * refused. For a topic of such a name, begin the filter with a backslash. `@default {">"}`
+   */
   readonly filter?: string | readonly string[] | undefined;
 }
 

@@ -56,6 +56,13 @@ for (
     assert.deepEqual([await findFiles("hunter", directory), await readTexts(bus)], ["", ["kept"]]);
   });
 
+  test("a backslash erases a topic that looks like a pattern", async (bus, address) => {
+    for (const topic of ["file:a*", "file:b*", "file:ab"]) await bus.publish(topic, topic);
+    await bus.prune({ filter: "\\file:a*", keep: 0 });
+    await succeed("prune", "-e", "\\file:b*", "--keep", "0", address);
+    assert.deepEqual(await readTexts(bus), ["file:ab"]);
+  });
+
   test("--keep 0 fails while jobs or schedules keep events", async (bus, address) => {
     await bus.publish("user:ann", "hunter");
     await bus.publish("user:ann", "hunter", { due: formatDue(3_600_000) });

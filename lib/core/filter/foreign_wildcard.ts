@@ -1,0 +1,46 @@
+/**
+ * Detects the wildcards of other programs.
+ *
+ * `color/#` and `color*` are valid filters that match only themselves. A user nearly always means a pattern, and would
+ * wait for ever, or erase nothing. So the command line and the rules of `prune` refuse them, unless a backslash comes
+ * first.
+ *
+ * @module
+ */
+import { FilterError } from "./filter_error.ts";
+
+/**
+ * Reads a filter that a user has written. The caller checks that it is valid.
+ *
+ * @returns the filter without the backslash that escapes it
+ * @throws {FilterError} If it has a wildcard of another program, and is not escaped.
+ */
+export function unescapeFilter(text: string): string {
+  const hint = explainForeignWildcard(text.replace(/^\\+/, ""));
+  if (hint === undefined) return text;
+  if (text.startsWith("\\")) return text.slice(1);
+  throw new FilterError(`${hint}, or '\\${text}' for a topic of that name`);
+}
+
+/**
+ * Explains a filter that has a wildcard of MQTT or of a shell.
+ *
+ * @returns the mistake and the right filter; `undefined` if there is no such wildcard
+ */
+export function explainForeignWildcard(filter: string): string | undefined {
+  const describeMistake = (wildcard: string) =>
+    `in the filter ${JSON.stringify(filter)}, ${wildcard} is not a wildcard`;
+  const levels = filter.split(/[./]/);
+  const mqttWildcard = levels.find((level) => level === "+" || level === "#");
+  if (mqttWildcard !== undefined) {
+    // As the MQTT server does, write an empty level as `%`.
+    const segments = levels.map((level, index) =>
+      level === "#" && index === levels.length - 1 ? ">" : level === "#" || level === "+" ? "*" : level || "%"
+    );
+    return `${describeMistake(mqttWildcard)}: topics have dots, * is one segment and > is the rest; ` +
+      `write '${segments.join(".")}'`;
+  }
+  if (!/[^.:]\*|\*[^.]/.test(filter)) return undefined;
+  return `${describeMistake("*")}: it is one only as a whole segment, or after a colon; ` +
+    "write a filter such as 'color.*'";
+}
