@@ -88,6 +88,10 @@ const SUBCOMMANDS: Subcommands = {
     summary: "remove old events (retention)",
     load: () => importPath("./lib/cli/commands/prune.ts"),
   },
+  backup: {
+    summary: "back up a database, also while it is in use",
+    load: () => importPath("./lib/cli/commands/backup.ts"),
+  },
   token: {
     summary: "add, list and revoke the authentication tokens of a hub",
     load: () => importPath("./lib/cli/commands/token.ts"),

@@ -7,7 +7,7 @@ import { findBackend } from "../../backends/registry.ts";
 import type { BusLocation } from "../../core/bus/backend.ts";
 import { formatMissingStream } from "../../core/bus/capabilities.ts";
 import { link } from "../../core/link/link.ts";
-import { caller, inspectPath } from "../../platform/files/trust.ts";
+import { caller } from "../../platform/files/trust.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
@@ -19,7 +19,7 @@ import { warnIfCreatingBus, warnIfWaitingForBus } from "../options/missing_bus.t
 import { NO_SYNC_OPTION, parseSync } from "../options/sync.ts";
 import { logLine } from "../output/failure.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permissions.ts";
-import { confineIfExposed, hasExposedFile, listWrittenFiles } from "../sandbox/written_files.ts";
+import { confineIfExposed, hasExposedFile, listWrittenFiles, sharesWriters } from "../sandbox/written_files.ts";
 import { toServiceStatus, waitForSignal } from "../signals.ts";
 
 const options = {
@@ -80,7 +80,7 @@ export async function run(args: readonly string[]): Promise<number> {
     ...listWrittenFiles(from, { creates: true, isSource: true, cursor: values.cursor }),
     ...listWrittenFiles(to, { creates: true }),
   ]);
-  if (caller.isConfined && !sharesWriters(from, to)) {
+  if (caller.isConfined && !mayLink(from, to)) {
     throw new CommandError(
       `cannot link ${from} to ${to}: other writers of the first could redirect writes into the second; ` +
         "serve one of them with ollie hub, and name its URL",
@@ -125,14 +125,10 @@ export async function run(args: readonly string[]): Promise<number> {
 }
 
 /** Whether each user who can change the files of FROM can change those of TO. Landlock cannot keep the two apart. */
-function sharesWriters(from: string, to: string): boolean {
+function mayLink(from: string, to: string): boolean {
   const [source, target] = [from, to].map((address) => listWrittenFiles(address));
   if (target.length === 0 || !hasExposedFile(source)) return true;
-  const [first, second] = [source, target].map(([{ path }]) => inspectPath(path).info);
-  if (first === undefined || second === undefined || !hasExposedFile(target)) return false;
-  const writeBits = (first.mode ?? 0) & 0o022;
-  if (writeBits === 0) return first.uid === second.uid;
-  return first.gid === second.gid && ((second.mode ?? 0) & writeBits) === writeBits;
+  return hasExposedFile(target) && sharesWriters(source[0].path, target[0].path);
 }
 
 /** Whether a bus or its identity exists, or may exist. */

@@ -24,7 +24,7 @@ import { listRuntimeFiles } from "./runtime_files.ts";
 
 /** A file or a directory that a command line names, and that the subcommand may change. */
 export interface WrittenFile {
-  readonly kind: "directory" | "database" | "cursor" | "tokens";
+  readonly kind: "directory" | "database" | "cursor" | "tokens" | "backup";
   readonly path: string;
   /** Whether the subcommand creates a missing bus. `@default {false}` */
   readonly creates?: boolean;
@@ -94,6 +94,7 @@ async function prepareFile({ kind, path, creates = false, permissions, busPath }
       return [path, `${path}.index`];
     }
     case "tokens":
+    case "backup":
       return [getParentDirectory(path)];
   }
 }

@@ -41,6 +41,15 @@ export function hasExposedFile(files: readonly WrittenFile[]): boolean {
   return files.map((file) => inspectFile(file, inspectPath)).includes(true);
 }
 
+/** Whether the other users who can change a file can also change another one, by the owners and modes of the two. */
+export function sharesWriters(path: string, otherPath: string): boolean {
+  const [first, second] = [path, otherPath].map((path) => inspectPath(path).info);
+  if (first === undefined || second === undefined) return false;
+  const writeBits = (first.mode ?? 0) & 0o022;
+  if (writeBits === 0) return first.uid === second.uid;
+  return first.gid === second.gid && ((second.mode ?? 0) & writeBits) === writeBits;
+}
+
 /**
  * Checks files that this thread will change.
  *

@@ -157,6 +157,8 @@ export class Sqlite {
   constructor(location: string, { readOnly = false, image }: { readOnly?: boolean; image?: Uint8Array } = {}) {
     sqlite ??= loadSqlite();
     this.#connection = new sqlite.DatabaseSync(location, { readOnly });
+    // Under Landlock, SQLite could not create a temporary file.
+    this.exec("PRAGMA temp_store = MEMORY");
     // Deno has this method, but not its type.
     if (image) (this.#connection as DatabaseSync & { deserialize(image: Uint8Array): void }).deserialize(image);
   }

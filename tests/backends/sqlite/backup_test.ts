@@ -86,3 +86,31 @@ Deno.test("the backup of a missing bus does not replace an earlier one", async (
   await assert.rejects(bus.backup(path), /there is no bus/);
   assert.equal(Deno.readTextFileSync(path), "earlier");
 });
+
+test("a backup replaces one that was opened as a bus, but not while that is open", async (bus, path) => {
+  const copy = `${path}.copy`;
+  await bus.publish("a", "1");
+  await bus.backup(copy);
+  await bus.publish("a", "2");
+  {
+    await using earlier = new SqliteBus(copy);
+    assert.deepEqual(await readTexts(earlier), ["1"]);
+    await assert.rejects(bus.backup(copy), /a program has the database there open/);
+    await earlier.publish("a", "still usable");
+  }
+  await bus.backup(copy);
+  await using later = new SqliteBus(copy);
+  assert.deepEqual(await readTexts(later), ["1", "2"]);
+});
+
+test("a backup replaces a damaged or removed one that has left an empty log", async (bus, path) => {
+  const copy = `${path}.copy`;
+  await bus.publish("a", "1");
+  for (const spoil of [() => Deno.writeTextFileSync(copy, "damaged".repeat(1000)), () => Deno.removeSync(copy)]) {
+    spoil();
+    Deno.writeTextFileSync(`${copy}-wal`, "");
+    await bus.backup(copy);
+    await using restored = new SqliteBus(copy);
+    assert.deepEqual(await readTexts(restored), ["1"]);
+  }
+});

@@ -57,6 +57,20 @@ Deno.test("the image serves a healthy hub, and stops it on SIGTERM", async () =>
   assert.equal((await podman.run("wait", "hub")).stdout, "0");
 });
 
+Deno.test("the image backs up the database of its running hub", async () => {
+  await using podman = new Podman();
+  await loadImage(podman);
+  const bus = "sqlite:/bus/bus.db";
+  await podman.run("run", "--detach", "--name", "hub", ...OPTIONS, IMAGE, "hub", bus);
+  await until("a healthy hub", async () => (await podman.run("healthcheck", "run", "hub")).code === 0);
+  const run = (...args: string[]) => podman.run("exec", "hub", "/usr/bin/ollie", ...args);
+  for (const [color, stored] of [["red", "red"], ["blue", "red\nblue"]]) {
+    await run("pub", "--data", color, "ws://127.0.0.1:8080", "color");
+    assert.deepEqual(await run("backup", bus, "/bus/backup.db"), { code: 0, stdout: "", stderr: "" });
+    assert.equal((await run("events", "sqlite:/bus/backup.db")).stdout, stored);
+  }
+});
+
 Deno.test("each user can publish to /bus and serve it, also after another user", async () => {
   await using podman = new Podman();
   await loadImage(podman);

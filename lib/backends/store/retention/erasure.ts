@@ -35,7 +35,6 @@ export function* rewriteRows(sql: Sqlite, table: "log" | "schedules", [first, la
     sql.getNumber(`SELECT max(rowid) AS number FROM ${table}`) ?? -1;
   const select = `SELECT rowid, ifnull(length(payload), 0) FROM ${table}
     WHERE rowid BETWEEN ? AND ? ORDER BY rowid LIMIT ${BATCH.rows}`;
-  sql.exec("PRAGMA temp_store = MEMORY");
   for (let next = start ?? 0; next <= end;) {
     const rows = sql.allArrays<[number, number]>(select, next, end);
     let bytes = 0;

@@ -269,6 +269,25 @@ Deno.test("prune makes room on a full disk while a publisher retries", async () 
   assert.equal(events, 199);
 });
 
+Deno.test("an erasure on a full disk fails unless it has erased, and succeeds once there is room", async () => {
+  using disk = smallDisk("size=20m");
+  const address = `sqlite:${disk.path}/bus.db`;
+  const lines = Array.from({ length: 700 }, (_, i) => {
+    return JSON.stringify({ topic: `u:${i % 3}`, payload: `hunter${i % 3}`.repeat(500 + i * 37 % 3000) });
+  });
+  assert.equal((await ollie(["pub", "--json", address], { stdin: lines.join("\n") })).code, 0);
+  const erase = (user: number) => ollie(["prune", "-e", `u:${user}`, "--keep", "0", address]);
+  const findSecret = async (user: number) => (await shell(`grep -rl hunter${user} .`, { cwd: disk.path })).stdout;
+  for (const user of [0, 1]) {
+    fillRest(disk.path);
+    const { code, stderr } = await erase(user);
+    if (code === 0) assert.equal(await findSecret(user), "");
+    else assert.match(stderr, /cannot erase all payloads: the disk was too full to overwrite them; make room/);
+  }
+  await shell("rm rest.*", { cwd: disk.path });
+  for (const user of [0, 1]) assert.deepEqual([(await erase(user)).code, await findSecret(user)], [0, ""]);
+});
+
 Deno.test("a backup to a full disk fails, and leaves the earlier one as it was", async () => {
   using disk = smallDisk("size=1m");
   using database = temporaryDatabase();
