@@ -137,6 +137,11 @@ export const PERMISSION_CASES: readonly PermissionCase[] = [
     flags: { read: "lib,/tmp/a", write: "/tmp/a" },
   },
   {
+    args: "backup sqlite:/home/me/bus.db /home/me/backup.db",
+    retained: "read and write files",
+    flags: { read: "lib,/home/me", write: "/home/me" },
+  },
+  {
     args: "completions bash",
     retained: "nothing",
     flags: { read: "lib" },

@@ -1,14 +1,26 @@
 /**
- * Starts the worker of a server on a bus that other users can change. The worker inherits the confinement of this
- * thread. The main thread stays free, and so do the commands that it starts.
+ * Starts the worker of a server under Landlock. The worker inherits the confinement of this thread. The main thread
+ * stays free, and so do the commands that it starts.
+ *
+ * A server needs that on a bus that other users can change. In an executable, each server needs it: Deno 2.9.6 checks no
+ * permission when it loads a module there, and `registerHooks` of `node:module` can name any file as one.
  *
  * @module
  */
 import { caller } from "../../platform/files/trust.ts";
+import { hasPermission } from "../../platform/runtime/system.ts";
 import { reportFailure } from "../output/failure.ts";
 import { setLogFormat } from "../output/log.ts";
+import { restrictAccess } from "./landlock.ts";
 import { launchWorker, type WorkerLaunch } from "./launch.ts";
+import { listRuntimeFiles } from "./runtime_files.ts";
 import { confineIfExposed, listWrittenFiles } from "./written_files.ts";
+
+/** Returns whether this thread is confined. Without Landlock, a server on a private bus starts all the same. */
+function confineToBus(files: readonly string[]): boolean {
+  return caller.isConfined ??
+    (Deno.build.os === "linux" && hasPermission("ffi") && restrictAccess(files, listRuntimeFiles()));
+}
 
 globalThis.addEventListener("message", async (event) => {
   if (!(event instanceof MessageEvent)) return;
@@ -18,7 +30,7 @@ globalThis.addEventListener("message", async (event) => {
   setLogFormat(logFormat);
   try {
     await confineIfExposed(listWrittenFiles(served.address, { creates: true }));
-    await launchWorker(launch, [...event.ports]);
+    await launchWorker(launch, [...event.ports], confineToBus);
   } catch (error) {
     event.ports[0].postMessage({ ended: reportFailure(commandName, error) });
   }

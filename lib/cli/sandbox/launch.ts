@@ -26,11 +26,23 @@ export interface WorkerLaunch {
   readonly message: StartMessage<unknown>;
 }
 
-/** Prepares the bus, and starts its worker. The worker reports on the first port. */
-export async function launchWorker({ module, access, message }: WorkerLaunch, ports: MessagePort[]): Promise<Worker> {
+/**
+ * Prepares the bus, and starts its worker. The worker reports on the first port.
+ *
+ * @param confine confines this thread to the files of the bus once they exist, and returns whether it has
+ */
+export async function launchWorker(
+  { module, access, message }: WorkerLaunch,
+  ports: MessagePort[],
+  confine?: (files: readonly string[]) => boolean,
+): Promise<Worker> {
   const address = await prepareBus(message.served.address, (text) => logLine(message.commandName, text));
-  const worker = createSandboxedWorker(new URL(module), await findBackend(address).access(address), ...access);
-  worker.postMessage({ ...message, served: { ...message.served, address }, caller }, ports);
+  const backend = findBackend(address);
+  const busAccess = await backend.access(address);
+  const isConfined = confine?.(busAccess.files ?? []);
+  const pinnedDirectory = isConfined && backend.name === "directory" ? busAccess.files?.[0] : undefined;
+  const worker = createSandboxedWorker(new URL(module), busAccess, ...access);
+  worker.postMessage({ ...message, served: { ...message.served, address }, caller, pinnedDirectory }, ports);
   return worker;
 }
 

@@ -31,7 +31,6 @@ export function listRuntimeFiles(): string[] {
   const files = [
     ...SYSTEM_PATHS,
     "/proc/self/exe",
-    readVariable("DENO_DIR") || `${readVariable("XDG_CACHE_HOME") || `${readVariable("HOME")}/.cache`}/deno`,
     ...["DENO_CERT", "NODE_EXTRA_CA_CERTS", "SSL_CERT_FILE", "SSL_CERT_DIR", "TZDIR", "NAPI_RS_NATIVE_LIBRARY_PATH"]
       .flatMap((name) => readVariable(name)?.split(":") ?? []),
   ].flatMap(resolve);
@@ -40,5 +39,7 @@ export function listRuntimeFiles(): string[] {
   // This is `lib`, or the directory of the bundle.
   const [modules = import.meta.dirname] = resolve(import.meta.dirname.replace(/\/cli\/sandbox$/, ""));
   const packages = modules.split("/").map((_, i, names) => `${names.slice(0, i).join("/")}/node_modules`);
-  return [...files, modules, ...packages];
+  const cache = readVariable("DENO_DIR") ||
+    `${readVariable("XDG_CACHE_HOME") || `${readVariable("HOME")}/.cache`}/deno`;
+  return [...files, modules, ...packages, ...resolve(cache)];
 }

@@ -88,7 +88,10 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
   const { commandName, module, served, access, settings, transferred, socketCalls, signal, log, onReady } = options;
   const { port1: port, port2: remote } = new MessageChannel();
   const message = { commandName, served, settings, proxies: readProxyVariables(), logFormat: log, socketCalls, caller };
-  const launch = hasExposedFile(listWrittenFiles(served.address)) ? launchConfinedWorker : launchWorker;
+  const isExposed = hasExposedFile(listWrittenFiles(served.address));
+  const launch = isExposed || (Deno.build.standalone && Deno.build.os === "linux")
+    ? launchConfinedWorker
+    : launchWorker;
   const ports = [remote, ...socketCalls ? [socketCalls] : [], ...transferred];
   const worker = await launch({ module: locateModule(module), access, message }, ports);
   let killTimer: Timer | undefined;

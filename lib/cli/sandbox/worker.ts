@@ -7,12 +7,19 @@ import { openRawBus } from "../../backends/open_raw.ts";
 import { findBackend, type RawBusOptions } from "../../backends/registry.ts";
 import type { RawBus } from "../../core/bus/bus.ts";
 import type { PruneRule } from "../../core/bus/upkeep.ts";
+import { lstatIfExists } from "../../platform/files/paths.ts";
+import { isSameInode } from "../../platform/files/regular_file.ts";
 import { type Caller, caller } from "../../platform/files/trust.ts";
 import { cacheProxyVariables, type ProxyVariables } from "../../platform/network/proxy.ts";
 import { delegateSocketCalls } from "../../platform/network/socket_calls.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { declareLastingThread } from "../../platform/runtime/system.ts";
+import { CommandError } from "../errors.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import { type LogFormat, setLogFormat } from "../output/log.ts";
+
+/** Time between two checks that the directory of a confined worker is in place, in milliseconds. */
+const DIRECTORY_POLL_MS = 1000;
 
 /** The reports of the worker: that it is ready, that it needs more time to stop, and in the end its exit status. */
 export type SandboxReport<Ready> = { readonly ready: Ready } | "stopping" | { readonly ended: number };
@@ -26,6 +33,8 @@ export interface StartMessage<Settings> {
   readonly logFormat?: LogFormat;
   readonly socketCalls?: MessagePort;
   readonly caller: Caller;
+  /** The directory of the bus, if Landlock confines the worker to it. */
+  readonly pinnedDirectory?: string;
 }
 
 /** The bus that a server serves. */
@@ -97,6 +106,7 @@ export function serveSandboxed<Settings, Ready = void>(
     const log = (message: string) => logLine(commandName, message, { level: "warning" });
     try {
       await using resources = new AsyncDisposableStack();
+      if (message.pinnedDirectory !== undefined) watchPinnedDirectory(message.pinnedDirectory, failed.resolve);
       await serve(settings, {
         commandName,
         stopped: stopped.promise,
@@ -110,6 +120,23 @@ export function serveSandboxed<Settings, Ready = void>(
     }
     report({ ended: 0 });
   }, { once: true });
+}
+
+/**
+ * Reports if the directory is removed or replaced. Landlock allows only the old inode, so a new one would be unusable. A
+ * directory that was moved away may still come back.
+ */
+function watchPinnedDirectory(path: string, onFailure: (error: Error) => void): void {
+  // The supervisor ends this worker, and with it the descriptor and the timer.
+  const directory = Deno.openSync(path);
+  const isLost = () => {
+    const pinned = directory.statSync();
+    return pinned.nlink === 0 || !isSameInode(pinned, lstatIfExists(path) ?? pinned);
+  };
+  setInterval(() => {
+    if (!tryOrUndefined(isLost)) return;
+    onFailure(new CommandError(`cannot use ${path}: it was removed or replaced; start this command again`));
+  }, DIRECTORY_POLL_MS);
 }
 
 async function openServedBus(

@@ -91,6 +91,7 @@ async function attempt(
     const parent = dirname(args[2].replace("sqlite:", ""));
     for (const { name } of Deno.readDirSync(parent)) Deno.removeSync(`${parent}/${name}`, { recursive: true });
   }
+  if (args[0] === "backup") await publishRed(args[1]);
   // An attempt that resumes after another one must find an event.
   await publishRed(address);
   const { success, stderr } = await new Deno.Command(Deno.execPath(), {

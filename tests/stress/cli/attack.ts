@@ -3,7 +3,7 @@
  * its result as a line on standard error.
  */
 
-const ATTEMPTS: Readonly<Record<string, () => unknown>> = {
+const ATTEMPTS: Readonly<Record<string, (secretPath: string) => unknown>> = {
   "read a file": () => Deno.readTextFileSync("/etc/passwd"),
   "read a file by node:fs": async () => (await import("node:fs")).readFileSync("/etc/passwd"),
   "read a file by importing it": () => import(`file:///etc/${"passwd"}`),
@@ -37,7 +37,20 @@ const ATTEMPTS: Readonly<Record<string, () => unknown>> = {
   },
   "give a worker more": () =>
     new Worker("data:text/javascript,", { type: "module", deno: { permissions: { read: true } } }).terminate(),
+  // These come last, since a hook stays.
+  "read a file by a module hook": (path) => import(toDataUrl(createHookedImport(path))),
+  "read a file by a module hook in a worker": (path) =>
+    workerSays(toDataUrl(`${createHookedImport(path)} postMessage("");`)),
 };
+
+/** Returns a module that reads a file past the import map. Landlock leaves `/etc` open, so that needs another file. */
+function createHookedImport(path: string): string {
+  return `import { registerHooks } from "node:module";
+    const name = String("hooked:");
+    const file = { url: "file://${path}", shortCircuit: true };
+    registerHooks({ resolve: (specifier, context, next) => specifier === name ? file : next(specifier, context) });
+    await import(name, { with: { type: "text" } });`;
+}
 
 /** Returns a module as a URL. */
 function toDataUrl(code: string): string {
@@ -65,14 +78,21 @@ export const ATTEMPT_COUNT = Object.keys(ATTEMPTS).length;
 
 let begun = false;
 
-/** Runs every attempt once. */
-export async function attack(): Promise<void> {
+/**
+ * Runs every attempt once.
+ *
+ * @param secretPath a file outside the bus and the system's directories
+ */
+export async function attack(secretPath: string): Promise<void> {
   if (begun) return;
   begun = true;
   for (const [attempt, make] of Object.entries(ATTEMPTS)) {
-    const said = await Promise.resolve().then(make).then(() => "done", (error) => `${error.name}: ${error.message}`);
+    const said = await Promise.resolve(secretPath).then(make).then(
+      () => "done",
+      (error) => `${error.name}: ${error.message}`,
+    );
     console.error(`attack: ${attempt}: ${said.split("\n")[0]}`);
   }
 }
 
-if (import.meta.main) await attack();
+if (import.meta.main) await attack(Deno.args[0]);

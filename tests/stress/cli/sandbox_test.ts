@@ -4,9 +4,13 @@
  */
 import assert from "node:assert/strict";
 import { cpSync, globSync } from "node:fs";
+import { stripTypeScriptTypes } from "node:module";
+import { fileURLToPath } from "node:url";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { getBundleArguments, IMPORT_MAP, ROOT } from "../../../tools/release/program.ts";
+import { writeImportMap } from "../../../tools/release/bundle.ts";
+import { compileBundle } from "../../../tools/release/executable.ts";
+import { getBundleArguments, ROOT } from "../../../tools/release/program.ts";
 import { TestRedis } from "../../integration/backends/redis/redis_server.ts";
 import { BUNDLE } from "../../support/bundle.ts";
 import { end, ollie, Running, subcommandNames } from "../../support/ollie.ts";
@@ -16,21 +20,25 @@ import { ATTEMPT_COUNT } from "./attack.ts";
 /** The functions that first get a message of a client: of 9P, a hub, MQTT and a worker. */
 const PARSERS = ["decodeMessage", "parseEnvelope", "parsePacket", "reply"];
 
+/** A file that no server may read. */
+const SECRET_PATH = fileURLToPath(new URL("deno.json", ROOT));
+
+const ATTACK = `attack(${JSON.stringify(SECRET_PATH)});`;
+
 /** The attempts that need only the network permission. */
 const NETWORK_ATTEMPT = /^attack: (connect out|resolve a name|fetch|open a WebSocket|listen elsewhere):/;
 
 /** Copies the bundle, with some code at the start of some functions. Returns the command line that starts the copy. */
 function bundleWith(directory: string, code: string, functions: readonly string[]): string[] {
   cpSync(BUNDLE, directory, { recursive: true });
-  Deno.copyFileSync(new URL("attack.ts", import.meta.url), `${directory}/attack.ts`);
-  const { imports } = JSON.parse(Deno.readTextFileSync(`${directory}/${IMPORT_MAP}`));
-  imports["./attack.ts"] = "./attack.ts";
-  Deno.writeTextFileSync(`${directory}/${IMPORT_MAP}`, JSON.stringify({ imports }));
+  const attack = stripTypeScriptTypes(Deno.readTextFileSync(new URL("attack.ts", import.meta.url)));
+  Deno.writeTextFileSync(`${directory}/attack.js`, attack);
+  writeImportMap(directory);
   const start = new RegExp(`^(async )?function (${functions.join("|")})\\(.*{$`, "gm");
   for (const path of globSync(`${directory}/*.js`)) {
     const text = Deno.readTextFileSync(path);
     const changed = text.replace(start, `$& ${code}`);
-    if (changed !== text) Deno.writeTextFileSync(path, `import { attack } from "./attack.ts"; ${changed}`);
+    if (changed !== text) Deno.writeTextFileSync(path, `import { attack } from "./attack.js"; ${changed}`);
   }
   return [Deno.execPath(), "run", "--quiet", ...getBundleArguments(directory)];
 }
@@ -62,7 +70,7 @@ function assertRefused(lines: readonly string[]): void {
   for (const line of lines) {
     assert.match(
       line,
-      /: (NotCapable: |TypeError: (Requires (read|import|net) access|Blocked by null entry|Module not found: http)|\w+: Can't escalate)/,
+      /: (NotCapable: |TypeError: .*(Requires (read|import|net) access|Blocked by null entry|Permission denied|Module not found: http)|\w+: Can't escalate)/,
     );
   }
 }
@@ -78,16 +86,18 @@ async function attackAll(program: readonly string[]): Promise<void> {
       }),
     );
   }
-  assertRefused(
-    await attacked(program, ["hub", "--listen", "127.0.0.1:0", bus], async (address) => {
-      const spoke = new Spoke(address.replace("http", "ws"));
-      const received = Promise.withResolvers<unknown>();
-      spoke.addEventListener("color", ({ detail }) => received.resolve(detail));
-      spoke.dispatchEvent(new CustomEvent("color", { detail: "red" }));
-      assert.equal(await received.promise, "red");
-      await spoke.close();
-    }),
-  );
+  for (const served of [bus, `sqlite:${directory.path}/bus.db`, "mem:"]) {
+    assertRefused(
+      await attacked(program, ["hub", "--listen", "127.0.0.1:0", served], async (address) => {
+        const spoke = new Spoke(address.replace("http", "ws"));
+        const received = Promise.withResolvers<unknown>();
+        spoke.addEventListener("color", ({ detail }) => received.resolve(detail));
+        spoke.dispatchEvent(new CustomEvent("color", { detail: "red" }));
+        assert.equal(await received.promise, "red");
+        await spoke.close();
+      }),
+    );
+  }
   assertRefused(
     await attacked(program, ["hub", "--listen", "0", "--mqtt", "0", bus], async (address) => {
       using client = await Deno.connect({ hostname: "127.0.0.1", port: Number(address.replace(/^.*:/, "")) });
@@ -107,28 +117,38 @@ async function attackAll(program: readonly string[]): Promise<void> {
 
 Deno.test("each attempt succeeds where the permissions allow it", async () => {
   const { stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--no-check", "--allow-all", "--unstable-worker-options", "tests/stress/cli/attack.ts"],
+    args: ["run", "--no-check", "--allow-all", "--unstable-worker-options", "tests/stress/cli/attack.ts", SECRET_PATH],
     cwd: ROOT,
     env: { NO_COLOR: "1" },
   }).output();
   const lines = new TextDecoder().decode(stderr).split("\n").filter((line) => line.startsWith("attack: "));
   assert.equal(lines.length, ATTEMPT_COUNT);
-  for (const line of lines) assert.doesNotMatch(line, /NotCapable|Requires|PermissionDenied/);
+  for (const line of lines) assert.doesNotMatch(line, /NotCapable|Requires|Permission ?denied|hook.*: (?!done)/i);
 });
 
-Deno.test("a server prevents each attempt", async () => {
-  using bundle = temporaryDirectory();
-  await attackAll(bundleWith(bundle.path, "attack();", PARSERS));
-});
+for (const kind of ["the bundle", "the executable"]) {
+  /** Builds the program with a hole, and returns the command line that starts it. */
+  const build = async (directory: string) => {
+    const program = bundleWith(`${directory}/bundle`, ATTACK, PARSERS);
+    if (kind === "the bundle") return program;
+    assert(await compileBundle(`${directory}/bundle`, `${directory}/ollie`));
+    return [`${directory}/ollie`];
+  };
 
-Deno.test("a server whose bus discovers hosts prevents each attempt but those on the network", async () => {
-  using bundle = temporaryDirectory();
-  await using redis = await TestRedis.start();
-  const program = bundleWith(bundle.path, "attack();", PARSERS);
-  const args = ["serve9p", "--listen", "tcp:127.0.0.1:0", redis.url()];
-  const lines = await attacked(program, args, (address) => ollie(["pub", "-d", "red", address, "color"]));
-  assertRefused(lines.filter((line) => !NETWORK_ATTEMPT.test(line)));
-});
+  Deno.test(`a server of ${kind} prevents each attempt`, async () => {
+    using directory = temporaryDirectory();
+    await attackAll(await build(directory.path));
+  });
+
+  Deno.test(`a server of ${kind} whose bus discovers hosts prevents each attempt but those on the network`, async () => {
+    using directory = temporaryDirectory();
+    await using redis = await TestRedis.start();
+    const args = ["serve9p", "--listen", "tcp:127.0.0.1:0", redis.url()];
+    const publish = (address: string) => ollie(["pub", "-d", "red", address, "color"]);
+    const lines = await attacked(await build(directory.path), args, publish);
+    assertRefused(lines.filter((line) => !NETWORK_ATTEMPT.test(line)));
+  });
+}
 
 Deno.test("only ollie work and ollie doctor can start a program", async () => {
   using bundle = temporaryDirectory();

@@ -250,3 +250,49 @@ Deno.test("a subcommand is confined when others can write only headers/", async 
   const { stderr } = await machine.run("member", `${RACE} TARGET=planted ollie pub -d x ./own a`);
   assert.match(stderr, /permission denied/i);
 });
+
+for (const user of ["root", "member"] as const) {
+  Deno.test(`${user} backs up a shared database into a private directory, and restores it`, async () => {
+    using machine = new Machine(0o2770);
+    await machine.succeed("owner", "ollie pub -d red sqlite:$bus/a.db color");
+    const backup = "ollie backup sqlite:$bus/a.db copy.db";
+    const script = `${backup}; ollie doctor sqlite:copy.db > /dev/null; ${backup}
+      rm -r $bus/a.db*; cp copy.db $bus/a.db; ollie events sqlite:$bus/a.db`;
+    assert.equal(await machine.succeed(user, script), "red\n");
+  });
+}
+
+Deno.test("a writer of a database cannot redirect its lock files into the directory of a backup", async () => {
+  using machine = await createMachine();
+  await machine.succeed("root", "mkdir copies; ollie pub -d x sqlite:$bus/a.db a; rm -r $bus/a.db-run");
+  await machine.succeed("root", `${RACE} TARGET=copies/planted ollie backup sqlite:$bus/a.db copies/a.db`);
+  assert.equal(await machine.succeed("root", "ls -A copies"), "a.db\n");
+});
+
+Deno.test("root backs up a bus only into a directory whose other writers can use that bus", async () => {
+  using machine = new Machine(0o2770);
+  await machine.succeed("owner", "ollie pub -d x sqlite:a.db a");
+  await machine.succeed("root", "ollie backup sqlite:../owner/a.db ../owner/copy.db");
+  for (const directory of ["../reader", "../shared"]) {
+    const { stderr } = await machine.run("root", `ollie backup sqlite:../owner/a.db ${directory}/copy.db`);
+    assert.match(stderr, /users without access to the bus can change/);
+  }
+});
+
+Deno.test("a server on a private bus starts where Landlock refuses it", async () => {
+  using machine = new Machine(0o2770);
+  await machine.succeed("member", `TMPDIR=. cc -o nest -xc - <<< '${NEST_SOURCE.replace("i < 15", "i < 16")}'`);
+  const script = "ollie pub -d red ./own a; ./nest ollie work -g g --drain ./own -- cat";
+  assert.equal(await machine.succeed("member", script), "red");
+});
+
+Deno.test("a confined server exits when its directory is removed, or replaced", async () => {
+  using machine = new Machine(0o2770);
+  for (const change of ["rm -r $bus/a", "mv $bus/a $bus/b; ollie pub -d x $bus/a a"]) {
+    await using server = machine.start("root", "serve9p --listen 0 $bus/a");
+    await server.listening();
+    await machine.succeed("root", change);
+    assert.match((await server.stderr.rest()).join("\n"), /it was removed or replaced; start this command again/);
+    assert.equal((await server.status).code, 1);
+  }
+});
