@@ -1,5 +1,5 @@
 /**
- * Prepares the process for each subcommand: how it loads `croner`, and how signals end it.
+ * Prepares the process for each subcommand: how it loads `croner`, how signals end it, and its limit of open files.
  *
  * @module
  */
@@ -34,6 +34,7 @@ export async function runProcess(main: (args: readonly string[]) => Promise<numb
   }
   const { disableDebuggerSignal, exitOnSignals, exitProcess, keepIgnoringSighup } = await importSignals();
   keepIgnoringSighup();
+  if (Deno.build.standalone) (await import("../platform/runtime/libc.ts")).raiseOpenFileLimit();
   disableDebuggerSignal();
   // A signal ends process 1 only if the process listens for it.
   if (Deno.pid === 1) exitOnSignals();

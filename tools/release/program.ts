@@ -23,7 +23,7 @@ export const PERMISSIONS = [
   "--allow-read",
   "--allow-write",
   "--allow-net",
-  "--allow-env=OLLIE_BUS,OLLIE_9P,OLLIE_CA,OLLIE_TRUSTED_PATHS,HTTP_PROXY,http_proxy,HTTPS_PROXY,https_proxy,ALL_PROXY,all_proxy,NO_PROXY,no_proxy,REQUEST_METHOD,NATS_CREDS,NOTIFY_SOCKET,SUDO_UID,TRACEPARENT,TZ,NAPI_RS_NATIVE_LIBRARY_PATH,NAPI_RS_FORCE_WASI",
+  "--allow-env=OLLIE_BUS,OLLIE_9P,OLLIE_CA,OLLIE_TRUSTED_PATHS,DENO_TLS_CA_STORE,HTTP_PROXY,http_proxy,HTTPS_PROXY,https_proxy,ALL_PROXY,all_proxy,NO_PROXY,no_proxy,REQUEST_METHOD,NATS_CREDS,NOTIFY_SOCKET,SUDO_UID,TRACEPARENT,TZ,NAPI_RS_NATIVE_LIBRARY_PATH,NAPI_RS_FORCE_WASI",
   "--allow-ffi",
   // To detect a network file system, where an index cannot be shared, and the files of other users.
   "--allow-sys=statfs,uid",
@@ -31,11 +31,8 @@ export const PERMISSIONS = [
   "--allow-run",
 ];
 
-/**
- * Unstable features of Deno: the sockets of service managers, a `signal` of requests that reports only a client which
- * has gone, and workers with fewer permissions than their process.
- */
-export const UNSTABLE_FLAGS = ["--unstable-net", "--unstable-no-legacy-abort", "--unstable-worker-options"];
+/** Unstable features of Deno: the sockets of service managers, and workers with fewer permissions than their process. */
+export const UNSTABLE_FLAGS = ["--unstable-net", "--unstable-worker-options"];
 
 /**
  * Makes V8 collect garbage sooner. By default, its young generation takes 64 MB, and the old one grows to four times

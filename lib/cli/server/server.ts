@@ -10,15 +10,15 @@ import type { BusAccess } from "../../core/bus/backend.ts";
 import { formatMissingStream } from "../../core/bus/capabilities.ts";
 import { resolveParentSegments } from "../../platform/files/trust.ts";
 import { formatUrlHostPort, isLoopback, joinHostPort } from "../../platform/network/address.ts";
-import { freezeProxySettings, listRequiredHosts } from "../../platform/network/proxy.ts";
+import { listRequiredHosts } from "../../platform/network/proxy.ts";
 import { serveSocketCalls } from "../../platform/network/socket_calls.ts";
-import { raiseOpenFileLimit } from "../../platform/runtime/libc.ts";
 import { formatNinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { SocketFile } from "../../servers/ninep/server/socket_file.ts";
 import { UsageError } from "../errors.ts";
 import { type BackendFlags, checkOperands } from "../options/args.ts";
 import { readCa } from "../options/backend.ts";
 import { parseBusOperand } from "../options/bus.ts";
+import { prepareHttpClient } from "../options/client_settings.ts";
 import { readOptionalEnv } from "../options/environment.ts";
 import { logLine } from "../output/failure.ts";
 import type { LogFormat } from "../output/log.ts";
@@ -56,7 +56,7 @@ export interface PreparedServer extends Pick<ServerSettings, "listeners" | "keys
 }
 
 /**
- * Checks the command line of a server, chooses its ports, and raises the limit of open files.
+ * Checks the command line of a server, and chooses its ports.
  *
  * @param requestedListeners the addresses at which the server must listen
  * @throws {UsageError} If the command line is wrong.
@@ -72,18 +72,17 @@ export async function prepareServer(
   checkFileFlags(values);
   checkListeners(requestedListeners, address, values);
   const keysUrl = getJwksUrl(values);
-  const keysCa = keysUrl && await readCa(backendFlags);
-  if (keysUrl !== undefined) freezeProxySettings(keysUrl);
+  if (keysUrl !== undefined) prepareHttpClient(keysUrl);
   // The server of the keys may be the only one that needs --ca.
   const { ca: _ca, ...withoutCa } = backendFlags;
   const isCaOnlyForJwks = keysUrl !== undefined && findBackend(address).options.ca === undefined;
   const bus = await readServedBus(address, isCaOnlyForJwks ? withoutCa : backendFlags, values);
+  const keysCa = keysUrl && await readCa(backendFlags);
   const listeners: Listener[] = [];
   for (const listener of requestedListeners) {
     const isFixed = listener.protocol === "9P";
     listeners.push(isFixed ? listener : { ...listener, port: await reservePort(listener.hostname, listener.port) });
   }
-  raiseOpenFileLimit();
   return { commandName, values, bus, listeners, keysCa };
 }
 

@@ -69,6 +69,18 @@ const PROBE_TOPIC = "ollie";
 /** Time between two reports that a stopped server still stores events, in milliseconds. */
 const STOP_REPORT_INTERVAL_MS = 1000;
 
+/**
+ * Keeps Deno's advice to pass `--unstable-no-legacy-abort` out of the log. Deno 2.9.6 prints it once a handler has read
+ * `request.signal`, and an executable ignores the flag. The signal then also aborts after a response, where no handler
+ * looks at it any more.
+ */
+function dropLegacyAbortWarning(): void {
+  const { warn } = console;
+  console.warn = (...args) => {
+    if (!String(args[0]).includes("--unstable-no-legacy-abort")) warn(...args);
+  };
+}
+
 /** Applies changed files to a running server. If they have an error, logs it, and the server keeps the old contents. */
 function applyFileChanges(
   commandName: string,
@@ -113,6 +125,7 @@ function applyFileChanges(
 
 serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
   const { commandName } = supervisor;
+  dropLegacyAbortWarning();
   const tokenLoader = new TokenLoader(commandName, settings);
   const tokens = await tokenLoader.load(settings.files);
   // Do not wait for the bus once the server is stopped, since the bus may be unreachable for long.

@@ -46,6 +46,10 @@ const PEER_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: s
     "its certificate is not valid yet; correct the clock of this machine, or that of the issuer",
   ],
   [/invalid peer certificate: (.+)/, "its certificate is not valid$1; give the server another one"],
+  [
+    /Failed to load platform certificates: (.+)/,
+    "the system's certificates cannot be read$1; correct or unset SSL_CERT_FILE, or set DENO_TLS_CA_STORE=mozilla",
+  ],
 ];
 
 /**
@@ -88,7 +92,7 @@ export function findCaProblem(ca: string): string | undefined {
     getDenoRuntime()?.createHttpClient({ caCerts: [ca] }).close();
     return undefined;
   } catch (error) {
-    return `a certificate in it is damaged (${errorMessage(error)}); copy it again`;
+    return explainCertificateError(error) ?? `a certificate in it is damaged (${errorMessage(error)}); copy it again`;
   }
 }
 

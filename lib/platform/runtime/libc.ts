@@ -16,8 +16,6 @@ const SYMBOLS = {
   read: { parameters: ["i32", "buffer", "usize"], result: "isize" },
   close: { parameters: ["i32"], result: "i32" },
   getdtablesize: { parameters: [], result: "i32" },
-  getrlimit: { parameters: ["i32", "buffer"], result: "i32" },
-  setrlimit: { parameters: ["i32", "buffer"], result: "i32" },
   getpeername: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
   getsockname: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
   inet_pton: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
@@ -46,21 +44,24 @@ export function toCString(text: string): Uint8Array<ArrayBuffer> {
   return Uint8Array.from(new TextEncoder().encode(`${text}\0`));
 }
 
-const RLIMIT_NOFILE = 7;
-
 /**
- * Raises the soft limit on open file descriptors to the hard limit. Does nothing without Linux and FFI permission.
+ * Raises the soft limit on open file descriptors to the hard limit. Does nothing on Windows, or without FFI permission.
  *
  * `deno run` raises the limit at startup, but a compiled executable does not.
  *
  * @see https://man7.org/linux/man-pages/man2/getrlimit.2.html
  */
 export function raiseOpenFileLimit(): void {
-  const library = openLibc();
+  // The hard limit of macOS is infinite, but a soft one above its OPEN_MAX may be refused.
+  const [RLIMIT_NOFILE, max] = Deno.build.os === "darwin" ? [8, 10_240n] : [7, Infinity];
+  const library = tryOpenLibc({
+    getrlimit: { parameters: ["i32", "buffer"], result: "i32" },
+    setrlimit: { parameters: ["i32", "buffer"], result: "i32" },
+  });
   const limits = new BigUint64Array(2);
-  if (library?.symbols.getrlimit(RLIMIT_NOFILE, limits) === 0) {
+  if (library?.symbols.getrlimit(RLIMIT_NOFILE, limits) === 0 && limits[0] < max) {
     const [, hard] = limits;
-    library.symbols.setrlimit(RLIMIT_NOFILE, limits.fill(hard));
+    library.symbols.setrlimit(RLIMIT_NOFILE, BigUint64Array.of(hard < max ? hard : BigInt(max), hard));
   }
   library?.close();
 }

@@ -217,6 +217,7 @@ const ENVIRONMENT: Choices = {
   "HTTP_PROXY, HTTPS_PROXY, ALL_PROXY":
     "the proxy for ws://, the proxy for wss:// and --jwks, and the fallback for both. Lowercase names work, too",
   NO_PROXY: "hosts, separated by commas, that ollie reaches without a proxy, as it does this machine. Also no_proxy",
+  SSL_CERT_FILE: "a PEM file with the TLS certificates that ollie trusts in place of those of the system",
   NO_COLOR: "if it is not empty, ollie prints no colours and no bold text",
 };
 

@@ -21,7 +21,10 @@ export interface Peer<Socket> {
   upgrade(protocol: string | undefined, onSocket: (socket: Socket) => void): Response;
 }
 
-/** Responds to a request. The `signal` of the request is aborted if the client disconnects. */
+/**
+ * Responds to a request. The `signal` of the request is aborted if the client disconnects. On `Deno.serve`, it is also
+ * aborted once the handler has returned, so the body of a response must not depend on it.
+ */
 export type Handler<Socket> = (request: Request, peer: Peer<Socket>) => Response | Promise<Response>;
 
 /** Options of a transport that listens. */

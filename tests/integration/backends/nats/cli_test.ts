@@ -88,10 +88,10 @@ testOnNats(
     const ids = (await shell(`for n in 1 2 3; do ollie pub -v -d $n ${STREAM.join(" ")} ${bus} n; done`)).stdout.trim()
       .split("\n");
     assert.equal(ids.length, 3);
-    await using all = await Running.sub("-m", "-H", "-f", "json", bus);
+    await using all = await Running.sub("-m", "-f", "json", bus);
     assert.deepEqual((await all.stdout.take(3)).map((line) => JSON.parse(line ?? "").id), ids);
     await using after = await Running.sub("-m", "-f", "text", "--after", ids[1], bus);
-    await using live = await Running.sub("-m", "-f", "text", bus);
+    await using live = await Running.sub("-m", "-n", "-f", "text", bus);
     await ollie(["pub", "-d", "4", bus, "n"]);
     assert.equal(JSON.parse(await all.stdout.next() ?? "").payload, 4);
     assert.deepEqual(await after.stdout.take(2), ["n 3", "n 4"]);
@@ -286,7 +286,7 @@ Deno.test("ollie logs in with a credentials file, named by an option or by the e
   await ollie(["pub", "-d", "x", "--nats-creds", file, bus]);
   for (const [args, env] of [[["--nats-creds", file], {}], [[], { NATS_CREDS: file }]] as const) {
     await using hub = await startWith(["hub", "--listen", "127.0.0.1:0", ...args, bus], env);
-    await using sub = await startWith(["sub", "-v", "-m", "-f", "text", ...args, bus], env);
+    await using sub = await startWith(["sub", "-v", "-m", "-n", "-f", "text", ...args, bus], env);
     assert.equal((await ollie(["pub", "-d", "red", ...args, bus, "color"], { env })).code, 0);
     assert.equal(await sub.stdout.next(), "color red");
     assert(hub.pid > 0);
@@ -352,6 +352,9 @@ Deno.test("ollie checks the server's name when it uses TLS", async () => {
       else assert.match(stderr, /its certificate is for another host/);
       assert.match((await ollie(["pub", "-d", "red", bus])).stderr, /its issuer is unknown/);
     }
+    const system = { DENO_TLS_CA_STORE: "", SSL_CERT_FILE: env.OLLIE_CA };
+    const bus = server.url().replace("127.0.0.1", name);
+    assert.equal((await ollie(["pub", "-d", "red", bus], { env: system })).stderr, "");
   }
   await using plain = await NatsServer.start();
   const { stderr } = await ollie(["pub", "-d", "red", plain.url().replace("nats:", "tls:")]);

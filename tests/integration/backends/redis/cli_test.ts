@@ -1,7 +1,7 @@
 /** The command line on Redis: TLS, contradictory options, and servers that have dropped permissions. */
 import assert from "node:assert/strict";
 import { startHub } from "../../../servers/hub/running_hub.ts";
-import { ollie, shell, startServer } from "../../../support/ollie.ts";
+import { ollie, Running, shell, startServer } from "../../../support/ollie.ts";
 import { freePort } from "../../../support/ports.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { TestRedis } from "./redis_server.ts";
@@ -19,6 +19,19 @@ Deno.test("a hub and a 9P server share the events of Redis", async () => {
   for (const from of [hub.url, address, bus]) {
     const { stdout, stderr } = await ollie(["events", "-f", "text", from]);
     assert.deepEqual([stdout, stderr], ["n 0\nn 1\nn 2\n", ""], from);
+  }
+});
+
+Deno.test("ollie sub starts with the oldest event of a stream, but now on channels and at a hub", async () => {
+  await using server = await TestRedis.start();
+  const bus = server.url("app");
+  await using hub = await startHub(bus);
+  await ollie(["pub", "-d", "red", bus, "color"]);
+  assert.equal((await ollie(["sub", "-e", "color", bus])).stdout, "red");
+  for (const address of [hub.url, bus.replace(/\/app$/, "")]) {
+    await using subscriber = await Running.sub("-m", "-e", "color", address);
+    await ollie(["pub", "-d", "blue", address, "color"]);
+    assert.equal(await subscriber.stdout.next(), "blue");
   }
 });
 
@@ -41,6 +54,8 @@ Deno.test("ollie uses a Redis server only if it trusts its certificate", async (
   const publish = ["pub", "-d", "red", `rediss://localhost:${port}/app`, "color"];
   const { code, stderr } = await ollie(publish, { env: { OLLIE_CA: `${path}/ca.pem` } });
   assert.deepEqual([code, stderr], [0, ""]);
+  const env = { DENO_TLS_CA_STORE: "", SSL_CERT_FILE: `${path}/ca.pem` };
+  assert.equal((await ollie(["events", `rediss://localhost:${port}/app`], { env })).stdout, "red\n");
   await using hub = await startHub(`rediss://localhost:${port}/app`, { args: ["--ca", `${path}/ca.pem`] });
   assert.equal((await ollie(["events", "-f", "text", hub.url])).stdout, "color red\n");
   assert.match(

@@ -395,3 +395,23 @@ Deno.test("ollie work says why it cannot work on a directory with an empty id", 
   await using worker = new Running([...OLLIE, "work", "-g", "g", address, "--", "true"]);
   assert.match((await worker.stderr.take(2)).join("\n"), /cannot run the jobs of the group g: /);
 });
+
+Deno.test("ollie work raises its limit of open files as far as it may", async () => {
+  using directory = temporaryDirectory();
+  const limits = 'ulimit -n 900; ulimit -S -n 100; exec "$@"';
+  await using running = new Running([
+    "sh",
+    "-c",
+    limits,
+    "-",
+    ...OLLIE,
+    "work",
+    "-g",
+    "g",
+    directory.path,
+    "--",
+    "cat",
+  ]);
+  await running.stderr.next();
+  assert.match(Deno.readTextFileSync(`/proc/${running.pid}/limits`), /^Max open files +900 +900 /m);
+});

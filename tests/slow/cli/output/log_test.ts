@@ -1,7 +1,7 @@
 /** `--log json`: the log of a server as JSON. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
-import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
+import { end, OLLIE, ollie, Running } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Reads the next message, which is one line. */
@@ -27,6 +27,15 @@ Deno.test("ollie hub --log json writes each message as an object with what it is
   });
   await spoke.close();
   assert.equal((await next(hub)).message, "connection 1 has gone");
+});
+
+Deno.test("the log has no line of Deno after a handler has watched its request", async () => {
+  using directory = temporaryDirectory();
+  await using hub = new Running([...OLLIE, "hub", "--json", "--listen", "0", directory.path]);
+  await next(hub);
+  const { address } = await next(hub);
+  assert.deepEqual((await (await fetch(`${address}/history/color`)).json()).events, []);
+  assert.deepEqual(await end(hub), []);
 });
 
 for (const protocol of ["MQTT", "ntfy"]) {

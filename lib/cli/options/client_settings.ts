@@ -1,0 +1,28 @@
+/**
+ * Prepares the connections of a command: its proxy, and the certificates that it trusts. Deno takes both from the
+ * environment, which these functions change. Call them before the first connection, and before the process drops its
+ * permissions.
+ *
+ * @module
+ */
+import { freezeProxySettings, selectProxy } from "../../platform/network/proxy.ts";
+import { hasPermission } from "../../platform/runtime/system.ts";
+import { readOptionalEnv } from "./environment.ts";
+
+const CA_STORE_VARIABLE = "DENO_TLS_CA_STORE";
+
+/** Trusts the system's certificates, or those in `$SSL_CERT_FILE`, beside Mozilla's. A user's own choice stays. */
+export function trustSystemCertificates(): void {
+  if (hasPermission("env", CA_STORE_VARIABLE) && readOptionalEnv(CA_STORE_VARIABLE) === undefined) {
+    Deno.env.set(CA_STORE_VARIABLE, "mozilla,system");
+  }
+}
+
+/** Prepares the connections to a URL of HTTP or WebSocket. */
+export function prepareHttpClient(url: URL): void {
+  freezeProxySettings(url);
+  // Deno would read the certificates for a connection without TLS, too, and fail if their file is missing.
+  if ([url, selectProxy(url)?.url].some((hop) => /^(?:wss|https):/.test(hop?.protocol ?? ""))) {
+    trustSystemCertificates();
+  }
+}
