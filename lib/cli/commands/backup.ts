@@ -25,13 +25,12 @@ const options = HELP_OPTION;
 export const command: Command = {
   name: "backup",
   operands: [{ value: "BUS", backends: ["sqlite"] }, { value: "FILE" }],
-  description: `Copy the database BUS into FILE, with its events, jobs and schedules. Hubs, publishers and workers go on
-meanwhile. The copy has each event that was acknowledged before the command began, and only you can read it.
+  description: `Copy the database BUS into FILE, with its events, jobs and schedules, also while it is in use. The copy
+replaces FILE once it is whole and synced, so a failure leaves an earlier backup as it was. To restore the bus, stop its
+programs, remove its file with -wal, -shm, -journal and -run beside it, and copy FILE into its place.
 
-The copy replaces an earlier FILE once it is whole and synced, so a failure leaves that as it was.
-
-To restore the bus, stop its programs, remove its file and those beside it (bus.db-*), and copy FILE into its place. For
-other stores, see docs/guides/backup.md.`,
+The copy has each event that was acknowledged before the command began, and only you can read it. ollie refuses to
+replace another bus, its backup, or a file with later events than BUS. For other stores, see docs/guides/backup.md.`,
   options,
   examples: [
     ["ollie backup sqlite:bus.db backup.db", "back up a database"],
@@ -50,8 +49,11 @@ export async function run(args: readonly string[]): Promise<number> {
   const backend = findBackend(address);
   const location = backend.name === "sqlite" ? await backend.locate?.(address) : undefined;
   if (location === undefined) {
+    const remedy = backend.isClient ? "name the store of that server, on its machine; " : "";
     throw new UsageError(
-      `cannot back up ${redactSecrets(address)}: it is not sqlite:FILE; for other stores, see docs/guides/backup.md`,
+      `cannot back up ${
+        redactSecrets(address)
+      }: it is not sqlite:FILE; ${remedy}for other stores, see docs/guides/backup.md`,
     );
   }
   if (/^sqlite:|^-$/.test(file)) throw new UsageError(`cannot back up to ${file}: name a file, such as backup.db`);
@@ -59,8 +61,9 @@ export async function run(args: readonly string[]): Promise<number> {
 
   const { path } = location;
   await importSqlite();
-  checkWriters(file, path);
-  await confineIfExposed([...listWrittenFiles(address), { kind: "backup", path: file }]);
+  const files = [...listWrittenFiles(address), { kind: "backup", path: file } as const];
+  if (hasExposedFile(files)) checkWriters(file, path);
+  await confineIfExposed(files);
   dropPermissionsExcept("read", "write");
   await using resources = new AsyncDisposableStack();
   // A connection that may write enters `FILE-run`, which another user could redirect into the directory of the backup.
@@ -71,7 +74,6 @@ export async function run(args: readonly string[]): Promise<number> {
 
 /** Refuses a directory in which another user could swap the unfinished copy, and so get a bus that is not shared. */
 function checkWriters(file: string, busPath: string): void {
-  if (!hasExposedFile([{ kind: "backup", path: file }])) return;
   const { exposedPath } = inspectPath(file);
   const isPublicBus = ((inspectPath(busPath).info?.mode ?? 0) & OTHERS_WRITE) !== 0;
   if (exposedPath === undefined || isPublicBus || sharesWriters(getParentDirectory(file), busPath)) return;

@@ -2,7 +2,7 @@
  * Detects the wildcards of other programs.
  *
  * `color/#` and `color*` are valid filters that match only themselves. A user nearly always means a pattern, and would
- * wait for ever, or erase nothing. So the command line and the rules of `prune` refuse them, unless a backslash comes
+ * wait for ever, or erase nothing. So the command line and the rules of retention refuse them, unless a backslash comes
  * first.
  *
  * @module

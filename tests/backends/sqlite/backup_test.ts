@@ -66,7 +66,7 @@ test("a backup refuses to replace a file of the bus, a link, or a database with 
   Deno.symlinkSync(path, `${path}.link`);
   await assert.rejects(bus.backup(`${path}.link`), /that is a link/);
   Deno.writeTextFileSync(`${path}.copy-wal`, "stale");
-  await assert.rejects(bus.backup(`${path}.copy`), /remove .*copy-wal/);
+  await assert.rejects(bus.backup(`${path}.copy`), /changes are in .*copy-wal; name another file/);
   await bus.ping();
 });
 
@@ -95,7 +95,7 @@ test("a backup replaces one that was opened as a bus, but not while that is open
   {
     await using earlier = new SqliteBus(copy);
     assert.deepEqual(await readTexts(earlier), ["1"]);
-    await assert.rejects(bus.backup(copy), /a program has the database there open/);
+    await assert.rejects(bus.backup(copy), /a program has that database open/);
     await earlier.publish("a", "still usable");
   }
   await bus.backup(copy);
@@ -113,4 +113,47 @@ test("a backup replaces a damaged or removed one that has left an empty log", as
     await using restored = new SqliteBus(copy);
     assert.deepEqual(await readTexts(restored), ["1"]);
   }
+});
+
+test("the backup of a new bus does not replace that of a lost one", async (bus, path) => {
+  await bus.publish("a", "1");
+  await bus.backup(`${path}.copy`);
+  const earlier = Deno.readFileSync(`${path}.copy`);
+  await using empty = new SqliteBus(`${path}.new`);
+  await empty.identity();
+  await assert.rejects(empty.backup(`${path}.copy`), { code: "invalid", message: /that is another bus/ });
+  assert.deepEqual(Deno.readFileSync(`${path}.copy`), earlier);
+});
+
+Deno.test("a backup does not replace the bus that has gone on since", async () => {
+  using directory = temporaryDirectory();
+  const [path, copy] = [`${directory.path}/bus.db`, `${directory.path}/copy.db`];
+  {
+    await using bus = new SqliteBus(path);
+    await bus.publish("a", "1");
+    await bus.backup(copy);
+    await bus.publish("a", "2");
+  }
+  await using swapped = new SqliteBus(copy);
+  await assert.rejects(swapped.backup(path), { code: "invalid", message: /has later events than the bus/ });
+  await using bus = new SqliteBus(path);
+  assert.deepEqual(await readTexts(bus), ["1", "2"]);
+});
+
+Deno.test("the backup of a damaged bus does not replace a good one", async () => {
+  using directory = temporaryDirectory();
+  const [path, copy] = [`${directory.path}/bus.db`, `${directory.path}/copy.db`];
+  {
+    await using bus = new SqliteBus(path);
+    await bus.publish("a", "an early event");
+    await publishMany(bus, 200, 100);
+    await bus.backup(copy);
+  }
+  const [earlier, bytes] = [Deno.readFileSync(copy), Deno.readFileSync(path)];
+  const pageBytes = 4096;
+  const page = Math.floor(new TextDecoder("latin1").decode(bytes).lastIndexOf("an early event") / pageBytes);
+  Deno.writeFileSync(path, bytes.fill(0xff, page * pageBytes, (page + 1) * pageBytes));
+  await using damaged = new SqliteBus(path);
+  await assert.rejects(damaged.backup(copy), /cannot back up .*: it is damaged/);
+  assert.deepEqual(Deno.readFileSync(copy), earlier);
 });

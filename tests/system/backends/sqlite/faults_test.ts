@@ -278,12 +278,15 @@ Deno.test("an erasure on a full disk fails unless it has erased, and succeeds on
   assert.equal((await ollie(["pub", "--json", address], { stdin: lines.join("\n") })).code, 0);
   const erase = (user: number) => ollie(["prune", "-e", `u:${user}`, "--keep", "0", address]);
   const findSecret = async (user: number) => (await shell(`grep -rl hunter${user} .`, { cwd: disk.path })).stdout;
+  let refusals = 0;
   for (const user of [0, 1]) {
     fillRest(disk.path);
     const { code, stderr } = await erase(user);
     if (code === 0) assert.equal(await findSecret(user), "");
-    else assert.match(stderr, /cannot erase all payloads: the disk was too full to overwrite them; make room/);
+    else if (/cannot erase all payloads: the disk was too full to overwrite them; make room/.test(stderr)) refusals++;
+    else assert.fail(stderr);
   }
+  assert(refusals > 0);
   await shell("rm rest.*", { cwd: disk.path });
   for (const user of [0, 1]) assert.deepEqual([(await erase(user)).code, await findSecret(user)], [0, ""]);
 });
