@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { raiseOpenFileLimit } from "../platform/runtime/libc.ts";
 import { cronerLoader } from "../platform/time/croner_loader.ts";
 import { importModule } from "./modules.ts";
 
@@ -34,7 +35,7 @@ export async function runProcess(main: (args: readonly string[]) => Promise<numb
   }
   const { disableDebuggerSignal, exitOnSignals, exitProcess, keepIgnoringSighup } = await importSignals();
   keepIgnoringSighup();
-  if (Deno.build.standalone) (await import("../platform/runtime/libc.ts")).raiseOpenFileLimit();
+  if (Deno.build.standalone) raiseOpenFileLimit();
   disableDebuggerSignal();
   // A signal ends process 1 only if the process listens for it.
   if (Deno.pid === 1) exitOnSignals();

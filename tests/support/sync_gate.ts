@@ -6,10 +6,10 @@ import { exists, temporaryDirectory } from "./temporary.ts";
 /** The symbolic link `GATE/state` holds the state, since one call reads it and one rename replaces it. */
 const LIBRARY_SOURCE = `
 #include <errno.h>
-#include <fcntl.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -21,7 +21,8 @@ static int pass_gate(long call, int fd) {
     char state[8] = "";
     if (readlink(GATE "/state", state, sizeof state - 1) < 0 || strcmp(state, "open") == 0) break;
     snprintf(name, sizeof name, GATE "/%d", getpid());
-    if (polls == 0) close(creat(name, 0600));
+    // The only kind of file that Landlock lets a server create outside its bus
+    if (polls == 0) mknod(name, S_IFSOCK | 0600, 0);
     if (strcmp(state, "fail") == 0) {
       errno = EIO;
       return -1;

@@ -68,6 +68,8 @@ for (const kind of ["a directory", "mem:"]) {
     const offset = `${directory.path}/offset`;
     Deno.writeTextFileSync(offset, "+365d");
     const fromFile = ["env", "-u", "FAKETIME", `FAKETIME_TIMESTAMP_FILE=${offset}`, "FAKETIME_CACHE_DURATION=1"];
+    // Landlock lets a server read the directory of this variable.
+    fromFile.push(`SSL_CERT_DIR=${directory.path}`);
     const bus = kind === "mem:" ? kind : `${directory.path}/bus`;
     // faketime passes no signal on, so `timeout` kills all processes of its group.
     const wrapped = ["timeout", "600", ...FAKETIME, "+0", ...fromFile];

@@ -32,7 +32,7 @@ async function testArm(directory: string, bundle: string): Promise<void> {
   // The default processor authenticates pointers, which is slow to emulate.
   const qemu = ["/usr/bin/qemu-aarch64", "-cpu", "cortex-a72", "-L", "/usr/aarch64-linux-gnu"];
   const ollie = [...qemu, deno, "run", "--quiet", ...getBundleArguments(bundle)];
-  await runProgram([Deno.execPath(), "run", "--allow-all", SMOKE_TEST, "--", ...ollie]);
+  await runProgram([Deno.execPath(), "run", "--allow-all", SMOKE_TEST, ...ollie]);
 }
 
 async function testWindows(directory: string, bundle: string): Promise<void> {
@@ -46,7 +46,7 @@ async function testWindows(directory: string, bundle: string): Promise<void> {
   const test = [deno, "run", "--allow-all", "--no-config", `--preload=file:///Z:${WINE_WORKAROUNDS.pathname}`];
   // Debian's Wine aborts if this variable is set.
   Deno.env.delete("TMPDIR");
-  await runProgram(["wine", ...test, `Z:${SMOKE_TEST}`, "--", deno, "run", "--quiet", ...getBundleArguments(".")], {
+  await runProgram(["wine", ...test, `Z:${SMOKE_TEST}`, deno, "run", "--quiet", ...getBundleArguments(".")], {
     cwd: bundle,
     env: { WINEDEBUG: "-all", DENO_TLS_CA_STORE: "mozilla" },
   });

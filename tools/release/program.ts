@@ -23,7 +23,7 @@ export const PERMISSIONS = [
   "--allow-read",
   "--allow-write",
   "--allow-net",
-  "--allow-env=OLLIE_BUS,OLLIE_9P,OLLIE_CA,OLLIE_TRUSTED_PATHS,DENO_TLS_CA_STORE,HTTP_PROXY,http_proxy,HTTPS_PROXY,https_proxy,ALL_PROXY,all_proxy,NO_PROXY,no_proxy,REQUEST_METHOD,NATS_CREDS,NOTIFY_SOCKET,SUDO_UID,TRACEPARENT,TZ,NAPI_RS_NATIVE_LIBRARY_PATH,NAPI_RS_FORCE_WASI",
+  "--allow-env=OLLIE_BUS,OLLIE_9P,OLLIE_CA,OLLIE_TRUSTED_PATHS,DENO_TLS_CA_STORE,SSL_CERT_FILE,HTTP_PROXY,http_proxy,HTTPS_PROXY,https_proxy,ALL_PROXY,all_proxy,NO_PROXY,no_proxy,REQUEST_METHOD,NATS_CREDS,NOTIFY_SOCKET,SUDO_UID,TRACEPARENT,TZ,NAPI_RS_NATIVE_LIBRARY_PATH,NAPI_RS_FORCE_WASI",
   "--allow-ffi",
   // To detect a network file system, where an index cannot be shared, and the files of other users.
   "--allow-sys=statfs,uid",
@@ -31,7 +31,7 @@ export const PERMISSIONS = [
   "--allow-run",
 ];
 
-/** Unstable features of Deno: the sockets of service managers, and workers with fewer permissions than their process. */
+/** Unstable features of Deno: the sockets of service managers, and the permissions of workers. */
 export const UNSTABLE_FLAGS = ["--unstable-net", "--unstable-worker-options"];
 
 /**

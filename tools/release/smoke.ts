@@ -3,14 +3,13 @@
  * systems: sockets, paths, locks, watches and child processes. It prints the name of each check before it runs.
  *
  * ```sh
- * deno run --allow-all tools/release/smoke.ts [--] PROGRAM [ARGUMENT]...
+ * deno run --allow-all tools/release/smoke.ts PROGRAM [ARGUMENT]...
  * ```
  *
  * @module
  */
 import assert from "node:assert/strict";
 import { join, resolve } from "node:path";
-import { parseArgs } from "node:util";
 import project from "../../deno.json" with { type: "json" };
 
 /** Time after which a process is killed, in milliseconds. So a lost event fails its check. */
@@ -18,7 +17,7 @@ const TIMEOUT_MS = 120_000;
 
 const IS_WINDOWS = Deno.build.os === "windows";
 
-const { positionals: [path, ...leadingArgs] } = parseArgs({ allowPositionals: true });
+const [path, ...leadingArgs] = Deno.args;
 const executable = resolve(IS_WINDOWS && !path.endsWith(".exe") ? `${path}.exe` : path);
 
 function spawnOllie(ownArgs: string[]): Deno.ChildProcess {

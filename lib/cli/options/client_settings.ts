@@ -10,12 +10,17 @@ import { hasPermission } from "../../platform/runtime/system.ts";
 import { readOptionalEnv } from "./environment.ts";
 
 const CA_STORE_VARIABLE = "DENO_TLS_CA_STORE";
+const CA_FILE_VARIABLE = "SSL_CERT_FILE";
 
 /** Trusts the system's certificates, or those in `$SSL_CERT_FILE`, beside Mozilla's. A user's own choice stays. */
 export function trustSystemCertificates(): void {
-  if (hasPermission("env", CA_STORE_VARIABLE) && readOptionalEnv(CA_STORE_VARIABLE) === undefined) {
-    Deno.env.set(CA_STORE_VARIABLE, "mozilla,system");
-  }
+  if (isUnset(CA_STORE_VARIABLE)) Deno.env.set(CA_STORE_VARIABLE, "mozilla,system");
+  // Deno would take an empty value for the name of a file.
+  if (isUnset(CA_FILE_VARIABLE)) Deno.env.delete(CA_FILE_VARIABLE);
+}
+
+function isUnset(variable: string): boolean {
+  return hasPermission("env", variable) && readOptionalEnv(variable) === undefined;
 }
 
 /** Prepares the connections to a URL of HTTP or WebSocket. */

@@ -2,8 +2,8 @@
  * Starts the worker of a server under Landlock. The worker inherits the confinement of this thread. The main thread
  * stays free, and so do the commands that it starts.
  *
- * A server needs that on a bus that other users can change. In an executable, each server needs it: Deno 2.9.6 checks no
- * permission when it loads a module there, and `registerHooks` of `node:module` can name any file as one.
+ * A server needs that on a bus that other users can change. In an executable, each server needs it for as long as Deno
+ * checks no permission when it loads a module there, as in 2.9.6. `registerHooks` can name any file as a module.
  *
  * @module
  */
@@ -16,7 +16,7 @@ import { launchWorker, type WorkerLaunch } from "./launch.ts";
 import { listRuntimeFiles } from "./runtime_files.ts";
 import { confineIfExposed, listWrittenFiles } from "./written_files.ts";
 
-/** Returns whether this thread is confined. Without Landlock, a server on a private bus starts all the same. */
+/** Confines this thread if it can, and returns whether it has. A server on a private bus also starts without that. */
 function confineToBus(files: readonly string[]): boolean {
   return caller.isConfined ??
     (Deno.build.os === "linux" && hasPermission("ffi") && restrictAccess(files, listRuntimeFiles()));

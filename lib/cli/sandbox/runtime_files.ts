@@ -17,7 +17,10 @@ const PATH_MAX = 4096;
 const SYSTEM_PATHS = [
   ...["/etc", "/proc", "/sys", "/dev/null", "/dev/urandom", "/lib", "/lib64", "/nix/store", "/var/lib/ca-certificates"],
   ...["/usr/bin", "/usr/lib", "/usr/lib64", "/usr/share", "/usr/local/lib", "/usr/local/share"],
-  ...["/etc/resolv.conf", "/run/systemd/resolve", "/run/resolvconf", "/run/NetworkManager"],
+  ...["/run/systemd/resolve", "/run/resolvconf", "/run/NetworkManager"],
+  // These may be links to any place.
+  ...["/etc/resolv.conf", "/etc/hosts", "/etc/nsswitch.conf"],
+  ...["/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/cert.pem", "/etc/pki/tls/certs/ca-bundle.crt"],
 ];
 
 /** Returns the absolute paths of the files that the runtime may read. */

@@ -123,8 +123,8 @@ export function serveSandboxed<Settings, Ready = void>(
 }
 
 /**
- * Reports if the directory is removed or replaced. Landlock allows only the old inode, so a new one would be unusable. A
- * directory that was moved away may still come back.
+ * Reports if the directory is removed or replaced. Landlock allows only the old inode, so a new one would be unusable.
+ * A directory that was moved away may still come back.
  */
 function watchPinnedDirectory(path: string, onFailure: (error: Error) => void): void {
   // The supervisor ends this worker, and with it the descriptor and the timer.

@@ -47,13 +47,13 @@ export function toCString(text: string): Uint8Array<ArrayBuffer> {
 /**
  * Raises the soft limit on open file descriptors to the hard limit. Does nothing on Windows, or without FFI permission.
  *
- * `deno run` raises the limit at startup, but a compiled executable does not.
+ * `deno run` raises the limit at startup, but an executable of Deno 2.9.6 does not.
  *
  * @see https://man7.org/linux/man-pages/man2/getrlimit.2.html
  */
 export function raiseOpenFileLimit(): void {
   // The hard limit of macOS is infinite, but a soft one above its OPEN_MAX may be refused.
-  const [RLIMIT_NOFILE, max] = Deno.build.os === "darwin" ? [8, 10_240n] : [7, Infinity];
+  const [RLIMIT_NOFILE, max] = Deno.build.os === "darwin" ? [8, 10_240n] : [7, 2n ** 64n];
   const library = tryOpenLibc({
     getrlimit: { parameters: ["i32", "buffer"], result: "i32" },
     setrlimit: { parameters: ["i32", "buffer"], result: "i32" },
@@ -61,7 +61,7 @@ export function raiseOpenFileLimit(): void {
   const limits = new BigUint64Array(2);
   if (library?.symbols.getrlimit(RLIMIT_NOFILE, limits) === 0 && limits[0] < max) {
     const [, hard] = limits;
-    library.symbols.setrlimit(RLIMIT_NOFILE, BigUint64Array.of(hard < max ? hard : BigInt(max), hard));
+    library.symbols.setrlimit(RLIMIT_NOFILE, BigUint64Array.of(hard < max ? hard : max, hard));
   }
   library?.close();
 }

@@ -54,3 +54,9 @@ Deno.test("a missing file of the system's certificates stops only connections wi
     assert.match(stderr, /the system's certificates cannot be read \(.*\); correct or unset SSL_CERT_FILE/, `${args}`);
   }
 });
+
+Deno.test("an empty name of the system's certificates counts as none", async () => {
+  await using hub = await startHub();
+  const { code, stderr } = await ollie(["pub", "-d", "red", "--ca", hub.cert, hub.url, "color"], { under: trust("") });
+  assert.deepEqual([code, stderr], [0, ""]);
+});

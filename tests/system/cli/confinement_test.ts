@@ -296,3 +296,26 @@ Deno.test("a confined server exits when its directory is removed, or replaced", 
     assert.equal((await server.status).code, 1);
   }
 });
+
+Deno.test("root backs up no bus through the link of another user", async () => {
+  using machine = new Machine(0o2770);
+  await machine.succeed("root", "ollie pub -d secret sqlite:a.db a");
+  await machine.succeed("owner", "ln -s ../root/a.db a.db");
+  const { code, stderr } = await machine.run("root", "ollie backup sqlite:../owner/a.db ../owner/copy.db");
+  assert.equal(code, 1);
+  assert.match(stderr, /^ollie backup: cannot use \S*a\.db: .*\n$/);
+});
+
+Deno.test("a confined server finds a host through a link in /etc", async () => {
+  using machine = new Machine(0o2770);
+  await using hub = machine.start("root", "hub --listen 0 $bus");
+  const { port } = new URL(await hub.listening());
+  const script = `
+    echo 127.0.0.1 localhost > hosts; mkdir upper
+    mount -t tmpfs none upper; mkdir upper/{etc,work}; ln -s $PWD/hosts upper/etc/hosts
+    echo hosts: files > upper/etc/nsswitch.conf
+    mount -t overlay -o lowerdir=/etc,upperdir=upper/etc,workdir=upper/work none /etc
+    ollie pub -d red ws://localhost:${port} color
+    ollie work -g g --drain ws://localhost:${port} -- cat`;
+  assert.equal(await machine.succeed("root", `unshare --mount bash -ec '${script}'`), "red");
+});

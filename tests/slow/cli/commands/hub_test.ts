@@ -1,9 +1,11 @@
 /** `ollie hub` as a user runs it: how it starts, which faults it survives, and how it stops. */
 import assert from "node:assert/strict";
+import { getBundleArguments } from "../../../../tools/release/program.ts";
 import { BytesReader, writeAll } from "../../../servers/hub/bytes_reader.ts";
 import { EventStream } from "../../../servers/hub/event_stream.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { OPCODE, RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
+import { BUNDLE } from "../../../support/bundle.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell, startServer } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -114,11 +116,21 @@ Deno.test("the hub limits the number of WebSockets and streams together, and a c
   await first.subscribe("color");
 });
 
-Deno.test("the hub continues when its directory is removed and created again", async () => {
+// Under Landlock, as in the executable, it exits instead.
+Deno.test("the hub of the bundle continues when its directory is removed and created again", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
-  await using hub = await HubProcess.start(path);
-  using peer = await RawWebSocket.connect(hub.port);
+  await using hub = new Running([
+    Deno.execPath(),
+    "run",
+    "--quiet",
+    ...getBundleArguments(BUNDLE),
+    "hub",
+    "-l",
+    "0",
+    path,
+  ]);
+  using peer = await RawWebSocket.connect(Number(new URL(await hub.listening()).port));
   await peer.subscribe("n");
   const heard: unknown[] = [];
   const hear = async (count: number) => {
