@@ -10,6 +10,8 @@ import { errorMessage, formatCauseChain } from "../runtime/errors.ts";
 /** The first line of a certificate in PEM. */
 const PEM_HEADER = "-----BEGIN CERTIFICATE-----";
 
+const SYSTEM_CERTIFICATES_ERROR = /Failed to load platform certificates: (.+)/;
+
 /** The faults of a server's certificate: the error, and its explanation. `$1` stands for a detail in parentheses. */
 const PEER_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: string])[] = [
   [
@@ -47,7 +49,7 @@ const PEER_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: s
   ],
   [/invalid peer certificate: (.+)/, "its certificate is not valid$1; give the server another one"],
   [
-    /Failed to load platform certificates: (.+)/,
+    SYSTEM_CERTIFICATES_ERROR,
     "the system's certificates cannot be read$1; correct or unset SSL_CERT_FILE, or set DENO_TLS_CA_STORE=mozilla",
   ],
 ];
@@ -92,7 +94,8 @@ export function findCaProblem(ca: string): string | undefined {
     getDenoRuntime()?.createHttpClient({ caCerts: [ca] }).close();
     return undefined;
   } catch (error) {
-    return explainCertificateError(error) ?? `a certificate in it is damaged (${errorMessage(error)}); copy it again`;
+    if (SYSTEM_CERTIFICATES_ERROR.test(errorMessage(error))) return explainCertificateError(error);
+    return `a certificate in it is damaged (${errorMessage(error)}); copy it again`;
   }
 }
 
