@@ -8,6 +8,7 @@
  * @module
  */
 import { caller } from "../../platform/files/trust.ts";
+import { cacheProxyVariables } from "../../platform/network/proxy.ts";
 import { hasPermission } from "../../platform/runtime/system.ts";
 import { reportFailure } from "../output/failure.ts";
 import { setLogFormat } from "../output/log.ts";
@@ -25,8 +26,9 @@ function confineToBus(files: readonly string[]): boolean {
 globalThis.addEventListener("message", async (event) => {
   if (!(event instanceof MessageEvent)) return;
   const launch: WorkerLaunch = event.data;
-  const { commandName, served, logFormat } = launch.message;
+  const { commandName, served, proxies, logFormat } = launch.message;
   Object.assign(caller, launch.message.caller);
+  cacheProxyVariables(proxies);
   setLogFormat(logFormat);
   try {
     await confineIfExposed(listWrittenFiles(served.address, { creates: true }));

@@ -54,13 +54,13 @@ export function restrictAccess(paths: readonly string[], readable?: readonly str
   resources.adopt(ruleset, calls.close);
   const addRule = (file: number, rights: bigint) =>
     calls.addRule(SYS_ADD_RULE, ruleset, RULE_PATH_BENEATH, BigInt64Array.of(rights, BigInt(file)), 0n) === 0;
-  // The descriptors stay open. A rule belongs to an inode, and a 9P mount makes a new one for a file that is not in use.
   for (const path of paths) {
+    // This stays open. A rule belongs to an inode, and a 9P mount makes a new one for a file that is not in use.
     const file = openWithoutLinks(calls, path);
     // The system refuses the rights of a directory for another file.
     if (!addRule(file, allRights)) addRule(file, fileRights);
   }
-  for (const path of readable ?? []) addRule(openWithoutLinks(calls, path), READ_FILE);
+  for (const path of readable ?? []) addRule(resources.adopt(openWithoutLinks(calls, path), calls.close), READ_FILE);
   return calls.prctl(PR_SET_NO_NEW_PRIVS, 1n, 0n, 0n, 0n) === 0 &&
     calls.restrictSelf(SYS_RESTRICT_SELF, ruleset, 0n) === 0;
 }

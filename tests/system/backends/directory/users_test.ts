@@ -57,7 +57,8 @@ async function useEverything(machine: Machine, user: User, before: readonly User
     await ninep.listening();
     await succeed(`echo "served $user" | ollie 9p -a unix:socket write pub`);
   }
-  await succeed("ollie pub -d $user ./small a; ollie move ./small sqlite:large.db; ollie backup large.db copy.db");
+  await succeed("ollie pub -d $user ./small a; ollie move ./small sqlite:large.db");
+  await succeed("ollie backup sqlite:large.db copy.db");
   assert.equal(await succeed("ollie events -e served -f json $bus | wc -l"), `${4 * all.length}\n`);
   assert.match(await succeed("ollie doctor $bus || true"), /^ok +files .*^ok +index /ms);
   return used;
