@@ -36,7 +36,6 @@ import { BusError, wrapError } from "../../platform/errors/bus_error.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import type { PinnedPath } from "../../platform/files/pinned_path.ts";
-import { isSameInode } from "../../platform/files/regular_file.ts";
 import { errorReason, isOutOfDescriptors, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
@@ -342,7 +341,7 @@ export class DirectoryFollower {
     const index = this.index ?? await this.#openIndex(directory);
     checkFence(this.#bus.path);
     const watcher = this.#watcher;
-    if (watcher !== undefined && !isSameInode(directory, watcher.directory)) watcher.close();
+    if (watcher !== undefined && !watcher.isWatching(directory)) watcher.close();
     try {
       if (watcher?.signal.aborted === false) await this.#confirmWatch(index, watcher, signal);
       if (watcher === undefined || watcher.signal.aborted) await this.#watchAndList(index, directory, signal);

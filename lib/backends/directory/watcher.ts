@@ -18,6 +18,7 @@ import type { RawEvent } from "../../core/event/event.ts";
 import { queueMacrotask } from "../../platform/async/event_loop.ts";
 import { startPoll, Wakeup } from "../../platform/async/timers.ts";
 import { copyString } from "../../platform/encoding/bytes.ts";
+import { isSameInode } from "../../platform/files/regular_file.ts";
 import { watchDirectories } from "../../platform/files/watch_directory.ts";
 import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -64,7 +65,7 @@ export interface AddedFile {
 /** Watches one directory until it is closed. */
 export class DirectoryWatcher {
   /** The directory as it was when the watch began. */
-  readonly directory: FileInfo;
+  readonly #directory: FileInfo;
   /** The names of the files that may have been removed. The caller empties it. */
   readonly removedNames: string[] = [];
   /** Whether the watch reports no removals, as in a directory that other users can write to. */
@@ -103,7 +104,7 @@ export class DirectoryWatcher {
    * @throws {Error} If the system provides no watch. It limits their number for each user.
    */
   constructor(path: string, directory: FileInfo, indexPath: string | undefined) {
-    this.directory = directory;
+    this.#directory = directory;
     // If the disk is full, or the system's limit allows only one more directory, there are no barriers.
     const barrierPath = indexPath && tryOrUndefined(() => createBarrierDirectory(indexPath));
     const watchOfBoth = barrierPath ? tryOrUndefined(() => this.#watch([path, barrierPath])) : undefined;
@@ -124,6 +125,12 @@ export class DirectoryWatcher {
   /** Whether the watcher is open, and the reader of its batches has handled each file so far. */
   get isDrained(): boolean {
     return this.#isReaderWaiting && this.#batch.files.length === 0 && !this.signal.aborted;
+  }
+
+  /** Whether a directory is the watched one, rather than a new one with its name. */
+  isWatching(directory: FileInfo): boolean {
+    // Deno drops the removal of a directory that is created again at once, and the new one may get the same inode.
+    return isSameInode(directory, this.#directory) && Number(directory.birthtime) === Number(this.#directory.birthtime);
   }
 
   /** Queues an event that this process has just renamed into the directory, in place of its watch event. */

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { BusError, FilterError, TopicError, UnreadableEventError } from "../../../mod.ts";
-import { within } from "../../support/deadline.ts";
+import { until, within } from "../../support/deadline.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { nameAt, readStored } from "./bus_files.ts";
 import { moveEvent } from "./move_event.ts";
-import { blockListings } from "./scripted_watch.ts";
+import { blockListings, dropRemovals } from "./scripted_watch.ts";
 
 /** Returns the names of the files in a directory, in order. */
 function listFiles(path: string): string[] {
@@ -209,25 +209,34 @@ Deno.test("a subscription continues when events/ is removed and created again, o
   assert.deepEqual(decodePayloads([(await within(next, "event 4")).value]), ["4"]);
 });
 
-Deno.test("a subscription watches a directory that replaces another of the same name", async () => {
-  using directory = temporaryDirectory();
-  await using writer = new DirectoryBus(directory.path);
-  await using reader = new DirectoryBus(directory.path);
-  Deno.mkdirSync(`${directory.path}/events`);
-  const events = reader.subscribe("n", REJECT_ON_LOSS);
-  await events.ready;
-  // Some file systems give the new directory the inode of the old one.
-  Deno.removeSync(`${directory.path}/events`, { recursive: true });
-  Deno.mkdirSync(`${directory.path}/events`);
-  await writer.publish("n", "first");
-  assert.deepEqual(await takeTexts(events, 1), ["first"]);
-  // Only a watch can find the next events.
-  using _listing = blockListings();
-  for (let i = 0; i < 20; i++) {
-    await writer.publish("n", `${i}`);
-    assert.deepEqual(await takeTexts(events, 1), [`${i}`]);
-  }
-});
+for (const removal of ["reported", "dropped"]) {
+  Deno.test(`a subscription watches a directory that replaces another whose removal is ${removal}`, async () => {
+    using directory = temporaryDirectory();
+    using _watch = removal === "dropped" ? dropRemovals() : undefined;
+    await using writer = new DirectoryBus(directory.path);
+    await using reader = new DirectoryBus(directory.path);
+    Deno.mkdirSync(`${directory.path}/events`);
+    const createdAt = Date.now();
+    const events = reader.subscribe("n", REJECT_ON_LOSS);
+    await events.ready;
+    // Some file systems give the new directory the inode of the old one.
+    await until("the next tick of the file system's clock", () => Date.now() > createdAt + 20);
+    Deno.removeSync(`${directory.path}/events`, { recursive: true });
+    Deno.mkdirSync(`${directory.path}/events`);
+    await until("20 events in a row without a listing", async () => {
+      using listing = blockListings();
+      for (let i = 0; i < 20; i++) {
+        await writer.publish("n", `${i}`);
+        const texts = takeTexts(events, 1);
+        const foundBy = await Promise.race([listing.begun.then(() => "listing"), texts.then(() => "watch")]);
+        if (foundBy === "listing") listing[Symbol.dispose]();
+        assert.deepEqual(await texts, [`${i}`]);
+        if (foundBy === "listing") return false;
+      }
+      return true;
+    });
+  });
+}
 
 Deno.test("a directory that is moved away and back delivers nothing twice", async () => {
   using directory = temporaryDirectory();

@@ -14,6 +14,19 @@ export function replace<Name extends "watchFs" | "readDir" | "lstatSync" | "open
   return replaceMethod(Deno, name, substitute);
 }
 
+/** Makes each watch drop its removals, as Deno does if the name exists again when it looks. */
+export function dropRemovals(): Disposable {
+  const { watchFs } = Deno;
+  return replace("watchFs", (paths, options) => {
+    const watcher = watchFs(paths, options);
+    const close = () => watcher.close();
+    async function* readEvents() {
+      for await (const event of watcher) if (event.kind !== "remove") yield event;
+    }
+    return { [Symbol.asyncIterator]: readEvents, close, [Symbol.dispose]: close };
+  });
+}
+
 /** Makes each file seem to have arrived some milliseconds from now. No system call sets that time. */
 export function shiftArrivals(milliseconds: () => number): Disposable {
   const { lstatSync } = Deno;
