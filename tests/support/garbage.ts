@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { within } from "./deadline.ts";
 
 const PRELUDE = `
+  import ${JSON.stringify(import.meta.resolve("./memory.ts"))};
   import { DirectoryBus, MemoryBus, SqliteBus } from ${
   JSON.stringify(import.meta.resolve("../../lib/backends/mod.ts"))
 };

@@ -25,8 +25,8 @@ export const PERMISSIONS = [
   "--allow-net",
   "--allow-env=OLLIE_BUS,OLLIE_9P,OLLIE_CA,OLLIE_TRUSTED_PATHS,DENO_TLS_CA_STORE,SSL_CERT_FILE,HTTP_PROXY,http_proxy,HTTPS_PROXY,https_proxy,ALL_PROXY,all_proxy,NO_PROXY,no_proxy,REQUEST_METHOD,NATS_CREDS,NOTIFY_SOCKET,SUDO_UID,TRACEPARENT,TZ,NAPI_RS_NATIVE_LIBRARY_PATH,NAPI_RS_FORCE_WASI",
   "--allow-ffi",
-  // To detect a network file system, where an index cannot be shared, and the files of other users.
-  "--allow-sys=statfs,uid",
+  // To detect a network file system, where an index cannot be shared, the files of other users, and the memory.
+  "--allow-sys=statfs,uid,systemMemoryInfo",
   // All subcommands but `ollie work` and `ollie doctor` drop this before they load another module.
   "--allow-run",
 ];
@@ -39,9 +39,16 @@ export const UNSTABLE_FLAGS = ["--unstable-net", "--unstable-worker-options"];
  * the live objects. A busy server keeps all of that. For so small a generation, helper threads only cost time.
  * Events that wait for a commit survive a collection. With pretenuring, V8 would then allocate all further ones in the
  * old generation, where they stay until a full collection.
+ *
+ * By default, the heap may take only a quarter of the memory, which the ceilings of a server could exceed.
  */
-const HEAP_FLAGS =
-  "--v8-flags=--max-semi-space-size=4,--heap-growing-percent=50,--no-parallel-scavenge,--no-allocation-site-pretenuring";
+const HEAP_FLAGS = "--v8-flags=" + [
+  "--max-semi-space-size=4",
+  "--heap-growing-percent=50",
+  "--no-parallel-scavenge",
+  "--no-allocation-site-pretenuring",
+  "--max-old-space-size=4096",
+].join();
 
 /** Returns the arguments of `deno run` and `deno compile` for the bundle in a directory. */
 export function getBundleArguments(directory: string): string[] {

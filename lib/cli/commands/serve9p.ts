@@ -8,6 +8,7 @@ import { HELP_OPTION, parseArgs } from "../options/args.ts";
 import { BACKEND_OPTIONS } from "../options/backend.ts";
 import type { Command } from "../options/command.ts";
 import { RETENTION_OPTION } from "../options/limits.ts";
+import { MEMORY_OPTION, parseMemory } from "../options/memory.ts";
 import { MODE_OPTION, parseListen, parseMode } from "../options/network.ts";
 import { parseCount } from "../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../options/sync.ts";
@@ -32,7 +33,8 @@ const options = {
     help: "set the permissions of the Unix socket, as chmod does (default: 600)",
   },
   anonymous: { help: "allow an address that other machines can reach, although 9P has no authentication" },
-  "max-connections": { value: "N", help: "accept at most N connections (default: 1000)" },
+  ...MEMORY_OPTION,
+  "max-connections": { value: "N", help: "accept at most N connections (default: 1000 to 11181, by --memory)" },
   "max-fids": { value: "N", help: "allow at most N fids (file handles) per connection (default: 16384)" },
 
   ...LOG_OPTION,
@@ -76,6 +78,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const maxFids = parseCount(values["max-fids"] ?? "16384", "--max-fids");
   const { anonymous, "max-connections": connections } = values;
   const maxConnections = connections === undefined ? undefined : parseCount(connections, "--max-connections");
+  const serverOptions = { anonymous, maxConnections, maxFids, memoryBytes: parseMemory(values.memory) };
   const server = await prepareServer("ollie serve9p", parsed, listeners);
-  return await runServer(server, { options: { anonymous, maxConnections, maxFids }, mode, debug: values.debug });
+  return await runServer(server, { options: serverOptions, mode, debug: values.debug });
 }

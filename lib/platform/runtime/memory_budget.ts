@@ -6,7 +6,7 @@
  * | ------------------ | ------------------------------------------ | --------------------------------- |
  * | `MemoryBudget`     | messages that are still arriving           | drops the oldest                  |
  * | `SendBufferBudget` | long frames and bodies that are being sent | drops the one that is read least  |
- * | `Quota`            | filters, or messages that wait             | drops the client that holds most  |
+ * | `Quota`            | open requests, or messages that wait       | drops the client that holds most  |
  * | `QueueBudget`      | events that several queues share           | evicts the longest queue          |
  * | `WriteBudget`      | bytes that sockets have yet to send        | gives each socket a smaller share |
  * | `PageBudget`       | stored events that replays read ahead      | gives each replay a shorter page  |
@@ -28,12 +28,15 @@ export interface MemoryOwner {
  */
 export class MemoryBudget {
   readonly #maxBytes: number;
+  readonly #onFull: (() => void) | undefined;
   #bytes = 0;
   /** Bytes that each owner has reserved, the oldest owner first. */
   readonly #bytesByOwner = new Map<MemoryOwner, number>();
 
-  constructor(maxBytes: number) {
+  /** @param onFull called before the budget drops or refuses an owner */
+  constructor(maxBytes: number, onFull?: () => void) {
     this.#maxBytes = maxBytes;
+    this.#onFull = onFull;
   }
 
   /** Number of reserved bytes. */
@@ -48,6 +51,7 @@ export class MemoryBudget {
    */
   reserve(owner: MemoryOwner, bytes: number): boolean {
     while (this.#bytes + bytes > this.#maxBytes) {
+      this.#onFull?.();
       const [oldest] = this.#bytesByOwner.keys();
       if (oldest === undefined || oldest === owner) return false;
       this.release(oldest);
@@ -159,8 +163,9 @@ export class SendBufferBudget {
   readonly #budget: MemoryBudget;
   readonly #chunks = new Map<object, SharedChunk>();
 
-  constructor(maxBytes: number) {
-    this.#budget = new MemoryBudget(maxBytes);
+  /** @param onFull called before the budget drops a chunk */
+  constructor(maxBytes: number, onFull?: () => void) {
+    this.#budget = new MemoryBudget(maxBytes, onFull);
   }
 
   /** Number of reserved bytes. */
@@ -220,10 +225,10 @@ export interface QuotaOptions<Client> {
    * own.
    */
   readonly findUser?: (client: Client) => object | undefined;
-  /** Returns the maximum that the user of a client holds, unless it has only one client. */
-  readonly findUserMax?: (client: Client) => number | undefined;
   /** Closes the connection of a client and frees its resources. */
   readonly drop: (client: Client) => void;
+  /** Called before the quota drops a client. */
+  readonly onFull?: () => void;
 }
 
 /** A limit on the resources that all clients hold together. */
@@ -241,7 +246,7 @@ export class Quota<Client> {
    * most. So users that hold little are unaffected.
    */
   add(amount: number): void {
-    const { max, clients, measureUsage, findUser, findUserMax, drop } = this.#options;
+    const { max, clients, measureUsage, findUser, drop, onFull } = this.#options;
     this.#addedSinceCheck += amount;
     if (this.#addedSinceCheck < max / 100) return;
     this.#addedSinceCheck = 0;
@@ -256,8 +261,9 @@ export class Quota<Client> {
       total += held;
       return { owner, held, rank };
     });
-    for (const { owner, held, rank } of ranked.sort((a, b) => a.rank - b.rank).reverse()) {
-      if (total <= max && rank <= Math.max(held, findUserMax?.(owner) ?? Infinity)) continue;
+    for (const { owner, held } of ranked.sort((a, b) => a.rank - b.rank).reverse()) {
+      if (total <= max) return;
+      onFull?.();
       drop(owner);
       total -= held;
     }
@@ -371,7 +377,7 @@ const MAX_PROVEN_READERS = 8;
  * fit. If stalled replays take all that memory, a few long replays that keep up still get full pages.
  */
 export class PageBudget {
-  #freeBytes = getCeiling("replayPages");
+  #reservedBytes = 0;
   readonly #reservations = new Map<object, { readonly bytes: number; readonly pageCount: number }>();
   readonly #provenReaders = new Set<object>();
 
@@ -380,17 +386,18 @@ export class PageBudget {
     const pageCount = (this.#reservations.get(reader)?.pageCount ?? 0) + 1;
     this.release(reader);
     if (pageCount > PROVEN_PAGES && this.#provenReaders.size < MAX_PROVEN_READERS) this.#provenReaders.add(reader);
-    const share = Math.min(Math.floor(getCeiling("replayPages") / (this.#reservations.size + 1)), this.#freeBytes);
-    const minBytes = this.#freeBytes > -getCeiling("replayPages") ? MIN_PAGE_BYTES : MIN_OVERDRAWN_PAGE_BYTES;
+    const maxBytes = getCeiling("replayPages");
+    const share = Math.min(Math.floor(maxBytes / (this.#reservations.size + 1)), maxBytes - this.#reservedBytes);
+    const minBytes = this.#reservedBytes < 2 * maxBytes ? MIN_PAGE_BYTES : MIN_OVERDRAWN_PAGE_BYTES;
     const granted = this.#provenReaders.has(reader) ? bytes : Math.min(bytes, Math.max(minBytes, share));
     this.#reservations.set(reader, { bytes: granted, pageCount });
-    this.#freeBytes -= granted;
+    this.#reservedBytes += granted;
     return granted / bytes;
   }
 
   /** Releases the reservation of a reader, if it has one. */
   release(reader: object): void {
-    this.#freeBytes += this.#reservations.get(reader)?.bytes ?? 0;
+    this.#reservedBytes -= this.#reservations.get(reader)?.bytes ?? 0;
     this.#reservations.delete(reader);
     this.#provenReaders.delete(reader);
   }

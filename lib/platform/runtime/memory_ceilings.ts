@@ -1,13 +1,24 @@
 /**
  * The ceilings on the memory that all clients of a server take together. `memory_budget.ts` enforces them.
  *
- * A hub should fit in 512 MB when any one of them is reached. It takes 100 MB by itself, and a counted byte costs
- * several, with its copies and the garbage that V8 has yet to collect.
+ * All of them follow one number, the memory of the process. The table is for 512 MB: a hub should fit in that when any
+ * one of them is reached. A counted byte costs several, with its copies and the garbage that V8 has yet to collect.
  *
  * @module
  */
+import { hasPermission } from "./system.ts";
+import { throttleLog } from "./throttle_log.ts";
 
 const MIB = 1024 * 1024;
+
+/** The memory that the table is for. Less does not lower a ceiling. */
+const TABLE_BYTES = 512 * MIB;
+
+/** The part of the memory that a hub takes by itself. */
+const BASE_BYTES = 160 * MIB;
+
+/** The most memory that counts: the size of the executable's heap. */
+const MAX_BYTES = 4096 * MIB;
 
 /** A ceiling that rises with the limit of a single message, queue or client. */
 interface Ceiling {
@@ -21,6 +32,8 @@ interface Ceiling {
 const CEILINGS = {
   /** Default number of connections. Besides what the budgets count, each takes 30 KB, or 200 KB if it stalls. */
   connections: { total: 1500 },
+  /** Default number of connections of 9P. */
+  ninepConnections: { total: 1000 },
   /** Messages, bodies and lines that are partly received. */
   receiving: { total: 48 * MIB, minItems: 16 },
   /** Partly received packets of MQTT clients before their login. They count apart, so they disconnect no others. */
@@ -61,6 +74,33 @@ const CEILINGS = {
   mqttOfflineItems: { total: 25_000 },
 } satisfies Record<string, Ceiling>;
 
+/** The factor of the table in this thread; `undefined` until a server starts. */
+let scale: number | undefined;
+
+/**
+ * Sizes the ceilings of this thread. Each server calls it first.
+ *
+ * @param memoryBytes the memory of the process `@default` that of an earlier call, or else {@linkcode detectMemory}
+ */
+export function sizeCeilings(memoryBytes?: number): void {
+  if (memoryBytes === undefined && scale !== undefined) return;
+  scale = Math.max(1, (Math.min(MAX_BYTES, memoryBytes ?? detectMemory()) - BASE_BYTES) / (TABLE_BYTES - BASE_BYTES));
+}
+
+/**
+ * Returns the limit of the process's cgroup, or else half of the machine's memory, up to the size of V8's heap. Where
+ * Deno would have to ask the user, and in a browser, it returns the memory of the table.
+ */
+export function detectMemory(): number {
+  const { process } = globalThis;
+  if (process?.constrainedMemory === undefined || !hasPermission("sys", "systemMemoryInfo")) return TABLE_BYTES;
+  const machineBytes = process.getBuiltinModule("node:os").totalmem();
+  // Without a limit, a runtime reports 0 or a huge number.
+  const cgroupBytes = process.constrainedMemory() || Infinity;
+  const heapBytes = process.getBuiltinModule("node:v8").getHeapStatistics().heap_size_limit;
+  return Math.min(cgroupBytes < machineBytes ? cgroupBytes : Math.floor(machineBytes / 2), heapBytes);
+}
+
 /**
  * Returns a ceiling.
  *
@@ -68,10 +108,15 @@ const CEILINGS = {
  */
 export function getCeiling(name: keyof typeof CEILINGS, itemLimit = 0): number {
   const { total, minItems = 1 }: Ceiling = CEILINGS[name];
-  return Math.max(total, minItems * itemLimit);
+  return Math.max(Math.floor((scale ?? 1) * total), minItems * itemLimit);
 }
 
-/** Returns a ceiling on what each connection needs some of. It rises with a limit of connections above the default. */
-export function scaleCeiling(name: keyof typeof CEILINGS, maxConnections: number, itemLimit = 0): number {
-  return getCeiling(name, itemLimit) * Math.max(1, maxConnections / getCeiling("connections"));
+/**
+ * Returns a function that tells the operator, at most once a minute, that a ceiling has cost a client something.
+ *
+ * @param subject what the ceiling counts, such as `partly received messages`
+ */
+export function createCeilingWarning(subject: string, log: (message: string) => void = () => {}): () => void {
+  const logThrottled = throttleLog(log);
+  return () => logThrottled(subject, `the memory for ${subject} is full; for more, raise --memory`);
 }

@@ -6,11 +6,12 @@
  */
 import type { RawEvent } from "../../core/event/event.ts";
 import { createDropLog, type DropLog } from "../../platform/network/drop_log.ts";
+import { createOverloadError } from "../../platform/network/http_error.ts";
 import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import { formatEpochMs, realTime, type Timer } from "../../platform/time/clock.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import { type ConnectionKind, type ConnectionStatus, truncateFilterList } from "../shared/connection_status.ts";
-import { FILTER_QUOTA_REASON, FilterQuota } from "../shared/filter_quota.ts";
+import { FilterQuota, GUARANTEED_FILTERS } from "../shared/filter_quota.ts";
 import { LatencyHistogram } from "../shared/latency_histogram.ts";
 
 /** A response that stays open. */
@@ -77,18 +78,7 @@ export class ActiveResponses {
     worker: new ResponseCounters(),
   };
   readonly #clientsByResponse = new Map<ActiveResponse, TrackedClient>();
-  readonly #filterQuota = new FilterQuota(
-    getCeiling("filters"),
-    () =>
-      Array.from(
-        this.#clientsByResponse,
-        ([response, { filters, user }]) => ({
-          filters,
-          user,
-          dropFilters: () => this.#drop(response, FILTER_QUOTA_REASON),
-        }),
-      ),
-  );
+  readonly #filterQuota: FilterQuota;
   /** All clients, also those between two requests. */
   readonly #clients = new Set<TrackedClient>();
   /** Clients between two requests, by client key. */
@@ -110,6 +100,8 @@ export class ActiveResponses {
       {},
   ) {
     this.#logDrop = createDropLog(log);
+    const owners = () => this.#clientsByResponse.values();
+    this.#filterQuota = new FilterQuota({ max: getCeiling("filters"), guaranteed: GUARANTEED_FILTERS, owners, log });
     this.#checkCapacity = checkCapacity;
     this.#pollGraceMs = pollGraceMs;
   }
@@ -146,7 +138,8 @@ export class ActiveResponses {
     const { visitor, filters, isPermitted = () => filters.every((filter) => visitor.maySubscribe(filter)) } = reader;
     visitor.checkConnections();
     this.#checkCapacity();
-    this.#filterQuota.add(filters.length);
+    const refusal = this.#filterQuota.admit({ filters: 0, user: visitor.user }, filters.length);
+    if (refusal !== undefined) throw createOverloadError(refusal.message);
     const response = open();
     const client = this.#registerClient(summarizeClient(reader), response);
     client.filters = filters.length;

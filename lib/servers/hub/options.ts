@@ -50,6 +50,14 @@ export interface HubConnection {
 /** Options of a {@linkcode Hub}. */
 export interface HubOptions {
   /**
+   * The memory that the process may take, in bytes. The default of `maxConnections` and all ceilings on the memory of
+   * clients rise with it, from 512 MiB to 4 GiB. It also holds for the servers of the process that start later.
+   *
+   * @default the limit of the cgroup, or else half of the machine, up to the size of V8's heap. In Deno, that needs
+   * `--allow-sys=systemMemoryInfo`, and is 512 MiB otherwise
+   */
+  readonly memoryBytes?: number | undefined;
+  /**
    * Maximum bytes queued for a connection. The hub closes one that exceeds it, with code 1013.
    *
    * @default {1_048_576}
@@ -100,6 +108,7 @@ export interface HubOptions {
 }
 
 export const HUB_RULES: OptionRules<HubOptions> = {
+  memoryBytes: acceptIntegers(1),
   maxQueueBytes: acceptIntegers(0),
   maxMessageBytes: acceptIntegers(0),
   maxSubscriptions: acceptIntegers(0),
@@ -144,7 +153,7 @@ export interface HubHandlerOptions extends HubOptions {
   /**
    * Maximum number of WebSockets and event streams.
    *
-   * @default {1500}
+   * @default 1,500 with 512 MiB of `memoryBytes`, and 16,772 with 4 GiB
    */
   readonly maxConnections?: number | undefined;
   /**
@@ -199,4 +208,4 @@ export const CONNECTION_RULES: OptionRules<AddConnectionOptions> = {
 };
 
 /** Limits of each connection of a hub, in the units of {@linkcode HubOptions}. */
-export type HubLimits = Required<Pick<HubOptions, "maxQueueBytes" | "maxMessageBytes" | "maxSubscriptions">>;
+export type HubLimits = Required<Pick<HubOptions, "maxQueueBytes" | "maxMessageBytes">>;

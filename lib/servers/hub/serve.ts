@@ -10,7 +10,7 @@ import { closeStream, type DuplexStream } from "../../platform/network/byte_stre
 import type { Certificate } from "../../platform/network/listener.ts";
 import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
-import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
+import { getCeiling, sizeCeilings } from "../../platform/runtime/memory_ceilings.ts";
 import { isDeno } from "../../platform/runtime/system.ts";
 import {
   acceptIntegers,
@@ -157,6 +157,7 @@ const HANDOVER_MS = 3000;
  */
 export async function serveHub(bus: BusHandle, options: ServeHubOptions = {}): Promise<ServedHub> {
   checkOptions("serve a hub", options, SERVE_HUB_RULES);
+  sizeCeilings(options.memoryBytes);
   const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [] } = options;
   const { log } = guardCallbacks(options);
   const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;

@@ -129,10 +129,6 @@ export class MqttClient implements FilterOwner {
     return this.#mqtt?.user;
   }
 
-  dropFilters(): void {
-    this.#mqtt?.dropFilters();
-  }
-
   /** Closes the connection at once, and logs why. */
   drop(reason: string): void {
     this.#host.mqtt.logDrop(reason);

@@ -18,8 +18,6 @@ export interface ClientHost {
   readonly bus: RawBus;
   /** The capabilities of the bus. */
   readonly capabilities: Capabilities;
-  /** Maximum number of topic filters of a client. */
-  readonly maxSubscriptions: number;
   /** The topic filters of all connected clients. */
   readonly filters: FilterQuota;
   /** The feeds of the shared subscriptions. */
@@ -29,7 +27,7 @@ export interface ClientHost {
   /** The memory budget for events that subscriptions hold until their clients can take them. */
   readonly waiting: SendBufferBudget;
   /** The bytes of the messages of all clients that wait for the bus. Small ones may exceed the maximum. */
-  readonly inbound: { bytes: number; readonly maxBytes: number };
+  readonly inbound: { bytes: number; readonly maxBytes: number; readonly onFull: () => void };
   /** Receives a client's violation, as a sentence. */
   readonly report: (message: string) => void;
   /**

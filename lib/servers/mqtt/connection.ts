@@ -131,11 +131,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   }
 
   get filters(): number {
-    return this.#handlers?.session.subscriptions.size ?? 0;
-  }
-
-  dropFilters(): void {
-    this.#fail(new MqttError(Reason.quotaExceeded, "the clients of this server have too many subscriptions"));
+    return this.#handlers?.subscriber.filterCount ?? 0;
   }
 
   /** Closes the connection of a server that stops. The will is not published, since the client has not failed. */

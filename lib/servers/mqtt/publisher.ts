@@ -115,6 +115,7 @@ export class MqttPublisher {
     }
     const bytes = estimateMessageBytes(packet);
     if (bytes > LARGE_MESSAGE_BYTES && inbound.bytes + bytes > inbound.maxBytes) {
+      inbound.onFull();
       throw new MqttError(Reason.quotaExceeded, "too many large messages wait until the bus takes them; retry later");
     }
     let publishing = earlier;

@@ -15,7 +15,7 @@ import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
-import { getCeiling, scaleCeiling } from "../../platform/runtime/memory_ceilings.ts";
+import { createCeilingWarning, getCeiling, sizeCeilings } from "../../platform/runtime/memory_ceilings.ts";
 import { acceptIntegers, checkOptions, type OptionRules } from "../../platform/runtime/options.ts";
 import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import { realTime } from "../../platform/time/clock.ts";
@@ -44,12 +44,15 @@ export interface ServeMqttOptions extends ServeOptions {
   /**
    * Maximum number of topic filters of a client.
    *
-   * @default {1_000}
+   * @default {10_000}
    */
   readonly maxSubscriptions?: number | undefined;
 }
 
 export const MQTT_RULES: OptionRules<ServeMqttOptions> = { ...SERVE_RULES, maxSubscriptions: acceptIntegers(0) };
+
+/** Number of filters that a client may always have. Each takes far more memory than one of a WebSocket. */
+const GUARANTEED_FILTERS = 4;
 
 /** Time between two checks of the time limits, in milliseconds. */
 const TIMEOUT_CHECK_INTERVAL_MS = 1000;
@@ -77,10 +80,11 @@ const TIMEOUT_CHECK_INTERVAL_MS = 1000;
 export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {}): Promise<Served> {
   const bus = unwrapBus(served);
   checkOptions("serve MQTT", options, MQTT_RULES);
+  sizeCeilings(options.memoryBytes);
   const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false } = options;
   const { log, onReport } = guardCallbacks(options);
   const { maxConnections = getCeiling("connections") } = options;
-  const { maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;
+  const { maxMessageBytes = 1024 * 1024, maxSubscriptions = 10_000 } = options;
   const originPolicy = createOriginPolicy("MQTT", { ...options, hostname, port });
   const capabilities = await probeCapabilities(bus);
   await Promise.all([loadWsPackage(), loadCodec()]);
@@ -91,24 +95,32 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
   /** Clients whose CONNECT has not arrived, the oldest first. */
   const unauthenticated = new Set<MqttClient>();
   const warn = throttleLog(log);
-  const sessions = new Sessions(scaleCeiling("mqttOfflineItems", maxConnections), () => {
-    warn("sessions", "ended the session of an offline client: there are too many; for more, raise --max-connections");
+  const sessions = new Sessions(getCeiling("mqttOfflineItems"), () => {
+    warn("sessions", "ended the session of an offline client: there are too many; for more, raise --memory");
   });
   const { limiter = new ClientLimiter({ maxConnections, log }) } = options;
   const authenticator = new Authenticator({ bus, limiter, tokens, anonymous, log });
+  const warnFull = (subject: string) => createCeilingWarning(subject, log);
+  const maxInboundBytes = getCeiling("mqttInbound", maxMessageBytes);
   const host = {
     bus,
     capabilities,
     sessions,
     sharedFeeds: new SharedFeeds(),
-    memory: new MemoryBudget(getCeiling("mqttInbound", maxMessageBytes)),
-    preAuthMemory: new MemoryBudget(getCeiling("receivingBeforeLogin")),
-    unread: new MemoryBudget(getCeiling("mqttSending", maxMessageBytes)),
-    waiting: new SendBufferBudget(getCeiling("mqttWaiting", maxMessageBytes)),
-    inbound: { bytes: 0, maxBytes: getCeiling("mqttInbound", maxMessageBytes) },
+    memory: new MemoryBudget(maxInboundBytes, warnFull("partly received packets")),
+    preAuthMemory: new MemoryBudget(getCeiling("receivingBeforeLogin"), warnFull("packets before a login")),
+    unread: new MemoryBudget(getCeiling("mqttSending", maxMessageBytes), warnFull("partly sent messages")),
+    waiting: new SendBufferBudget(getCeiling("mqttWaiting", maxMessageBytes), warnFull("events that wait for clients")),
+    inbound: { bytes: 0, maxBytes: maxInboundBytes, onFull: warnFull("messages that wait for the bus") },
     maxPacketBytes: maxMessageBytes,
     maxSubscriptions,
-    filters: new FilterQuota(scaleCeiling("mqttFilters", maxConnections, maxSubscriptions), () => clients),
+    filters: new FilterQuota({
+      max: getCeiling("mqttFilters", options.maxSubscriptions),
+      maxPerClient: maxSubscriptions,
+      guaranteed: GUARANTEED_FILTERS,
+      owners: () => clients,
+      log,
+    }),
     logIn: (password: string | undefined) => logIn(authenticator, password, log),
     warn,
     report: onReport ?? (() => {}),

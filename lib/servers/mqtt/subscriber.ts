@@ -30,14 +30,23 @@ export class ClientSubscriber {
   #runningQueries = 0;
   /** Whether the connection has closed. Then another one may use the session, so this object must not change it. */
   #hasEnded = false;
+  /** Whether the quota has counted the subscriptions that the session came with. */
+  #isAdmitted = false;
 
   constructor(client: ConnectedClient, outbox: Outbox) {
     this.#client = client;
     this.#outbox = outbox;
   }
 
+  /** Number of subscriptions that count against the quota. */
+  get filterCount(): number {
+    return this.#isAdmitted ? this.#client.session.subscriptions.size : 0;
+  }
+
   /**
    * Resumes the subscriptions of the session. Returns a function that begins to send events. Call it after the CONNACK.
+   *
+   * @throws {MqttError} If the server has no room for them. The session keeps them for a later connection.
    */
   async resume(): Promise<() => void> {
     const { session } = this.#client;
@@ -47,7 +56,15 @@ export class ClientSubscriber {
       if (this.#hasEnded) return () => {};
       if (!this.#mayRead(feed.options.filters)) session.unsubscribe(filter);
     }
+    this.#admit(session.subscriptions.size);
+    this.#isAdmitted = true;
     return await this.#activateAll(new Map(session.subscriptions));
+  }
+
+  #admit(count: number): void {
+    const { host, visitor: { user } } = this.#client;
+    const refusal = host.filters.admit({ filters: this.filterCount, user }, count);
+    if (refusal !== undefined) throw new MqttError(Reason.quotaExceeded, refusal.message);
   }
 
   /**
@@ -135,10 +152,8 @@ export class ClientSubscriber {
   }
 
   #add(filter: string, filters: BusFilters, options: SubscriptionOptions): SessionSubscription {
-    const { id, session, host: { bus, capabilities, maxSubscriptions, sharedFeeds, waiting, warn } } = this.#client;
-    if (session.subscriptions.size >= maxSubscriptions) {
-      throw new MqttError(Reason.quotaExceeded, `a client may have ${maxSubscriptions} subscriptions`);
-    }
+    const { id, session, host: { bus, capabilities, sharedFeeds, waiting, warn } } = this.#client;
+    this.#admit(1);
     const offlineState = capabilities.canResume ? "position" : "subscription";
     const source = filters.shareName === undefined
       ? createExclusiveFeed({
@@ -179,7 +194,6 @@ export class ClientSubscriber {
   async #activateAll(states: ReadonlyMap<string, SessionSubscription>): Promise<() => void> {
     const subscribedAt = Date.now();
     const added = [...states].filter(([filter]) => !this.#active.has(filter));
-    this.#client.host.filters.add(added.length);
     await mapInTurns(added, async ([filter, state]) => {
       // Start no subscription after `end`: nothing would cancel it.
       if (this.#hasEnded) return;

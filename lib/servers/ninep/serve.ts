@@ -9,6 +9,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { runAcceptLoop } from "../../platform/network/accept.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
+import { getCeiling, sizeCeilings } from "../../platform/runtime/memory_ceilings.ts";
 import { isDeno } from "../../platform/runtime/system.ts";
 import {
   acceptAny,
@@ -48,9 +49,11 @@ export interface ServeNinepOptions {
    * Maximum number of connections. A new one beyond that replaces the oldest connection that has not negotiated a
    * version. If there is none, the server closes the new one.
    *
-   * @default {1_000}
+   * @default 1,000 with 512 MiB of `memoryBytes`, and 11,181 with 4 GiB
    */
   readonly maxConnections?: number | undefined;
+  /** The memory that the process may take, in bytes, as for a `Hub`. */
+  readonly memoryBytes?: number | undefined;
   /**
    * Maximum number of fids of a connection.
    *
@@ -66,6 +69,7 @@ const RULES: OptionRules<ServeNinepOptions> = {
   anonymous: BOOLEAN,
   mode: acceptIntegers(0),
   maxConnections: acceptIntegers(0),
+  memoryBytes: acceptIntegers(1),
   maxFids: acceptIntegers(0),
   log: FUNCTION,
 };
@@ -139,8 +143,10 @@ export function serveOnListeners(
   listening: readonly NinepListener[],
   options: Omit<ServeNinepOptions, "listen" | "mode" | "anonymous"> & Pick<NinepServerOptions, "trace">,
 ): ServedNinep {
-  const { maxConnections = 1000, maxFids, trace, log } = guardCallbacks(options);
+  sizeCeilings(options.memoryBytes);
+  const { maxConnections = getCeiling("ninepConnections"), maxFids, trace, log } = guardCallbacks(options);
   const tree = new EventTree(bus, {
+    log,
     stats: () => ({
       connections: server.connections,
       fids: server.fids,

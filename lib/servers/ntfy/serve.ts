@@ -6,7 +6,7 @@
 import { type BusHandle, unwrapBus } from "../../core/bus/handle.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { guardCallbacks } from "../../platform/runtime/callbacks.ts";
-import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
+import { getCeiling, sizeCeilings } from "../../platform/runtime/memory_ceilings.ts";
 import { checkOptions } from "../../platform/runtime/options.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
 import { serveOnWs } from "../http/transports/ws.ts";
@@ -47,6 +47,7 @@ import { NtfyServer } from "./server.ts";
 export function serveNtfy(served: BusHandle, options: ServeOptions = {}): Served {
   const bus = unwrapBus(served);
   checkOptions("serve ntfy", options, SERVE_RULES);
+  sizeCeilings(options.memoryBytes);
   const { hostname = "127.0.0.1", port = 2586, tls, tokens, anonymous = false } = options;
   const { maxConnections = getCeiling("connections"), maxMessageBytes = 1024 * 1024 } = options;
   const { log, onReport = () => {} } = guardCallbacks(options);

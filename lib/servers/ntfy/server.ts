@@ -12,7 +12,7 @@ import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
-import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
+import { createCeilingWarning, getCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { Authenticator, type AuthenticatorOptions } from "../auth/authenticator.ts";
@@ -69,7 +69,10 @@ export class NtfyServer {
     this.#authenticator = new Authenticator(options);
     // The HTTP server limits the connections.
     this.#responses = new ActiveResponses(() => {}, { log: options.log });
-    this.#memory = new MemoryBudget(getCeiling("receiving", options.maxMessageBytes));
+    this.#memory = new MemoryBudget(
+      getCeiling("receiving", options.maxMessageBytes),
+      createCeilingWarning("partly received requests", options.log),
+    );
     this.#warn = throttleLog(options.log);
     const app = createApp<WsSocket>({
       ...options,

@@ -56,9 +56,11 @@ export interface ServeOptions {
    * Maximum number of connections. A new one beyond that replaces the one that has kept the server waiting longest,
    * such as for its CONNECT. If there is none, the server closes the new one.
    *
-   * @default {1500}
+   * @default 1,500 with 512 MiB of `memoryBytes`, and 16,772 with 4 GiB
    */
   readonly maxConnections?: number | undefined;
+  /** The memory that the process may take, in bytes, as for a `Hub`. */
+  readonly memoryBytes?: number | undefined;
   /**
    * Maximum bytes of a message; for MQTT, of a packet.
    *
@@ -85,6 +87,7 @@ export const SERVE_RULES: OptionRules<ServeOptions> = {
   anonymous: BOOLEAN,
   allowedOrigins: TEXT_LIST,
   maxConnections: acceptIntegers(0),
+  memoryBytes: acceptIntegers(1),
   maxMessageBytes: acceptIntegers(0),
   limiter: OBJECT,
   log: FUNCTION,

@@ -393,6 +393,7 @@ Deno.test("if all clients together have too many filters, the server closes the 
     // The server has closed the connection.
   }
   assert(answered >= 6 && answered < 8, `${answered} requests were answered`);
-  assert.match(served.log[0], /closed connection \d+: .* took too much memory, and it had the most \(\d+ KB\)$/);
+  assert.match(served.log[0], /is full; for more, raise --memory$/);
+  assert.match(served.log[1], /closed connection \d+: .* took too much memory, and it had the most \(\d+ KB\)$/);
   assert.match(await write(modest, 1, "d"), /^Rwrite/);
 });

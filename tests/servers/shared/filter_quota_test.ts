@@ -1,54 +1,63 @@
 /** The limit for the filters of all clients. */
 import assert from "node:assert/strict";
-import { ActiveResponses } from "../../../lib/servers/http/active_responses.ts";
-import { FilterQuota } from "../../../lib/servers/shared/filter_quota.ts";
 import { MemoryBus } from "../../../lib/backends/mod.ts";
+import { ActiveResponses } from "../../../lib/servers/http/active_responses.ts";
+import { type FilterOwner, FilterQuota } from "../../../lib/servers/shared/filter_quota.ts";
 import { createOpenVisitor } from "../auth/open_visitor.ts";
 
-Deno.test("if all clients together have too many filters, those with the most lose their connections", () => {
-  const closed: string[] = [];
-  const clients = [["few", 10], ["many", 500], ["most", 700], ["some", 90]] as const;
-  const total = new FilterQuota(
-    1000,
-    () =>
-      clients.filter(([name]) => !closed.includes(name)).map(([name, filters]) => ({
-        filters,
-        dropFilters: () => closed.push(name),
-      })),
-  );
-  total.add(9);
-  assert.deepEqual(closed, [], "the hub counts all filters only after many new ones");
-  total.add(1);
-  assert.deepEqual(closed, ["most"]);
-  total.add(1000);
-  assert.deepEqual(closed, ["most"]);
-});
-
-Deno.test("if all event streams have more than 200,000 filters, the one with the most ends", async () => {
-  await using bus = new MemoryBus();
-  const answers = new ActiveResponses(() => {});
-  const ended: number[] = [];
-  const open = (count: number) => {
-    const filters = Array<string>(count).fill("color");
-    const reader = { visitor: createOpenVisitor(bus), kind: "stream", filters } as const;
-    const answer = answers.add(reader, () => ({
-      end: () => {
-        ended.push(count);
-        answers.delete(answer);
+/** Returns a quota of 1,000 filters, with a function that connects a client. */
+function createServer() {
+  const [owners, log]: [FilterOwner[], string[]] = [[], []];
+  const quota = new FilterQuota({ max: 1000, guaranteed: 4, owners: () => owners, log: (line) => log.push(line) });
+  function connect(user?: FilterOwner["user"]) {
+    const client = {
+      filters: 0,
+      user,
+      subscribe(count: number): string | undefined {
+        const refusal = quota.admit(client, count);
+        if (refusal === undefined) client.filters += count;
+        return refusal?.message;
       },
-    }));
-  };
-  open(20_000);
-  for (let i = 0; i < 18; i++) open(10_000);
-  assert.deepEqual(ended, []);
-  for (let i = 0; i < 2; i++) open(10_000);
-  assert.deepEqual(ended, [20_000]);
+    };
+    owners.push(client);
+    return client;
+  }
+  return { connect, log };
+}
+
+Deno.test("filters that do not fit are refused and logged once, and fit when others have gone", () => {
+  const { connect, log } = createServer();
+  const [first, second] = [connect(), connect()];
+  assert.deepEqual([first.subscribe(700), second.subscribe(300)], [undefined, undefined]);
+  for (const client of [first, second]) assert.match(client.subscribe(1) ?? "", /too many filters/);
+  assert.deepEqual(log, ["the memory for filters is full; for more, raise --memory"]);
+  first.filters = 0;
+  assert.equal(second.subscribe(700), undefined);
 });
 
-Deno.test("a user who fills the quota with small clients loses those, and a larger client of another stays", () => {
-  const closed: string[] = [];
-  const eve = { filters: 100, user: { maxFilters: Infinity }, dropFilters: () => closed.push("eve") };
-  const ann = { filters: 300, dropFilters: () => closed.push("ann") };
-  new FilterQuota(1000, () => [ann, ...Array.from({ length: 9 }, () => ({ ...eve }))]).add(100);
-  assert.deepEqual(closed, ["eve", "eve"]);
+Deno.test("each client gets a few filters, although another one has taken all", () => {
+  const { connect } = createServer();
+  connect().subscribe(1000);
+  const late = connect();
+  assert.equal(late.subscribe(4), undefined);
+  assert.match(late.subscribe(1) ?? "", /too many filters/);
+});
+
+Deno.test("the clients of a user share its limit, unless there is only one", () => {
+  const { connect, log } = createServer();
+  const user = { maxFilters: 100 };
+  const first = connect(user);
+  assert.deepEqual([first.subscribe(90), first.subscribe(90)], [undefined, undefined]);
+  assert.equal(connect(user).subscribe(10), "the connections of a user may have 100 filters together");
+  assert.match(log.join(), /raise --limit connections$/);
+  assert.equal(connect({ maxFilters: 100 }).subscribe(100), undefined);
+});
+
+Deno.test("an event stream is refused if all would have more than 200,000 filters", async () => {
+  await using bus = new MemoryBus();
+  const responses = new ActiveResponses(() => {});
+  const reader = { visitor: createOpenVisitor(bus), kind: "stream", filters: Array(10_000).fill("color") } as const;
+  const open = () => responses.add(reader, () => ({ end: () => assert.fail("a stream was ended") }));
+  for (let count = 0; count < 20; count++) open();
+  assert.throws(open, { status: 503, message: /too many filters/ });
 });

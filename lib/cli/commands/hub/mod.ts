@@ -5,7 +5,7 @@
  */
 import { RESERVED_DESCRIPTORS } from "../../../platform/network/accept.ts";
 import { AddressRange } from "../../../platform/network/address.ts";
-import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
+import { getCeiling, sizeCeilings } from "../../../platform/runtime/memory_ceilings.ts";
 import { formatNinepAddress } from "../../../protocols/ninep/address.ts";
 import { chooseDefaultTransport, EXTRA_TCP_CONNECTIONS, type HubTransport } from "../../../servers/hub/options.ts";
 import { UsageError } from "../../errors.ts";
@@ -14,6 +14,7 @@ import { BACKEND_OPTIONS } from "../../options/backend.ts";
 import { LIMIT_OPTION, parseClientLimits } from "../../options/client_limits.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { RETENTION_OPTION } from "../../options/limits.ts";
+import { MEMORY_OPTION, parseMemory } from "../../options/memory.ts";
 import { MODE_OPTION, parseListen, parseListenPort, parseMode, parseOrigin } from "../../options/network.ts";
 import { parseBytes, parseCount } from "../../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../../options/sync.ts";
@@ -77,10 +78,13 @@ tokens or --anonymous. Can be repeated`,
   "9p-anonymous": { help: "allow 9P over TCP, which has no authentication; every client there may do everything" },
 
   ...LIMIT_OPTION,
+  ...MEMORY_OPTION,
   "max-message": { value: "BYTES", help: "refuse events larger than BYTES (default: 1M)" },
   "max-connections": {
     value: "N",
-    help: "accept at most N WebSockets and event streams (default: 1500); other requests get 64 more connections",
+    help:
+      `accept at most N WebSockets and event streams (default: 1500 to 16772, by --memory); other requests get 64 more
+connections`,
   },
   "max-subscriptions": { value: "N", help: "accept at most N filters per connection (default: 10000)" },
   "max-buffer": { value: "BYTES", help: "disconnect a slow client whose send queue exceeds BYTES (default: 1M)" },
@@ -178,6 +182,7 @@ export async function run(args: readonly string[]): Promise<number> {
     { protocol: "hub", transport: "tcp", hostname, port },
     ...otherListeners,
   ]);
+  sizeCeilings(clientOptions.memoryBytes);
   const { maxConnections = getCeiling("connections") } = clientOptions;
   const maxTcpConnections = computeConnectionLimit(maxConnections, transport === "ws" ? values.cert : undefined);
   const reusePort = values["reuse-port"];
@@ -207,6 +212,7 @@ function parseClientOptions(values: OptionValues<typeof options>): ServerOptions
     anonymous: values.anonymous,
     allowedOrigins: values["allow-origin"].map(parseOrigin),
     limits: parseClientLimits(values.limit),
+    memoryBytes: parseMemory(values.memory),
     maxConnections: connections === undefined ? undefined : parseCount(connections, "--max-connections"),
     maxMessageBytes: message === undefined ? undefined : parseBytes(message, "--max-message"),
     maxQueueBytes: parseBytes(values["max-buffer"] ?? "1M", "--max-buffer"),

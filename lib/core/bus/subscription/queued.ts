@@ -53,14 +53,12 @@ export class QueuedEvent<Content extends EventOrError = EventOrError> {
 export class Backlog extends QueueBudget {
   /** Maximum bytes queued for one subscriber. */
   readonly maxQueueBytes: number;
-  readonly #maxBytes: number;
   readonly #queues = new Set<BudgetedQueue>();
 
   /** @param maxQueueBytes maximum bytes queued for one subscriber */
   constructor(maxQueueBytes = MAX_QUEUE_BYTES) {
     super({ slotBytes: QUEUE_SLOT_BYTES });
     this.maxQueueBytes = maxQueueBytes;
-    this.#maxBytes = Math.min(TOTAL_BUDGET_FACTOR * maxQueueBytes, getCeiling("liveEvents", maxQueueBytes));
   }
 
   /** Whether so many events wait that one of the queues may soon be full. */
@@ -82,7 +80,9 @@ export class Backlog extends QueueBudget {
   override add(event: SharedItem): void {
     const before = this.bytes;
     super.add(event);
-    const max = this.#maxBytes;
+    if (this.bytes <= this.maxQueueBytes) return;
+    // A server sizes the ceilings after its bus is open.
+    const max = Math.min(TOTAL_BUDGET_FACTOR * this.maxQueueBytes, getCeiling("liveEvents", this.maxQueueBytes));
     // Defer the eviction: the bus may be delivering the event to other queues at this moment.
     if (before <= max && this.bytes > max) realTime.queueMicrotask(() => this.shrink(this.#queues, max));
   }

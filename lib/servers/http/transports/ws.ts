@@ -15,7 +15,7 @@ import { adaptNodeSocket, NodeStream } from "../../../platform/network/node_stre
 import { loadWsPackage } from "../../../platform/network/ws.ts";
 import { errorStack, hasCode } from "../../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../../platform/runtime/memory_budget.ts";
-import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
+import { createCeilingWarning, getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import {
   createUpgradeRefusal,
@@ -179,7 +179,10 @@ export class WsConnections {
 
   constructor(options: WsOptions) {
     this.#options = options;
-    this.#sendBudget = new SendBufferBudget(getCeiling("sending", options.maxMessageBytes));
+    this.#sendBudget = new SendBufferBudget(
+      getCeiling("sending", options.maxMessageBytes),
+      createCeilingWarning("partly sent messages", options.log),
+    );
     this.#logDrop = createDropLog(options.log);
     // Stop parsing early. Deno counts names and values, and then answers with 400. Node ignores the further headers.
     this.#server.maxHeadersCount = 2 * (MAX_HEADERS + 1);
@@ -277,8 +280,10 @@ export class WsConnections {
 
   async #loadUpgrader(): Promise<void> {
     const ws = await loadWsPackage();
-    const { maxMessageBytes } = this.#options;
-    this.#upgrader ??= new WsUpgrader(ws, maxMessageBytes, new MemoryBudget(getCeiling("receiving", maxMessageBytes)));
+    const { maxMessageBytes, log } = this.#options;
+    const warnFull = createCeilingWarning("partly received messages", log);
+    const memory = new MemoryBudget(getCeiling("receiving", maxMessageBytes), warnFull);
+    this.#upgrader ??= new WsUpgrader(ws, maxMessageBytes, memory);
   }
 
   /** Responds to a request. A request for a WebSocket has no `outgoing`. */

@@ -16,7 +16,7 @@ import { AddressRange } from "../../../platform/network/address.ts";
 import { createOverloadError, HttpError } from "../../../platform/network/http_error.ts";
 import { guardCallbacks } from "../../../platform/runtime/callbacks.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
-import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
+import { createCeilingWarning, getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
 import { pickOptions } from "../../../platform/runtime/options.ts";
@@ -106,6 +106,7 @@ export class HubServer {
   readonly #groupMetrics: GroupMetrics;
   readonly #singleFlight = new FairSingleFlight();
   readonly #logThrottled: ReturnType<typeof throttleLog>;
+  readonly #warnInboundFull: () => void;
   #unpublishedBytes = 0;
   #closed: Promise<void> | undefined;
   #onAllClosed: (() => void) | undefined;
@@ -120,12 +121,16 @@ export class HubServer {
     this.#bus = bus;
     this.#options = options;
     this.#logThrottled = throttleLog(log);
+    this.#warnInboundFull = createCeilingWarning("requests that wait for the bus", log);
     const { maxConnections, limiter = new ClientLimiter({ maxConnections, log }) } = options;
     this.hub = new Hub(bus, { ...pickOptions<HubOptions>(options, HUB_RULES), limiter });
     this.#limiter = limiter;
     this.#authenticator = new Authenticator({ bus, limiter, tokens, anonymous, log });
     this.#responses = new ActiveResponses(() => this.#checkConnectionLimit(), { log });
-    const memory = new MemoryBudget(getCeiling("receiving", maxMessageBytes));
+    const memory = new MemoryBudget(
+      getCeiling("receiving", maxMessageBytes),
+      createCeilingWarning("partly received requests", log),
+    );
     this.#limits = { maxBytes: maxMessageBytes, memory };
     this.#workRoutes = new WorkRoutes(this.#limits, log, options.maxLeases);
     this.#groupMetrics = new GroupMetrics(bus, log);
@@ -309,6 +314,7 @@ export class HubServer {
 
   async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {
     if (bytes > LARGE_EVENT_BYTES && this.#unpublishedBytes + bytes > getCeiling("inbound", this.#limits.maxBytes)) {
+      this.#warnInboundFull();
       throw createOverloadError("too many large events wait until the bus takes them; retry later");
     }
     this.#unpublishedBytes += bytes;

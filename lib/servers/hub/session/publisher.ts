@@ -21,7 +21,6 @@ import { fitToWindow } from "../../../platform/async/semaphore.ts";
 import { RefusedEventError, toErrorCode } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
-import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import type { Receipt } from "../../../protocols/hub/message.ts";
 import { scopeKey } from "../../../core/bus/publish/recurrence.ts";
@@ -34,7 +33,7 @@ import { Throttle } from "./throttle.ts";
  * Queued bytes beyond which the transport `ws` reads no further event from the client. So a hub slows down some 250
  * clients that flood it with small events before it has to disconnect one.
  */
-const HIGH_WATER_BYTES = getCeiling("inbound") / 256;
+const HIGH_WATER_BYTES = 256 * 1024;
 
 /** Interval of the answers to pings that the hub has not read. A worker on Iroh gives up after 8 s of silence. */
 const PONG_INTERVAL_MS = 1000;

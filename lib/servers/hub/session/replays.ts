@@ -56,8 +56,6 @@ export class SessionReplays {
       this.filterCount++;
       yield;
     }
-    // The caller has reported only the filters that are not live yet.
-    this.#context.filterQuota.add(replay.filters.size);
     if (!this.#session.isOpen) return;
     // A request for the events from now until some time would miss events while it waits.
     if ((replay.request.from ?? "now") === "now") return void this.#run(replay);

@@ -34,7 +34,7 @@ import { CLOSE_UNAUTHORIZED, CLOSE_VERSION_MISMATCH } from "../../../protocols/h
 import { hasBasicForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
 import { type Access, formatClientName } from "../../auth/access.ts";
 import { type ConnectionStatus, truncateFilterList } from "../../shared/connection_status.ts";
-import { FILTER_QUOTA_REASON, type FilterOwner } from "../../shared/filter_quota.ts";
+import type { FilterOwner } from "../../shared/filter_quota.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { AddConnectionOptions } from "../options.ts";
@@ -172,11 +172,6 @@ export class ClientRequests implements FilterOwner {
   /** Bytes of the client's messages that wait for the hub or the bus. */
   get pendingBytes(): number {
     return this.#assembler.length + this.#queuedBytes + this.#publisher.bytes;
-  }
-
-  /** Closes the connection, since all clients together have too many filters. */
-  dropFilters(): void {
-    this.session.close(1013, FILTER_QUOTA_REASON);
   }
 
   /**

@@ -53,16 +53,14 @@ export class SessionSubscriptions {
   }
 
   /**
-   * Counts further filters against the limits. That may close the session.
+   * Counts further filters against the limits.
    *
-   * @throws {EnvelopeError} If the client would have too many.
+   * @throws {EnvelopeError} If the client, its user or the hub would have too many.
    */
   reserve(count: number): void {
-    const { maxSubscriptions } = this.#context.limits;
-    if (this.count + count > maxSubscriptions) {
-      throw new EnvelopeError(`a connection may subscribe to ${maxSubscriptions} filters, and no more`);
-    }
-    this.#context.filterQuota.add(count);
+    const refusal = this.#context.filterQuota.admit({ filters: this.count, user: this.#session.visitor.user }, count);
+    if (refusal === undefined) return;
+    throw new EnvelopeError(refusal.message, { code: refusal.isTemporary ? "overloaded" : "invalid" });
   }
 
   /**
@@ -79,9 +77,11 @@ export class SessionSubscriptions {
       if (!isSubscribed) addedFilters.push(filter);
       yield;
     }
-    this.reserve(addedFilters.length);
+    // A replay also counts the filters that the client has already.
+    const count = isLive(request) ? addedFilters.length : request.filters.length;
+    this.reserve(count);
     if (!session.isOpen) return;
-    this.#reservedCount = this.count + addedFilters.length;
+    this.#reservedCount = this.count + count;
     try {
       yield* this.#addFilters(request, addedFilters);
     } finally {
@@ -91,9 +91,8 @@ export class SessionSubscriptions {
 
   *#addFilters(request: SubscribeRequest, addedFilters: readonly string[]): SlicedTask {
     const session = this.#session;
-    const isLive = (request.from ?? "now") === "now" && request.until === undefined;
     if (request.via) session.metadataLevel = "via";
-    if (!isLive) return yield* this.#replays.add(new Replay(request, session, this.#fanOut, this.#context));
+    if (!isLive(request)) return yield* this.#replays.add(new Replay(request, session, this.#fanOut, this.#context));
     const starting: Promise<void>[] = [];
     for (const filter of addedFilters) {
       const pendingStart = this.#fanOut.subscribe(filter, session);
@@ -192,4 +191,8 @@ export class SessionSubscriptions {
       yield;
     }
   }
+}
+
+function isLive({ from = "now", until }: SubscribeRequest): boolean {
+  return from === "now" && until === undefined;
 }

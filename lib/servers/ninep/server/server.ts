@@ -10,7 +10,7 @@ import { EVICTION_REASON } from "../../../platform/network/accept.ts";
 import type { ByteStream } from "../../../platform/network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
 import { MemoryBudget, Quota } from "../../../platform/runtime/memory_budget.ts";
-import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
+import { createCeilingWarning, getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import { ServerEndingError } from "../../../protocols/ninep/error.ts";
@@ -69,15 +69,10 @@ export class NinepServer {
   readonly #sessions = new Set<NinepSession>();
   /** Sessions without a version, the oldest first, and the timers that close them. */
   readonly #versionTimers = new Map<NinepSession, Timer>();
-  readonly #messageMemory = new MemoryBudget(getCeiling("receiving"));
-  readonly #replyMemory = new MemoryBudget(getCeiling("sending"));
-  readonly #fileMemory = new MemoryBudget(getCeiling("ninepFiles"));
-  readonly #stateQuota = new Quota<NinepSession>({
-    max: getCeiling("ninepState") / 1024,
-    clients: () => this.#sessions,
-    measureUsage: ({ kilobytes }) => kilobytes,
-    drop: (session) => session.dropOverQuota(),
-  });
+  readonly #messageMemory: MemoryBudget;
+  readonly #replyMemory: MemoryBudget;
+  readonly #fileMemory: MemoryBudget;
+  readonly #stateQuota: Quota<NinepSession>;
   readonly #pendingWrites = { bytes: 0 };
   readonly #log: (kind: string, message: string) => void;
   readonly #logDrop: DropLog;
@@ -88,6 +83,17 @@ export class NinepServer {
     this.#options = options;
     this.#log = throttleLog(options.log ?? (() => {}));
     this.#logDrop = createDropLog(options.log);
+    const warn = (subject: string) => createCeilingWarning(subject, options.log);
+    this.#messageMemory = new MemoryBudget(getCeiling("receiving"), warn("partly received messages"));
+    this.#replyMemory = new MemoryBudget(getCeiling("sending"), warn("partly sent messages"));
+    this.#fileMemory = new MemoryBudget(getCeiling("ninepFiles"), warn("the unread data of files"));
+    this.#stateQuota = new Quota({
+      max: getCeiling("ninepState") / 1024,
+      clients: () => this.#sessions,
+      measureUsage: ({ kilobytes }) => kilobytes,
+      drop: (session) => session.dropOverQuota(),
+      onFull: warn("fids, filters and requests"),
+    });
   }
 
   /** Number of connections. */

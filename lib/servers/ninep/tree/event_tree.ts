@@ -28,7 +28,7 @@ import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json
 import { formatEventText } from "../../../core/event/text.ts";
 import { concatBytes, measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
-import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
+import { createCeilingWarning, getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import { createStandardError, Errno, NinepError } from "../../../protocols/ninep/error.ts";
 import type { Stat } from "../../../protocols/ninep/message.ts";
@@ -49,6 +49,8 @@ import { createWorkDirectory } from "./work.ts";
 export interface EventTreeOptions {
   /** Returns the first lines of `stats`, with the counts of the server. */
   readonly stats?: () => Readonly<Record<string, number>>;
+  /** Receives messages for the operator. */
+  readonly log?: (message: string) => void;
 }
 
 type FileEntry = readonly [permissions: number, open: File["open"]];
@@ -129,7 +131,10 @@ export class EventTree {
 
   constructor(bus: RawBus, options: EventTreeOptions = {}) {
     this.#bus = bus;
-    const partialLineMemory = new MemoryBudget(getCeiling("receiving"));
+    const partialLineMemory = new MemoryBudget(
+      getCeiling("receiving"),
+      createCeilingWarning("unfinished lines", options.log),
+    );
     const stored = new SubscribedCatalog(bus);
     const catalog = bus.catalog ?? stored;
     this.#latest = new LatestEvents(bus, stored);

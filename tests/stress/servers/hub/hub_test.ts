@@ -51,11 +51,15 @@ Deno.test("clients that subscribe at the same time have no more filters than the
   for (const socket of sockets) {
     scene.hub.addConnection(socket);
     socket.say({ type: "__subscribe", payload: { topic } });
-    socket.say({ type: "__ping" });
+    socket.say({ type: "__ping", payload: null });
   }
-  await until("all answers", () => sockets.every(({ ended, handed }) => ended !== undefined || handed.length > 0));
-  // The last request counts at the next check.
-  assert.equal(scene.hub.stats.connections, 21);
+  await until("all answers", () => {
+    for (const socket of sockets) socket.drain();
+    return sockets.every(({ handed }) => handed.at(-1)?.includes("__pong"));
+  });
+  const { connections, subscriptions } = scene.hub.stats;
+  assert.deepEqual({ connections, subscriptions }, { connections: 60, subscriptions: 200_000 });
+  assert.equal(sockets.filter(({ handed }) => /"overloaded".*too many filters/.test(handed[0])).length, 40);
 });
 
 Deno.test("a thousand replays that stall hold less than 100 MB of pages", async () => {
@@ -195,8 +199,13 @@ Deno.test("replays of filters that are live already count against the ceiling of
   for (const socket of sockets) {
     for (let ref = 1; ref < 20; ref++) socket.say({ type: "__subscribe", payload: { topic, replay: "all" }, ref });
   }
-  await until("a disconnection", () => scene.hub.stats.connections < 25);
-  assert.match(sockets.flatMap(({ ended }) => ended ?? []).join(), /too many filters/);
+  await until("all replays that fit", () => scene.hub.stats.subscriptions === 200_000);
+  const late = new HeldSocket();
+  scene.hub.addConnection(late);
+  late.say(subscribe());
+  await until("a refusal", () => late.handed.length > 0);
+  assert.match(late.handed[0], /too many filters/);
+  assert.equal(scene.hub.stats.connections, 26);
 });
 
 Deno.test("clients with replays without a ref share a ceiling on the ids that they remember", async () => {
@@ -305,7 +314,10 @@ Deno.test("a hub refuses a filter or a topic of ten million characters", async (
 
 Deno.test("a hub counts each fragment of an incomplete message, however short it is", async () => {
   const drop = Promise.withResolvers<string>();
-  await using hub = await LocalHub.start("mem:", { transport: "ws", log: drop.resolve });
+  await using hub = await LocalHub.start("mem:", {
+    transport: "ws",
+    log: (line) => line.startsWith("closed") && drop.resolve(line),
+  });
   using sockets = new DisposableStack();
   const fragments = Array(16_000).fill({ opcode: OPCODE.continuation, fin: false, payload: "x" });
   for (let i = 0; i < 7; i++) {

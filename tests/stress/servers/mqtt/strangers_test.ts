@@ -74,7 +74,7 @@ Deno.test("a new client replaces the one that has waited longest without a CONNE
 });
 
 /** Returns a server for single connections. */
-function createHost(bus: RawBus, filters: FilterQuota): ConnectionHost {
+function createHost(bus: RawBus): ConnectionHost {
   return {
     bus,
     capabilities: { hasRetained: false, hasHeaders: true, canResume: false },
@@ -84,10 +84,10 @@ function createHost(bus: RawBus, filters: FilterQuota): ConnectionHost {
     preAuthMemory: new MemoryBudget(10_000),
     unread: new MemoryBudget(1_000_000),
     waiting: new SendBufferBudget(15_000),
-    inbound: { bytes: 0, maxBytes: 1_000_000 },
+    inbound: { bytes: 0, maxBytes: 1_000_000, onFull: () => {} },
     maxPacketBytes: 1000,
     maxSubscriptions: 10,
-    filters,
+    filters: new FilterQuota({ max: 10, guaranteed: 0, owners: () => [] }),
     logIn: () => Promise.resolve(createOpenVisitor(bus)),
     onAuthenticated: () => {},
     warn: () => {},
@@ -98,7 +98,7 @@ function createHost(bus: RawBus, filters: FilterQuota): ConnectionHost {
 
 Deno.test("connections that exceed a time limit are closed", async () => {
   await using bus = new MemoryBus();
-  const host = createHost(bus, new FilterQuota(10, () => []));
+  const host = createHost(bus);
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const start = async (...packets: readonly Uint8Array[]) => {
     const [client, accepted] = await Promise.all([
@@ -294,7 +294,7 @@ Deno.test("a server slows down 150 clients that send bursts of 50 KB messages, a
 
 Deno.test("a packet has limits for its filters and its properties", async () => {
   await using bus = new MemoryBus();
-  await using served = await serveMqtt(bus, { port: 0 });
+  await using served = await serveMqtt(bus, { port: 0, maxSubscriptions: 1000 });
   await using client = await TestClient.connect(served.url, { protocolVersion: 5 });
   const filters = Array.from({ length: 1001 }, (_, i) => `${i}`);
   const closed = new Promise((resolve) => client.client.once("disconnect", ({ reasonCode }) => resolve(reasonCode)));
@@ -470,49 +470,9 @@ Deno.test("other clients have their turn while a client subscribes to many topic
   assert(bus.most > 0 && bus.most < count / 2, `${bus.most} subscriptions ended in one turn`);
 });
 
-Deno.test("if all clients together have too many subscriptions, the one with the most is disconnected", async () => {
-  await using bus = new MemoryBus();
-  const connections: MqttConnection[] = [];
-  const host = createHost(bus, new FilterQuota(5, () => connections));
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const subscribe = async (clientId: string, topics: readonly string[]) => {
-    const subscriptions = topics.map((topic) => ({ topic, qos: 0 as const }));
-    const [client, accepted] = await Promise.all([
-      open(
-        `:${listener.addr.port}`,
-        mqtt.generate({ cmd: "connect", clientId, clean: true, protocolVersion: 4 }),
-        mqtt.generate({ cmd: "subscribe", messageId: 1, subscriptions }),
-      ),
-      listener.accept(),
-    ]);
-    const connection = new MqttConnection(accepted, host);
-    connections.push(connection);
-    const running = connection.run();
-    assert.deepEqual(await read(client, 8 + topics.length), [
-      0x20,
-      2,
-      0,
-      0,
-      0x90,
-      2 + topics.length,
-      0,
-      1,
-      ...topics.map(() => 0),
-    ]);
-    return { client, connection, running };
-  };
-  const greedy = await subscribe("greedy", ["a", "b", "c", "d"]);
-  const modest = await subscribe("modest", ["a", "b"]);
-  assert.deepEqual(await ending(greedy.client), []);
-  greedy.client.close();
-  assert.equal(modest.connection.filters, 2);
-  modest.client.close();
-  await Promise.all([greedy.running, modest.running]);
-});
-
 Deno.test("the subscriptions of a slow client queue one large event at a time", async () => {
   await using bus = new MemoryBus();
-  const host = createHost(bus, new FilterQuota(10, () => []));
+  const host = createHost(bus);
   const subscriptions = Array.from({ length: 10 }, (_, i) => ({ topic: `a/${"+/".repeat(i)}#`, qos: 0 as const }));
   const { read, close } = createStream(
     Buffer.concat([CONNECT, mqtt.generate({ cmd: "subscribe", messageId: 1, subscriptions })]),
@@ -546,7 +506,7 @@ async function connectSlowClient(held: AsyncDisposableStack, fields: Connect = {
   await loadCodec();
   const bus = held.use(new DirectoryBus(held.use(temporaryDirectory()).path));
   const capabilities = { hasRetained: true, hasHeaders: true, canResume: true };
-  const host = { ...createHost(bus, new FilterQuota(10, () => [])), capabilities };
+  const host = { ...createHost(bus), capabilities };
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const running = listener.accept().then((accepted) => new MqttConnection(accepted, host).run());
   held.defer(() => running);
@@ -586,19 +546,3 @@ Deno.test("a client with a kept session receives the events that were dropped wh
   assert.deepEqual(received.sort(), topics);
   assert.equal(waiting.bytes, 0);
 });
-
-for (const [maxConnections, isLost] of [[undefined, true], [4000, false]] as const) {
-  const outcome = isLost ? "logs that it ends the oldest" : "with more connections keeps all";
-  Deno.test(`a server ${outcome} of the offline sessions with 26,000 filters`, async () => {
-    await using bus = new MemoryBus();
-    const log: string[] = [];
-    await using served = await serveMqtt(bus, { port: 0, maxConnections, log: (line) => log.push(line) });
-    const filters = Array.from({ length: 1000 }, (_, i) => `${i}`);
-    for (let i = 0; i < 27; i++) {
-      const options = { clientId: `c${i}`, clean: false, protocolVersion: 4 } as const;
-      await using client = await TestClient.connect(served.url, options);
-      await client.client.subscribeAsync(filters);
-    }
-    assert.equal(log.some((line) => line.startsWith("ended the session of an offline client")), isLost);
-  });
-}
