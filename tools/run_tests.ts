@@ -73,7 +73,14 @@ function planQuickSuites(files: readonly string[]): Suite[] {
 async function runSuite({ name, args }: Suite, signal: AbortSignal): Promise<Counts> {
   const startedAt = performance.now();
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["test", "--allow-all", "--no-check", "--preload=./tests/support/watchdog.ts", "--preload=./tests/support/memory.ts", ...args],
+    args: [
+      "test",
+      "--allow-all",
+      "--no-check",
+      "--preload=./tests/support/watchdog.ts",
+      "--preload=./tests/support/memory.ts",
+      ...args,
+    ],
     env: { NO_COLOR: "1" },
     stdin: "null",
     signal,

@@ -155,7 +155,7 @@ export class NatsRetainedEvents {
    * @param maxSequence the sequence after which a live subscription continues in the stream of the bus
    */
   async *read(query: LogQuery, maxSequence: number): AsyncGenerator<Page<undefined>> {
-    const recent = query.isLive ? await this.#findRecent(query, maxSequence) : new Map<string, RawEvent>();
+    const recent = query.isLive ? await this.#findRecent(query, maxSequence) : new Map<string, string>();
     const last = formatEventId({ sequence: maxSequence, streamId: this.#busStream.id });
     const isAfter = (id: string, otherId: string) => id.endsWith(`-${this.#busStream.id}`) && isNewerId(id, otherId);
     const arrivesLive = ({ id }: RawEvent) => query.isLive && isAfter(id, last);
@@ -170,17 +170,25 @@ export class NatsRetainedEvents {
         .map((copy) => new RawEvent({ ...copy, topic: copy.topic.slice(prefix.length) }));
       const stored = copies.filter((copy) => !arrivesLive(copy));
       // The stream of the bus may have removed the newer event while its recent ones were read.
-      for (const { id, topic } of stored) if (isAfter(id, recent.get(topic)?.id ?? id)) recent.delete(topic);
+      for (const { id, topic } of stored) {
+        const recentId = recent.get(topic) ?? id;
+        if (id === recentId || isAfter(id, recentId)) recent.delete(topic);
+      }
       yield toPage(stored.filter(({ topic }) => !recent.has(topic)));
     }
-    yield toPage([...recent.values()]);
-    if (unread <= 0 || query.signal.aborted) return;
+    let hasGap = unread > 0;
+    for (const id of recent.values()) {
+      const event = await this.#fetchRecent(id, query.signal);
+      if (event === undefined) hasGap = true;
+      else yield toPage([event]);
+    }
+    if (!hasGap || query.signal.aborted) return;
     const gap = createRemovedGap(this.#busStream, { after: 0, until: maxSequence, time: formatEpochMs(Date.now()) });
     yield { entries: [{ offset: undefined, content: gap }], reached: undefined };
   }
 
-  /** Returns the retained events whose copies may be in flight, by topic. A live subscriber would never get them. */
-  async #findRecent({ filters, signal }: LogQuery, maxSequence: number): Promise<Map<string, RawEvent>> {
+  /** Returns by topic the ids of retained events whose copies may be in flight. A live subscriber would miss them. */
+  async #findRecent({ filters, signal }: LogQuery, maxSequence: number): Promise<Map<string, string>> {
     const busStream = this.#busStream;
     const { lastTime } = await busStream.requestWithRetry(() => busStream.fetchState(), () => !signal.aborted);
     const sinceMs = Math.max(0, parseEpochMs(lastTime) - MAX_COPY_DELAY_MS);
@@ -189,21 +197,32 @@ export class NatsRetainedEvents {
     const start = moved && sinceMs <= parseEpochMs(moved.lastStoredAt)
       ? { after: moved.last }
       : { since: formatEpochMs(sinceMs) };
-    const recent = new Map<string, RawEvent>();
-    for await (
-      const events of new StreamReplay(busStream, busStream.toFilterSubjects(filters), start, { signal })
-        .readEvents(maxSequence)
-    ) {
-      for (const event of events) if (isRetained(event.headers)) recent.set(event.topic, event);
+    const recent = new Map<string, string>();
+    const replay = new StreamReplay(busStream, busStream.toFilterSubjects(filters), start, {
+      signal,
+      headersOnly: true,
+    });
+    for await (const events of replay.readEvents(maxSequence)) {
+      for (const { topic, id, headers } of events) if (isRetained(headers)) recent.set(topic, id);
     }
     return recent;
   }
 
-  async #findCopies({ filters, signal }: LogQuery): Promise<Pick<LatestEvents, "count" | "batches">> {
+  #fetchRecent(id: string, signal: AbortSignal): Promise<RawEvent | undefined> {
+    const stream = this.#busStream;
+    const fetchEvent = () => fetchStoredEvent(stream, { seq: parseEventId(id).sequence });
+    return stream.largeReads.run(
+      () => stream.requestWithRetry(fetchEvent, () => !signal.aborted),
+      (event) => event?.payload.length ?? 0,
+      signal,
+    );
+  }
+
+  async #findCopies({ filters, signal, reservePage }: LogQuery): Promise<Pick<LatestEvents, "count" | "batches">> {
     const stream = (await this.sideStream.open(false))?.stream;
     if (stream === undefined) return { count: 0, batches: [] };
     const prefixed = filters.map((filter) => `${this.#busStream.prefix}.${filter === "*" ? ">" : filter}`);
-    return await findLatest(stream, { filters: prefixed, isLive: false, signal });
+    return await findLatest(stream, { filters: prefixed, isLive: false, signal, reservePage });
   }
 
   /** Closes the stream. */

@@ -30,7 +30,7 @@ export interface LatestEvents {
 /** Finds the last events. A query without live events gets one of each topic, even if that is replaced meanwhile. */
 export async function findLatest(
   stream: Stream,
-  { filters, isLive, signal }: Pick<LogQuery, "filters" | "isLive" | "signal">,
+  { filters, isLive, signal, reservePage }: Pick<LogQuery, "filters" | "isLive" | "signal" | "reservePage">,
 ): Promise<LatestEvents> {
   if (filters.length === 0) return { maxSequence: 0, count: 0, batches: [] };
   const hasOneSubject = filters.length === 1 && isLiteral(filters[0]) && hasExactSubjects(stream.prefix, filters[0]);
@@ -40,7 +40,7 @@ export async function findLatest(
     return { maxSequence, count: found.length, batches: [{ arrivals: found }] };
   }
   const subjects = stream.toFilterSubjects(filters);
-  const replay = new StreamReplay(stream, subjects, "latest", { signal });
+  const replay = new StreamReplay(stream, subjects, "latest", { signal, reservePage });
   const count = await replay.countPending();
   const { last } = await stream.requestWithRetry(() => stream.fetchState(), () => !signal.aborted);
   if (isLive) return { maxSequence: last, count, batches: replay.readBatches(last) };
@@ -65,8 +65,8 @@ export async function findLatest(
       if (missing.length === 0) return;
       if (!batch.isLast || arrivals.length > 0) continue;
       // The replay does not return an event that has become the last of its topic because a later one was deleted.
-      const fetched = await Promise.all(missing.map((topic) => fetchLastEvent(stream, topic)));
-      return yield { arrivals: fetched.flatMap((last) => last ?? []) };
+      for (const topic of missing) yield { arrivals: await fetchLastEvent(stream, topic) ?? [] };
+      return;
     }
   }
   return { maxSequence: last, count, batches: readOnePerTopic() };
@@ -79,7 +79,10 @@ export async function findLatest(
  */
 async function fetchLastEvent(stream: Stream, topic: string): Promise<RawEvent[] | undefined> {
   try {
-    const event = await fetchStoredEvent(stream, { last_by_subj: topicToSubject(stream.prefix, topic) });
+    const event = await stream.largeReads.run(
+      () => fetchStoredEvent(stream, { last_by_subj: topicToSubject(stream.prefix, topic) }),
+      (event) => event?.payload.length ?? 0,
+    );
     return event === undefined ? [] : [event];
   } catch {
     return undefined;

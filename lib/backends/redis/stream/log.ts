@@ -17,7 +17,7 @@ import type { TailListener, Tails } from "../../../core/bus/subscription/tail.ts
 import type { RedisServer } from "../redis_server.ts";
 import { AFTER_LAST, BEFORE_FIRST, checkEventId, isAfterId, timeToId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
-import { StreamReader } from "./reader.ts";
+import { PAGE_MEMORY_BYTES, StreamReader } from "./reader.ts";
 import { readLatest, readRetained } from "./snapshots.ts";
 
 /** The parts of the bus that a log uses. */
@@ -113,7 +113,7 @@ export class RedisLog implements Log<string> {
       isAfterId(offset, end) || (this.#endId !== undefined && !isAfterId(this.#endId, offset));
     // An offset after the end is read, too: the server may have lost it.
     while (after !== end) {
-      const fraction = this.#query.reservePage(this.#reader.pageBytes);
+      const fraction = this.#query.reservePage(PAGE_MEMORY_BYTES);
       const { gap, entries, reached, isLast } = await this.#options.server.largeReads.run(
         () => this.#reader.read(after, { isNew, fraction }),
         (page) => Math.max(0, ...page.entries.map(({ bytes }) => bytes)),

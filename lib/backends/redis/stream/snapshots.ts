@@ -12,12 +12,12 @@ import type { Entry, LogQuery, Page } from "../../../core/bus/subscription/log.t
 import { GapError } from "../../../core/event/errors.ts";
 import { RETAIN_HEADER } from "../../../core/event/headers.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
-import { type Argument, type RedisServer, reduceCountOnRetry } from "../redis_server.ts";
+import type { Argument, RedisServer } from "../redis_server.ts";
 import { type Reply, replyToArray, replyToText } from "../reply.ts";
-import { parseEntries } from "./entry.ts";
+import { parseEntries, type StreamEntry } from "./entry.ts";
 import { BEFORE_FIRST, idToTime, isAfterId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
-import { StreamReader } from "./reader.ts";
+import { MEASURE_FUNCTION, PAGE_BYTES, StreamReader } from "./reader.ts";
 
 /**
  * A function for the script that adds entries. It copies an entry into the hash, if its headers mark it as retained.
@@ -36,14 +36,31 @@ local function retain(hash, id, fields)
 end`;
 
 /**
- * A script that returns the retained entries of some topics, as `XRANGE` does. Key: the hash. Arguments: the topics.
+ * Returns a script that looks up one entry after another, until they fill a page. It replies to each lookup as `XRANGE`
+ * does. Arguments: the bytes of a page, and the names to look up.
+ *
+ * @param lookUp the body of a function from `name` to a list of at most one entry
  */
-const READ_RETAINED_SCRIPT = `
-local entries = {}
-for _, packed in ipairs(redis.call('HMGET', KEYS[1], unpack(ARGV))) do
-  if packed then entries[#entries + 1] = cmsgpack.unpack(packed) end
+function createLookupScript(lookUp: string): string {
+  return `${MEASURE_FUNCTION}
+local function lookUp(name) ${lookUp} end
+local replies, freeBytes = {}, tonumber(ARGV[1])
+for at = 2, #ARGV do
+  local entries = lookUp(ARGV[at])
+  replies[at - 1] = entries
+  if entries[1] then freeBytes = freeBytes - measure(entries[1]) end
+  if freeBytes <= 0 then break end
 end
-return entries`;
+return replies`;
+}
+
+/** A script that looks up topics in the hash of retained entries. */
+const READ_RETAINED_SCRIPT = createLookupScript(`
+  local packed = redis.call('HGET', KEYS[1], name)
+  return packed and {cmsgpack.unpack(packed)} or {}`);
+
+/** A script that looks up ids in the stream. */
+const READ_IDS_SCRIPT = createLookupScript("return redis.call('XRANGE', KEYS[1], name, name)");
 
 /** A script that returns whether the hash has counted each event of the stream. */
 const IS_HASH_COMPLETE_SCRIPT = `
@@ -54,7 +71,7 @@ for at = 1, #info, 2 do
 end
 return 0`;
 
-/** Number of events that are read at once, and of topics. */
+/** Maximum number of events that are read at once, and of topics. */
 const EVENTS_PER_READ = 64;
 const TOPICS_PER_SCAN = 1000;
 
@@ -74,15 +91,10 @@ export async function* readRetained(source: Source, query: LogQuery, maxId: stri
   const topics = query.filters.every(isLiteral)
     ? [...new Set(query.filters)]
     : replyToArray(await send(source, query, ["HKEYS", retained])).map(replyToText).filter(query.matches);
-  for (let at = 0; at < topics.length; at += EVENTS_PER_READ) {
-    const reply = await send(source, query, [
-      "EVAL",
-      READ_RETAINED_SCRIPT,
-      1,
-      retained,
-      ...topics.slice(at, at + EVENTS_PER_READ),
-    ]);
-    const entries = parseEntries(reply).filter(({ offset }) => !isAfterId(offset, maxId));
+  for (let at = 0; at < topics.length;) {
+    const found = await lookUpPage(source, query, [READ_RETAINED_SCRIPT, retained], topics, at);
+    at += found.length;
+    const entries = found.filter((entry) => entry !== undefined).filter(({ offset }) => !isAfterId(offset, maxId));
     yield { entries: entries.map(({ content }) => ({ offset: undefined, content })), reached: undefined };
   }
 }
@@ -103,13 +115,8 @@ export async function* readLatest(source: Source, query: LogQuery, maxId: string
   let lastRead: string | undefined;
   let lastRemoved: string | undefined;
   for (let at = 0; at < ids.length;) {
-    const replies = await server.runWithRetry((connection, attempts) => {
-      const batchIds = ids.slice(at, at + reduceCountOnRetry(EVENTS_PER_READ, attempts));
-      return Promise.all(batchIds.map((id) => connection.send(["XRANGE", keys.stream, id, id])));
-    }, () => !query.signal.aborted);
     const entries: Entry<string>[] = [];
-    for (const reply of replies) {
-      const [entry] = parseEntries(reply);
+    for (const entry of await lookUpPage(source, query, [READ_IDS_SCRIPT, keys.stream], ids, at)) {
       const id = ids[at++];
       // The hash also has events that were removed earlier. `XTRIM` leaves no trace, but spares no older one.
       if (entry === undefined && lastRead !== undefined && isAfterId(id, removed)) lastRemoved = id;
@@ -127,6 +134,23 @@ export async function* readLatest(source: Source, query: LogQuery, maxId: string
     }
     if (entries.length > 0) yield { entries, reached: entries[entries.length - 1].offset };
   }
+}
+
+/** Returns the entries of the names from `start` on, as many as fit into a page. */
+function lookUpPage(
+  source: Source,
+  query: LogQuery,
+  [script, key]: readonly [script: string, key: string],
+  names: readonly string[],
+  start: number,
+): Promise<(StreamEntry | undefined)[]> {
+  const bytes = Math.ceil(PAGE_BYTES * query.reservePage(PAGE_BYTES));
+  const command = ["EVAL", script, 1, key, bytes, ...names.slice(start, start + EVENTS_PER_READ)];
+  return source.server.largeReads.run(
+    async () => replyToArray(await send(source, query, command)).map((reply) => parseEntries(reply).at(0)),
+    (entries) => Math.max(...entries.map((entry) => entry?.bytes ?? 0)),
+    query.signal,
+  );
 }
 
 async function findIdsByHash(source: Source, query: LogQuery): Promise<string[]> {
