@@ -12,6 +12,7 @@ import { benchHome } from "./home.ts";
 import { benchHub } from "./hub.ts";
 import type { Row } from "./measure.ts";
 import { benchMillion } from "./million.ts";
+import { benchMqtt } from "./mqtt.ts";
 import { benchNats } from "./nats.ts";
 import { benchNatsCluster } from "./nats_cluster.ts";
 import { benchNinep } from "./ninep.ts";
@@ -36,6 +37,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   filters: benchFilters,
   ninep: benchNinep,
   hub: benchHub,
+  mqtt: benchMqtt,
   fairness: benchFairness,
   restart: benchRestart,
   dashboard: benchDashboard,

@@ -10,7 +10,7 @@ import { type Capabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
-import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
+import { Backlog, QueuedEvent, QueuedSubscription, Tap } from "../../core/bus/subscription/queued.ts";
 import { NOTHING_PRUNED, type Pruned, type PruneOptions } from "../../core/bus/upkeep.ts";
 import { RawEvent } from "../../core/event/event.ts";
 import { findExpiry, hasPassed, isRetained } from "../../core/event/headers.ts";
@@ -49,7 +49,8 @@ export interface MemoryBusOptions {
   /**
    * Maximum bytes queued for one subscriber, of all delayed events, and of all retained ones. An event counts as its
    * payload and about 256 bytes; a retained one with its topic and headers, too. All subscribers and work groups together
-   * may have 16 times as many, but at most 64 MiB or four times as many, whichever is more.
+   * may have 16 times as many, but at most 64 MiB or four times as many, whichever is more. In a server, that rises
+   * with its `memoryBytes`.
    * Beyond that, those with the most bytes lose their events, and get a
    * {@linkcode SlowConsumerError}. It also bounds the idempotency keys, of which the oldest are then forgotten early.
    *
@@ -80,6 +81,8 @@ export interface MemoryBusOptions {
  * ```
  */
 export class MemoryBus extends AbstractBus {
+  /** @ignore Only the MQTT server reads it. */
+  readonly tap: Tap;
   readonly #subscriptionsByFilter = new FilterTree<QueuedSubscription>();
   readonly #subscriptions = new Set<QueuedSubscription>();
   /** The retained events by topic. */
@@ -107,6 +110,7 @@ export class MemoryBus extends AbstractBus {
   constructor(options: MemoryBusOptions = {}) {
     super();
     this.#backlog = new Backlog(options.maxQueueBytes);
+    this.tap = new Tap(this.#backlog);
     this.#host = new MemoryHost(this.#backlog, (topic, payload) => this.publish(topic, payload));
     this.#workers = new Workers(this.#host);
     this.groups = new StoredGroups(this.#host);
@@ -190,6 +194,7 @@ export class MemoryBus extends AbstractBus {
       this.#subscriptionsByFilter.match(event.topic),
       (subscription, timeSlice) => subscription.deliver(queued, timeSlice),
     );
+    this.tap.deliver(queued);
     this.#host.deliver(queued);
     return { id: event.id, time: event.time };
   }

@@ -4,14 +4,14 @@
  * @module
  */
 import { detectMemory } from "../../platform/runtime/memory_ceilings.ts";
+import { UsageError } from "../errors.ts";
 import { parseBytes } from "./quantity.ts";
 
 /** The definition of `--memory`. */
 export const MEMORY_OPTION = {
   memory: {
     value: "BYTES",
-    help: `size the limits on all clients for BYTES of memory, from 512M to 4G (default: the limit of the container, or
-half of the machine)`,
+    help: "size all limits for BYTES of memory, 512M to 4G (default: the cgroup's limit, or half the machine)",
   },
 } as const;
 
@@ -21,5 +21,8 @@ half of the machine)`,
  * @throws {UsageError} If the text is not a size.
  */
 export function parseMemory(text: string | undefined): number {
-  return text === undefined ? detectMemory() : parseBytes(text, "--memory");
+  if (text === undefined) return detectMemory();
+  // A number without a unit is usually meant as megabytes, and would lower all limits in silence.
+  if (!/^\d+[MG]|^\d{9,}/i.test(text)) throw new UsageError(`--memory takes a size such as 512M or 2G, not "${text}"`);
+  return parseBytes(text, "--memory");
 }

@@ -85,7 +85,7 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
         acceptor.serve(connection);
       } else {
         refuse(connection);
-        log("full", formatConnectionRefusal(connections()));
+        if (connections() >= maxConnections) log("full", formatConnectionRefusal(connections()));
       }
     } catch (error) {
       // Retry at once: with a delay, clients that reset their connections would keep out the others.

@@ -363,7 +363,7 @@ export class WriteBudget {
 /** Bytes that a page may always have, so that stalled replays cannot stop the others. */
 const MIN_PAGE_BYTES = 16 * 1024;
 
-/** That minimum once the pages take twice their ceiling. Each fid of 9P and each filter of MQTT can be a replay. */
+/** That minimum once the pages take twice their ceiling. Each fid of 9P can be a replay. */
 const MIN_OVERDRAWN_PAGE_BYTES = 2 * 1024;
 
 /** Number of pages after which a replay has outrun the buffers of its socket, so that its client does read. */

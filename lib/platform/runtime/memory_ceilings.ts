@@ -20,6 +20,8 @@ const BASE_BYTES = 160 * MIB;
 /** The most memory that counts: the size of the executable's heap. */
 const MAX_BYTES = 4096 * MIB;
 
+const MAX_SCALE = (MAX_BYTES - BASE_BYTES) / (TABLE_BYTES - BASE_BYTES);
+
 /** A ceiling that rises with the limit of a single message, queue or client. */
 interface Ceiling {
   /** The ceiling with the default limits. */
@@ -46,9 +48,9 @@ const CEILINGS = {
   sendQueues: { total: 64 * MIB, minItems: 4 },
   /** Long frames and bodies that clients have yet to read. One that they share counts once. */
   sending: { total: 48 * MIB, minItems: 48 },
-  /** Long packets that MQTT clients have yet to read, each a copy, and the events that their sessions hold. */
+  /** Long packets that MQTT clients have yet to read, and the events of their sessions. A payload counts once. */
   mqttSending: { total: 48 * MIB, minItems: 48 },
-  /** Long events that MQTT subscriptions hold until their clients can take them. One that they share counts once. */
+  /** Long stored events that wait until MQTT clients can take them. */
   mqttWaiting: { total: 32 * MIB, minItems: 32 },
   /** Short frames that sockets have yet to send. */
   socketBuffers: { total: 8 * MIB },
@@ -68,8 +70,10 @@ const CEILINGS = {
   sentIds: { total: 100_000 },
   /** Number of filters of WebSockets, and of HTTP streams. Each takes up to a kilobyte. */
   filters: { total: 200_000, minItems: 20 },
-  /** Number of topic filters of connected MQTT clients. In a directory, each takes up to 15 KB. */
-  mqttFilters: { total: 7500, minItems: 7 },
+  /** Number of topic filters of connected MQTT clients. Each takes about a kilobyte. */
+  mqttFilters: { total: 75_000, minItems: 7 },
+  /** Number of shared subscriptions of MQTT sessions. Each can have a feed and a replay of its own. */
+  mqttSharedFilters: { total: 7500 },
   /** Number of sessions and subscriptions of offline MQTT clients. */
   mqttOfflineItems: { total: 25_000 },
 } satisfies Record<string, Ceiling>;
@@ -108,15 +112,25 @@ export function detectMemory(): number {
  */
 export function getCeiling(name: keyof typeof CEILINGS, itemLimit = 0): number {
   const { total, minItems = 1 }: Ceiling = CEILINGS[name];
-  return Math.max(Math.floor((scale ?? 1) * total), minItems * itemLimit);
+  return Math.max(scaleByMemory(total), minItems * itemLimit);
+}
+
+/** Converts an amount for 512 MB to the memory of this process. */
+export function scaleByMemory(amount: number): number {
+  return Math.floor((scale ?? 1) * amount);
+}
+
+/** Returns the remedy for a ceiling, for the log. */
+export function adviseMoreMemory(): string {
+  return scale === MAX_SCALE ? "--memory is at its maximum; for more, run several servers" : "for more, raise --memory";
 }
 
 /**
- * Returns a function that tells the operator, at most once a minute, that a ceiling has cost a client something.
+ * Returns a function that logs, at most once a minute, that a ceiling has cost a client something.
  *
  * @param subject what the ceiling counts, such as `partly received messages`
  */
 export function createCeilingWarning(subject: string, log: (message: string) => void = () => {}): () => void {
   const logThrottled = throttleLog(log);
-  return () => logThrottled(subject, `the memory for ${subject} is full; for more, raise --memory`);
+  return () => logThrottled(subject, `the memory for ${subject} is full; ${adviseMoreMemory()}`);
 }

@@ -12,6 +12,7 @@
  */
 import { Buffer, isUtf8 } from "node:buffer";
 import type * as Mqtt from "npm:mqtt-packet@9.0.2";
+import { concatBytes } from "../../platform/encoding/bytes.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { importWithVariables } from "../../platform/runtime/node.ts";
 import { MqttError, Reason } from "./reason.ts";
@@ -118,7 +119,7 @@ function createStrictParser(library: typeof Mqtt.default) {
       if (getTopicFilters(packet)?.length === this.#maxFilters) {
         throw new MqttError(
           Reason.quotaExceeded,
-          `a packet has more than ${this.#maxFilters} filters, the maximum of a client`,
+          `a packet has more than ${this.#maxFilters} filters, the maximum of a client (--max-subscriptions)`,
         );
       }
       return text;
@@ -235,4 +236,19 @@ function createUnsupportedVersionError(): MqttError {
  */
 export function encodePacket(packet: Mqtt.Packet, dialect: Dialect): Uint8Array {
   return getCodec().library.generate(packet, dialect);
+}
+
+/** Encodes the bytes of a PUBLISH before its payload. So many clients can share one payload. */
+export function encodePublishHead(
+  packet: Omit<Mqtt.IPublishPacket, "payload">,
+  payloadBytes: number,
+  dialect: Dialect,
+): Uint8Array {
+  const empty = encodePacket({ ...packet, payload: "" }, dialect);
+  const { headerBytes = 0, remainingLength = 0 } = parsePacketSize(empty) ?? {};
+  const header = [empty[0]];
+  for (let length = remainingLength + payloadBytes; length > 0; length >>= 7) {
+    header.push(length > 0x7f ? length & 0x7f | 0x80 : length);
+  }
+  return concatBytes([Uint8Array.from(header), empty.subarray(headerBytes)]);
 }

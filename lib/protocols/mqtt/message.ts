@@ -138,15 +138,13 @@ function getSecondsUntilExpiry(event: RawEvent): number | undefined {
 }
 
 /**
- * Returns the message that an event becomes, without its flags.
+ * Returns the message that an event becomes, without its flags and its payload.
  *
  * @returns `undefined` if the topic of the event has no name in MQTT
  */
-export function toMqttMessage(event: RawEvent): Message | undefined {
+export function toMqttMessage(event: RawEvent): Pick<Message, "topic" | "properties"> | undefined {
   const topic = toMqttTopicName(event.topic);
-  if (topic === undefined) return undefined;
-  const { buffer, byteOffset, length } = event.payload;
-  return { topic, payload: Buffer.from(buffer, byteOffset, length), properties: toMqttProperties(event) };
+  return topic === undefined ? undefined : { topic, properties: toMqttProperties(event) };
 }
 
 function toMqttProperties(event: RawEvent): Message["properties"] {

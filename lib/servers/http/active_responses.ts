@@ -11,7 +11,7 @@ import { getCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import { formatEpochMs, realTime, type Timer } from "../../platform/time/clock.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import { type ConnectionKind, type ConnectionStatus, truncateFilterList } from "../shared/connection_status.ts";
-import { FilterQuota, GUARANTEED_FILTERS } from "../shared/filter_quota.ts";
+import { FilterQuota } from "../shared/filter_quota.ts";
 import { LatencyHistogram } from "../shared/latency_histogram.ts";
 
 /** A response that stays open. */
@@ -101,7 +101,7 @@ export class ActiveResponses {
   ) {
     this.#logDrop = createDropLog(log);
     const owners = () => this.#clientsByResponse.values();
-    this.#filterQuota = new FilterQuota({ max: getCeiling("filters"), guaranteed: GUARANTEED_FILTERS, owners, log });
+    this.#filterQuota = new FilterQuota({ max: getCeiling("filters"), owners, log });
     this.#checkCapacity = checkCapacity;
     this.#pollGraceMs = pollGraceMs;
   }

@@ -51,7 +51,7 @@ export interface HubConnection {
 export interface HubOptions {
   /**
    * The memory that the process may take, in bytes. The default of `maxConnections` and all ceilings on the memory of
-   * clients rise with it, from 512 MiB to 4 GiB. It also holds for the servers of the process that start later.
+   * clients rise with it, from 512 MiB to 4 GiB. All servers of a process share this number.
    *
    * @default the limit of the cgroup, or else half of the machine, up to the size of V8's heap. In Deno, that needs
    * `--allow-sys=systemMemoryInfo`, and is 512 MiB otherwise

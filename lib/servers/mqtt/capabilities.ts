@@ -25,7 +25,8 @@ const PROBE_TOPIC = "mqtt";
  * @throws {BusError} If the bus cannot be subscribed to.
  */
 export async function probeCapabilities(bus: RawBus): Promise<Capabilities> {
-  const { refusal } = await trySubscribe(bus, PROBE_TOPIC);
+  // Unless the bus can select events, the router reads all of them. The token of a hub must allow that.
+  const { refusal } = await trySubscribe(bus, bus.capabilities.select ? PROBE_TOPIC : ">");
   if (refusal !== undefined) throw refusal;
   const hasRetained = (await trySubscribe(bus, PROBE_TOPIC, { from: "retained", until: "now" })).refusal === undefined;
   const canResume = (await trySubscribe(bus, PROBE_TOPIC, { resumable: true })).position !== undefined;

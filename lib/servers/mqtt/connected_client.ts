@@ -4,12 +4,13 @@
  * @module
  */
 import type { BatchEvent, RawBus } from "../../core/bus/bus.ts";
-import type { MemoryBudget, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
+import type { SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Visitor } from "../auth/visitor.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { SharedFeeds } from "./feed.ts";
 import type { PacketStream } from "./packet_stream.ts";
+import type { Router } from "./router.ts";
 import type { MqttSession } from "./sessions.ts";
 
 /** The parts of the server that all clients share. */
@@ -20,11 +21,13 @@ export interface ClientHost {
   readonly capabilities: Capabilities;
   /** The topic filters of all connected clients. */
   readonly filters: FilterQuota;
+  /** The source of live events. */
+  readonly router: Router;
   /** The feeds of the shared subscriptions. */
   readonly sharedFeeds: SharedFeeds;
   /** The memory budget for messages that clients have yet to read or acknowledge. */
-  readonly unread: MemoryBudget;
-  /** The memory budget for events that subscriptions hold until their clients can take them. */
+  readonly unread: SendBufferBudget;
+  /** The memory budget for stored events that wait until their clients can take them. */
   readonly waiting: SendBufferBudget;
   /** The bytes of the messages of all clients that wait for the bus. Small ones may exceed the maximum. */
   readonly inbound: { bytes: number; readonly maxBytes: number; readonly onFull: () => void };

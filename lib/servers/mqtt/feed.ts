@@ -1,205 +1,322 @@
 /**
- * Reads the events of one topic filter from the bus, only as fast as its clients receive them. A shared subscription
- * has several clients, and any other has one. While no client is connected, only the position is left. On a
- * bus without positions, the subscription stays, and the bus queues its events.
+ * The events of one session, or of one shared subscription, in the order of the bus. The router queues them here, and
+ * the feed passes them on as fast as its clients receive them. If the queue overflows, or no client is connected, the
+ * feed keeps only a {@linkcode StoredRange}. On a bus without positions the queue stays, and an overflow is an error.
  *
  * @module
  */
-import type { RawBus, RawSubscription } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
-import type { RawEvent } from "../../core/event/event.ts";
-import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
-import { type BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
-import type { MemoryOwner, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
+import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
+import { Queue } from "../../platform/async/queue.ts";
+import { Wakeup } from "../../platform/async/timers.ts";
+import { SlowConsumerError } from "../../platform/errors/bus_error.ts";
+import type { BudgetedQueue } from "../../platform/runtime/memory_budget.ts";
+import { adviseMoreMemory, getCeiling } from "../../platform/runtime/memory_ceilings.ts";
 import type { BusFilters } from "../../protocols/mqtt/topic.ts";
+import type { FeedEntry, Route, RouteTarget } from "./route.ts";
+import type { Router } from "./router.ts";
+import { StoredRange, type StoredRangeOptions } from "./stored_range.ts";
 
-/** Maximum bytes of a waiting payload that is exempt from the memory budget. The ceilings on filters limit those. */
-const MAX_UNBUDGETED_BYTES = 1024;
+/** Number of events that a feed passes on before it yields. They share a write, which takes longer than all else. */
+const BATCH_SIZE = 32;
+
+/** Number of stored ranges beyond which a feed extends its last one. */
+const MAX_RANGES = 4;
+
+/** Approximate memory of a route, and of a reference to one, in bytes. */
+const ROUTE_BYTES = 1024;
+const REFERENCE_BYTES = 8;
 
 /** The answer to an offered event. After `"busy"`, the receiver calls {@linkcode Feed.offer} once it can send. */
 export type OfferResult = "taken" | "declined" | "busy";
 
 /** A connected client of a feed. */
 export interface FeedReceiver {
-  /** Sends an event now, or not at all. `before` is the position before it, if the feed keeps its position. */
-  tryDeliver(event: RawEvent, before: Position | undefined): OfferResult;
-  /** Receives the error that has ended the subscription to the bus. */
+  /** Sends an event now, or not at all. */
+  tryDeliver(entry: FeedEntry): OfferResult;
+  /** Receives the error that keeps the feed from going on. */
   fail(error: unknown): void;
 }
 
 /** Options of a {@linkcode Feed}. */
-export interface FeedOptions {
-  /** The bus that has the events. */
-  readonly bus: RawBus;
-  /** The memory budget for the event that no client can take yet. */
-  readonly waiting: SendBufferBudget;
-  /** The filter of the clients. */
-  readonly filters: BusFilters;
-  /** The state that the feed keeps while no client is connected. */
-  readonly offlineState: "nothing" | "position" | "subscription";
-  /** Receives gaps and unreadable events. MQTT cannot report them to a client. */
-  readonly onMissed: (error: BusError) => void;
+export interface FeedOptions extends StoredRangeOptions {
+  /** The source of live events. */
+  readonly router: Router;
 }
 
-/** Counts a long event that waits for a client against the budget. */
-export function reserveEvent(budget: SendBufferBudget, event: RawEvent, owner: MemoryOwner): void {
-  if (event.payload.length > MAX_UNBUDGETED_BYTES) budget.reserve(event, event.payload.length, owner);
-}
-
-/** Returns the error for a client whose waiting event the budget has evicted. */
-export function createEvictionError(): SlowConsumerError {
-  return new SlowConsumerError("this subscriber read too slowly: too many long events wait for clients; read faster");
-}
-
-/** The events of a topic filter. */
-export class Feed implements MemoryOwner {
-  /** The bus and the filter. */
+/** The events of some topic filters. */
+export class Feed implements RouteTarget, BudgetedQueue {
+  /** The bus, and the other parts of the server. */
   readonly options: FeedOptions;
+  bufferedBytes = 0;
+  readonly #routes = new Set<Route>();
+  /** Ends the pause of the routes, which begins with the first event while no client is connected. */
+  #endPause: ReturnType<Router["pause"]> | undefined;
   /** The receivers, starting with the one that has waited longest for an event. */
   readonly #receivers = new Set<FeedReceiver>();
-  #subscription: RawSubscription | undefined;
-  /** The position after the events that a receiver has taken, or all have declined. */
-  #position: Position | undefined;
-  /** The next event, and a function that lets the feed read on. */
-  #pending: { readonly event: RawEvent; readonly release: () => void } | undefined;
-  /** Whether the feed has dropped its next event, and reads it again once a receiver can send. */
-  #isSuspended = false;
+  /** The events before the queue. */
+  readonly #ranges: StoredRange[] = [];
+  /** The entries count against the backlog, too, since they keep routes in memory. */
+  readonly #queue = new Queue<FeedEntry & { bytes: number; queues: number }>();
+  /** The error that follows the queue, in place of the events that were lost. */
+  #overflow: SlowConsumerError | undefined;
+  /** Whether the receivers were busy, and none has called {@linkcode offer} since. */
+  #isBlocked = false;
+  /** Whether an event waits for a route that is not held. Then the events before it cannot be held, either. */
+  #isUrgent = false;
+  /** Wakes the delivery loop, which runs while there are receivers. */
+  #wakeup: Wakeup | undefined;
 
   constructor(options: FeedOptions) {
     this.options = options;
   }
 
-  /**
-   * Adds a receiver. Resolves once the feed misses no event.
-   *
-   * @throws {BusError} If the bus cannot be subscribed to.
-   */
-  async join(receiver: FeedReceiver): Promise<void> {
+  /** Returns a new route to this feed. Add it to the router next. */
+  createRoute(text: string, filters: BusFilters): RouteLease {
+    const route = { text, filters, target: this, isHeld: false };
+    if (this.#routes.add(route).size === 1) this.options.router.backlog.join(this);
+    return { feed: this, route, release: () => this.#deleteRoute(route) };
+  }
+
+  /** Removes a route. After the last one, the feed holds nothing. */
+  #deleteRoute(route: Route): void {
+    this.options.router.delete(route);
+    for (const range of this.#ranges) range.deleteRoute(route);
+    this.resumeRoute(route);
+    this.#routes.delete(route);
+    this.#chargeLastEntry(ROUTE_BYTES);
+    if (this.#routes.size > 0) return;
+    this.#endPause = undefined;
+    while (this.#queue.size > 0) this.#shiftQueue();
+    for (const range of this.#ranges.splice(0)) range.drop();
+    this.#overflow = undefined;
+    this.#isUrgent = false;
+    this.options.router.backlog.leave(this);
+  }
+
+  /** Lets the events of a held route go on. */
+  resumeRoute(route: Route): void {
+    route.isHeld = false;
+    this.#wakeup?.notify();
+  }
+
+  /** Adds a receiver, which calls {@linkcode offer} once it is ready. The account of the first pays for delivery. */
+  join(receiver: FeedReceiver): void {
     this.#receivers.add(receiver);
-    await this.#ensureSubscribed();
+    if (this.#wakeup !== undefined) return;
+    const missed = this.#endPause?.();
+    this.#endPause = undefined;
+    if (missed !== undefined) {
+      // In a range of its own, no event is from before a SUBSCRIBE. But a client may return often, and never read.
+      if (this.#ranges.length < MAX_RANGES) this.#ranges.push(new StoredRange(missed.after, this.options));
+      this.#openRange(missed.after).extend(missed.end, this.#routes, "");
+    }
+    this.#isBlocked = true;
+    this.#runDeliveryLoop(this.#wakeup = new Wakeup());
   }
 
-  async #ensureSubscribed(): Promise<void> {
-    this.#isSuspended = false;
-    const isShared = this.options.filters.shareName !== undefined;
-    await (this.#subscription ?? (isShared ? runForAll(() => this.#subscribe()) : this.#subscribe())).ready;
+  /** Removes a receiver. After the last one, keeps no events that the bus can return again. */
+  leave(receiver: FeedReceiver): void {
+    this.#receivers.delete(receiver);
+    this.#isBlocked = false;
+    this.#wakeup?.notify();
+    if (this.#receivers.size > 0) return;
+    this.#wakeup = undefined;
+    this.#ranges[0]?.drop();
+    if (this.#queue.first?.before !== undefined) this.evict();
   }
 
-  #subscribe(): RawSubscription {
-    const { bus, filters: { filters }, offlineState, onMissed } = this.options;
-    const resumable = offlineState === "position";
-    const from = this.#position === undefined ? "now" : { after: this.#position };
-    const subscription = this.#subscription = bus.subscribe(filters, {
-      from,
-      resumable,
-      onGap: onMissed,
-      onUnreadable: onMissed,
-    });
-    this.#read(subscription).catch((error) => {
-      if (this.#subscription !== subscription) return;
-      this.cancel();
-      this.#fail(error);
-    });
-    return subscription;
+  push(queued: FeedEntry["queued"], before: FeedEntry["before"], routes: FeedEntry["routes"]): void {
+    const { router, router: { backlog } } = this.options;
+    const isStored = before !== undefined;
+    // An event that exceeds the limit by itself is delivered when no other is queued.
+    if (this.#queue.size > 0 && this.bufferedBytes + queued.bytes > backlog.maxQueueBytes) {
+      if (isStored) this.evict();
+      else {this.#recordOverflow(
+          `its queue is full (${this.#queue.size} events, ${this.bufferedBytes} bytes); read faster`,
+        );}
+    }
+    if (this.#overflow !== undefined || this.#endPause !== undefined) return;
+    const entry = { queued, before, routes, bytes: routes.length * REFERENCE_BYTES, queues: 0 };
+    this.#queue.push(entry);
+    this.bufferedBytes += queued.bytes + entry.bytes;
+    backlog.add(queued);
+    backlog.add(entry);
+    this.#isUrgent ||= !isHeld(entry);
+    if (isStored && this.#receivers.size === 0) {
+      this.evict();
+      this.#endPause = router.pause(this.#routes);
+    }
+    if (!this.#isBlocked) this.#wakeup?.notify();
   }
 
-  #fail(error: unknown): void {
-    if (error instanceof SlowConsumerError) this.options.onMissed(error);
+  /** Empties the queue into a stored range. On a bus without positions, the receivers miss its events. */
+  evict(): void {
+    for (let entry; (entry = this.#queue.first) !== undefined; this.#shiftQueue()) {
+      if (entry.before === undefined) {
+        this.#recordOverflow(`the memory for all queues is full; ${adviseMoreMemory()}`);
+      } else {
+        const { id, topic, time } = entry.queued.content;
+        const routes = entry.routes.filter((route) => this.#routes.has(route));
+        this.#openRange(entry.before).extend({ id, topic, maxTime: time }, routes, time);
+      }
+    }
+    if (this.#overflow === undefined) return;
+    this.#isBlocked = false;
+    this.#wakeup?.notify();
+  }
+
+  /** Offers the next event at once, so that the feeds of a client take turns with its capacity. The others follow. */
+  offer(): void {
+    this.#isBlocked = false;
+    this.#deliverNext();
+    this.#wakeup?.notify();
+  }
+
+  fail(error: unknown): void {
+    this.#isBlocked = true;
+    this.#ranges[0]?.drop();
     for (const receiver of this.#receivers) receiver.fail(error);
   }
 
-  /** Frees the event that waits. Without a position, the receivers miss it. */
-  drop(): void {
-    if (this.#pending === undefined) return;
-    this.cancel();
-    if (this.#position === undefined) this.#fail(createEvictionError());
-    else this.#isSuspended = true;
-  }
-
-  /** Removes a receiver. After the last one, cancels the subscription to the bus, unless the feed keeps it. */
-  async leave(receiver: FeedReceiver): Promise<void> {
-    this.#receivers.delete(receiver);
-    if (this.#receivers.size > 0) return this.offer();
-    if (this.options.offlineState !== "subscription") await this.cancel();
-  }
-
-  /** Cancels the subscription to the bus. */
-  async cancel(): Promise<void> {
-    const subscription = this.#subscription;
-    this.#subscription = undefined;
-    this.#releasePending();
-    await subscription?.return();
-  }
-
-  /** Offers the next event to one receiver after another, until one takes it. */
-  offer(): void {
-    if (this.#isSuspended && this.#receivers.size > 0) this.#ensureSubscribed().catch((error) => this.#fail(error));
-    if (this.#pending === undefined) return;
-    let mustRetry = this.#receivers.size === 0;
-    for (const receiver of this.#receivers) {
-      const result = receiver.tryDeliver(this.#pending.event, this.#position);
-      mustRetry = result !== "taken" && (mustRetry || result === "busy");
-      if (result !== "taken") continue;
-      this.#receivers.delete(receiver);
-      this.#receivers.add(receiver);
-      break;
+  async #runDeliveryLoop(wakeup: Wakeup): Promise<void> {
+    while (this.#wakeup === wakeup) {
+      try {
+        const range = this.#findRange();
+        if (range !== undefined && range.first === undefined && !this.#isBlocked) await range.read();
+        else if (!this.#deliverBatch()) await wakeup.wait();
+      } catch (error) {
+        this.fail(error);
+      }
+      if (isTurnOver()) await waitForTurn();
     }
-    if (mustRetry) return reserveEvent(this.options.waiting, this.#pending.event, this);
-    this.#advancePosition();
-    this.#releasePending();
   }
 
-  async #read(subscription: RawSubscription): Promise<void> {
-    await subscription.ready;
-    if (this.#subscription === subscription) this.#advancePosition();
-    while (await this.#offerNext(subscription));
+  /** Returns the last range, or a new one if that no longer grows. */
+  #openRange(after: Position): StoredRange {
+    const last = this.#ranges.at(-1);
+    if (last?.isGrowing) return last;
+    const range = new StoredRange(after, this.options);
+    this.#ranges.push(range);
+    return range;
   }
 
-  /** Returns whether more events may follow. A `for await` would keep the last one in memory while the topic is idle. */
-  async #offerNext(subscription: RawSubscription): Promise<boolean> {
-    const { value: event } = await subscription.next();
-    if (isTurnOver()) await waitForTurn();
-    if (event === undefined || this.#subscription !== subscription) return false;
-    const { promise: released, resolve: release } = Promise.withResolvers<void>();
-    this.#pending = { event, release };
-    this.offer();
-    await released;
+  /** Returns the range that has the next event, if the queue does not. */
+  #findRange(): StoredRange | undefined {
+    while (this.#ranges[0]?.hasEnded) this.#ranges.shift()?.drop();
+    return this.#ranges[0];
+  }
+
+  /** Returns whether the feed has passed on any event. */
+  #deliverBatch(): boolean {
+    let count = 0;
+    while (count < BATCH_SIZE && this.#deliverNext()) count++;
+    return count > 0;
+  }
+
+  /** Returns whether the feed has passed on an event. */
+  #deliverNext(): boolean {
+    if (this.#isBlocked) return false;
+    const range = this.#findRange();
+    const entry = (range ?? this.#queue).first;
+    if (entry === undefined) {
+      if (range === undefined) this.#handleDrained();
+      return false;
+    }
+    if (!this.#isUrgent && isHeld(entry)) return false;
+    this.#isBlocked = !this.#handOver(entry);
+    if (this.#isBlocked) return false;
+    if (range === undefined) this.#shiftQueue();
+    else range.shift();
     return true;
   }
 
-  #advancePosition(): void {
-    if (this.options.offlineState === "position") this.#position = this.#subscription?.position;
+  /** Offers an event to one receiver after another. Returns whether one has taken it, or all have declined. */
+  #handOver(entry: FeedEntry): boolean {
+    let mustRetry = this.#receivers.size === 0;
+    for (const receiver of this.#receivers) {
+      const result = receiver.tryDeliver(entry);
+      mustRetry ||= result === "busy";
+      if (result !== "taken") continue;
+      if (this.#receivers.size > 1 && this.#receivers.delete(receiver)) this.#receivers.add(receiver);
+      return true;
+    }
+    return !mustRetry;
   }
 
-  #releasePending(): void {
-    if (this.#pending === undefined) return;
-    this.options.waiting.release(this.#pending.event, this);
-    this.#pending.release();
-    this.#pending = undefined;
+  #handleDrained(): void {
+    const overflow = this.#overflow;
+    this.#isUrgent = false;
+    this.#overflow = undefined;
+    if (overflow !== undefined) this.fail(overflow);
   }
+
+  #recordOverflow(reason: string): void {
+    if (this.#overflow !== undefined) return;
+    const message = `this subscriber read too slowly: ${reason}, or use a bus that stores events`;
+    this.options.onMissed(this.#overflow = new SlowConsumerError(message));
+  }
+
+  /** Counts memory that the queue keeps until its present entries have left. */
+  #chargeLastEntry(bytes: number): void {
+    const { last } = this.#queue;
+    if (last === undefined) return;
+    this.options.router.backlog.delete(last);
+    last.bytes += bytes;
+    this.bufferedBytes += bytes;
+    this.options.router.backlog.add(last);
+  }
+
+  #shiftQueue(): void {
+    const entry = this.#queue.shift();
+    if (entry === undefined) return;
+    this.bufferedBytes -= entry.queued.bytes + entry.bytes;
+    this.options.router.backlog.delete(entry.queued);
+    this.options.router.backlog.delete(entry);
+  }
+}
+
+function isHeld({ routes }: FeedEntry): boolean {
+  return routes.every((route) => route.isHeld);
+}
+
+/** A route and its feed, as one session uses them. */
+export interface RouteLease {
+  readonly feed: Feed;
+  readonly route: Route;
+  /** Gives up the route for good. */
+  readonly release: () => void;
 }
 
 /** The feeds of shared subscriptions. Each lasts as long as a session has its subscription. */
 export class SharedFeeds {
-  readonly #feeds = new Map<string, { readonly feed: Feed; sessionCount: number }>();
+  readonly #leases = new Map<string, { readonly lease: RouteLease; sessionCount: number }>();
+  #count = 0;
+
+  /** Whether all sessions together have too many shared subscriptions. */
+  get isFull(): boolean {
+    return this.#count >= getCeiling("mqttSharedFilters");
+  }
 
   /**
-   * Returns the feed of a shared subscription, and a function that a session calls once when it leaves.
+   * Returns the route of a shared subscription. A session releases it once.
    *
-   * @param filter the whole topic filter, such as `$share/workers/jobs/#`
+   * @param text the whole topic filter, such as `$share/workers/jobs/#`
    * @param options used only if the feed does not exist yet
    */
-  acquire(filter: string, options: FeedOptions): { readonly feed: Feed; readonly release: () => void } {
+  acquire(text: string, filters: BusFilters, options: FeedOptions): RouteLease {
     // The permissions of a client can narrow its filters.
-    const key = `${options.filters.filters.length} ${filter}`;
-    const shared = this.#feeds.get(key) ?? { feed: new Feed(options), sessionCount: 0 };
-    this.#feeds.set(key, shared);
+    const key = `${filters.filters.length} ${text}`;
+    const shared = this.#leases.get(key) ?? { lease: new Feed(options).createRoute(text, filters), sessionCount: 0 };
+    this.#leases.set(key, shared);
     shared.sessionCount++;
+    this.#count++;
     const release = () => {
+      this.#count--;
       if (--shared.sessionCount > 0) return;
-      this.#feeds.delete(key);
-      shared.feed.cancel();
+      this.#leases.delete(key);
+      shared.lease.release();
     };
-    return { feed: shared.feed, release };
+    return { ...shared.lease, release };
   }
 }

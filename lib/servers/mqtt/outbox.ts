@@ -7,14 +7,16 @@
  *
  * @module
  */
+import type { StartPosition } from "../../core/bus/position/position.ts";
 import type { RawEvent } from "../../core/event/event.ts";
-import { isExpired } from "../../core/event/headers.ts";
+import { isExpired, isRetained } from "../../core/event/headers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
-import { toMqttMessage } from "../../protocols/mqtt/message.ts";
+import { getDeliveryQos, isPublishedBy, toMqttMessage } from "../../protocols/mqtt/message.ts";
 import { Reason } from "../../protocols/mqtt/reason.ts";
 import type { ConnectedClient } from "./connected_client.ts";
-import { CachedEvent, type Delivery } from "./sessions.ts";
+import type { OfferResult } from "./feed.ts";
+import { CachedEvent, type Delivery, type SessionSubscription } from "./sessions.ts";
 
 /** Maximum number of messages that a client has yet to acknowledge. */
 const MAX_IN_FLIGHT = 100;
@@ -56,11 +58,32 @@ export class Outbox {
     this.#idsToResend = new Set(client.session.inFlight.keys());
   }
 
-  /** Returns whether {@linkcode send} may be called now. If not, queues the sender for a retry. */
-  requestCapacity(sender: Sender): boolean {
-    if (this.#idsToResend.size === 0 && !this.#isFull()) return true;
-    this.#blockedSenders.add(sender);
-    return false;
+  /**
+   * Sends one message for all subscriptions that match an event, with the highest quality of service among them.
+   *
+   * @param from a position before the event, or `"retained"` for a retained message
+   * @param sender queued for a retry if the result is `"busy"`
+   */
+  offer(event: RawEvent, matches: readonly SessionSubscription[], from: StartPosition, sender: Sender): OfferResult {
+    const { id, visitor } = this.#client;
+    const wanted = matches.map(({ options }) => options).filter(({ noLocal }) =>
+      !(noLocal && isPublishedBy(event, id))
+    );
+    if (wanted.length === 0 || !visitor.mayReceive(event.topic, event.payload)) return "declined";
+    if (this.#idsToResend.size > 0 || this.#isFull()) {
+      this.#blockedSenders.add(sender);
+      return "busy";
+    }
+    const identifiers = wanted.map((options) => options.subscriptionIdentifier).filter((id) => id !== undefined);
+    this.#send(event, {
+      qos: getDeliveryQos(event, wanted.reduce((a, b) => b.qos > a.qos ? b : a).qos),
+      retain: from === "retained" || (isRetained(event.headers) && wanted.some((options) => options.retainAsPublished)),
+      subscriptionIdentifier: identifiers.length > 0 ? identifiers : undefined,
+      event: { id: event.id, time: event.time, topic: event.topic },
+      from,
+      onMissed: matches[0].feed.options.onMissed,
+    });
+    return "taken";
   }
 
   /** Removes a sender from the retry queue. */
@@ -69,7 +92,7 @@ export class Outbox {
   }
 
   /** Sends an event. Drops it if it has expired, has no name in MQTT, or is larger than the client accepts. */
-  send(event: RawEvent, delivery: Delivery): void {
+  #send(event: RawEvent, delivery: Delivery): void {
     const { session, host: { capabilities, unread } } = this.#client;
     if (delivery.qos === 0) return void this.#sendPublish(event, delivery);
     do session.lastPacketId = session.lastPacketId % MAX_PACKET_ID + 1; while (
@@ -130,21 +153,25 @@ export class Outbox {
     return event !== undefined && this.#client.visitor.mayRead(event.topic, event.payload) ? event : undefined;
   }
 
-  async #loadEvent({ eventId, filters, from, onMissed, cached }: Delivery): Promise<RawEvent | undefined> {
+  async #loadEvent({ event: { id, time, topic }, from, onMissed, cached }: Delivery): Promise<RawEvent | undefined> {
     if (cached !== undefined) {
-      if (cached.event === undefined) onMissed(new BusError("gap", `the event ${eventId} was dropped to free memory`));
+      if (cached.event === undefined) onMissed(new BusError("gap", `the event ${id} was dropped to free memory`));
       return cached.event;
     }
     const { signal } = this.#ended;
-    await using events = this.#client.host.bus.subscribe(filters, {
+    await using events = this.#client.host.bus.subscribe(topic, {
       from,
+      resumable: true,
       until: "now",
       signal,
       onGap: onMissed,
       onUnreadable: onMissed,
     });
-    const { value: event } = await events.next();
-    return event?.id === eventId ? event : undefined;
+    // On a bus that selects events, the position may be from before the SUBSCRIBE.
+    for await (const event of events) {
+      if (event.id === id) return event;
+      if (event.time > time) break;
+    }
   }
 
   /** Writes a PUBLISH. Returns whether the client can receive it. */
@@ -157,10 +184,11 @@ export class Outbox {
     const topicAlias = existingAlias ?? (this.#aliases.size < this.#maxAliases ? this.#aliases.size + 1 : undefined);
     const topic = existingAlias === undefined ? message.topic : "";
     const properties = { ...message.properties, subscriptionIdentifier, topicAlias };
-    const bytes = packets.encode({ ...message, cmd: "publish", topic, qos, retain, dup, messageId, properties });
-    if (bytes === undefined) return false;
+    const packet = { cmd: "publish", topic, qos, retain, dup, messageId, properties } as const;
+    const writing = packets.publish(packet, event.payload);
+    if (writing === undefined) return false;
     if (topicAlias !== undefined) this.#aliases.set(message.topic, topicAlias);
-    packets.write(bytes).catch(fail);
+    writing.catch(fail);
     return true;
   }
 

@@ -4,15 +4,17 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
 import { type ByteStream, closeStream, ReadBuffer } from "../../platform/network/byte_stream.ts";
-import type { MemoryBudget, MemoryOwner } from "../../platform/runtime/memory_budget.ts";
+import type { MemoryBudget, MemoryOwner, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import {
   CONNECT,
   type Dialect,
   encodePacket,
+  encodePublishHead,
   type Mqtt,
   parsePacket,
   parsePacketSize,
@@ -29,7 +31,7 @@ export interface PacketStreamOptions {
   /** The memory budget that the incomplete packets of all connections share until their clients have logged in. */
   readonly preAuthMemory: MemoryBudget;
   /** The memory budget for large messages that clients have yet to read. */
-  readonly unread: MemoryBudget;
+  readonly unread: SendBufferBudget;
 }
 
 /** Maximum bytes of incomplete or unread packets that do not count against the memory budget. */
@@ -44,6 +46,11 @@ const MAX_CONNECT_BYTES = 6 * 64 * 1024;
  */
 const HIGH_WATER_BYTES = 16 * 1024;
 const HIGH_WATER_PACKETS = 32;
+
+/** Whether a chunk is written by itself, and not copied. It fills the queue, so no further event follows it. */
+function isLong({ length }: Uint8Array): boolean {
+  return length > HIGH_WATER_BYTES;
+}
 
 /** The packets on a connection. */
 export class PacketStream {
@@ -165,56 +172,75 @@ export class PacketStream {
 
   /**
    * Resolves when the queued bytes are written; `undefined` unless many are queued. Check it again before queuing an
-   * event: a thousand subscriptions of the client may wait for the same promise, and the first event may fill the
-   * queue.
+   * event: several feeds of the client may wait for the same promise, and the first event may fill the queue.
    */
   get backpressure(): Promise<void> | undefined {
     // After a failed write, nothing is being written any more.
     return this.#queuedBytes > HIGH_WATER_BYTES || this.#queue.length > HIGH_WATER_PACKETS ? this.#writing : undefined;
   }
 
-  /** Encodes a packet. Returns `undefined` if it is larger than the client accepts. */
-  encode(packet: Mqtt.Packet): Uint8Array | undefined {
-    const bytes = encodePacket(packet, this.dialect);
-    return bytes.length > this.#clientMaxPacketBytes ? undefined : bytes;
-  }
-
   /** Encodes and writes an answer. Leaves out its properties, such as a reason, if the client accepts too few bytes. */
   send(packet: Mqtt.Packet): Promise<void> {
-    const stripProperties = () => "properties" in packet ? { ...packet, properties: undefined } : packet;
-    return this.write(this.encode(packet) ?? encodePacket(stripProperties(), this.dialect));
+    const bytes = encodePacket(packet, this.dialect);
+    if (bytes.length <= this.#clientMaxPacketBytes || !("properties" in packet)) return this.#write(bytes);
+    return this.#write(encodePacket({ ...packet, properties: undefined }, this.dialect));
   }
 
   /**
-   * Writes an encoded packet.
+   * Encodes and writes a PUBLISH. A long payload is not copied, so all its readers share it.
+   *
+   * @returns a promise as that of {@linkcode send}; `undefined` if the packet is larger than the client accepts
+   */
+  publish(packet: Omit<Mqtt.IPublishPacket, "payload">, payload: Uint8Array): Promise<void> | undefined {
+    const { buffer, byteOffset, length } = payload;
+    const chunks = isLong(payload)
+      ? [encodePublishHead(packet, length, this.dialect), payload]
+      : [encodePacket({ ...packet, payload: Buffer.from(buffer, byteOffset, length) }, this.dialect)];
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
+    return bytes > this.#clientMaxPacketBytes ? undefined : this.#write(...chunks);
+  }
+
+  /**
+   * Writes the chunks of a packet.
    *
    * @returns a promise that resolves once the system has accepted all queued packets. It rejects if the connection has
    * closed.
    */
-  write(packet: Uint8Array): Promise<void> {
-    this.#queue.push(packet);
-    this.#queuedBytes += packet.length;
+  #write(...chunks: readonly Uint8Array[]): Promise<void> {
+    for (const chunk of chunks) {
+      this.#queue.push(chunk);
+      this.#queuedBytes += chunk.length;
+      if (isLong(chunk)) this.#options.unread.reserve(chunk, chunk.length, this.#memoryOwner);
+    }
     return this.#writing ??= this.#writeAll();
   }
 
   async #writeAll(): Promise<void> {
-    const { unread } = this.#options;
     try {
       while (this.#queue.length > 0) {
-        const bytes = concatBytes(this.#queue.splice(0));
-        for (let written = 0; written < bytes.length;) {
-          this.#writingSince = realTime.now();
-          // Renew the reservation: a full budget evicts the oldest one and disconnects its client.
-          unread.release(this.#memoryOwner);
-          if (bytes.length > MAX_UNBUDGETED_BYTES) unread.reserve(this.#memoryOwner, bytes.length);
-          written += await this.#stream.write(bytes.subarray(written));
-        }
-        this.#queuedBytes -= bytes.length;
+        const longAt = this.#queue.findIndex(isLong);
+        await this.#writeChunk(concatBytes(this.#queue.splice(0, longAt === -1 ? Infinity : Math.max(1, longAt))));
       }
     } finally {
-      unread.release(this.#memoryOwner);
+      for (const chunk of this.#queue.splice(0)) this.#options.unread.release(chunk, this.#memoryOwner);
       this.#writingSince = Infinity;
       this.#writing = undefined;
+    }
+  }
+
+  async #writeChunk(chunk: Uint8Array): Promise<void> {
+    const { unread } = this.#options;
+    if (chunk.length > MAX_UNBUDGETED_BYTES) unread.reserve(chunk, chunk.length, this.#memoryOwner);
+    try {
+      for (let written = 0; written < chunk.length;) {
+        this.#writingSince = realTime.now();
+        // A full budget drops the chunk that is read least, and disconnects its readers.
+        unread.touch(chunk);
+        written += await this.#stream.write(chunk.subarray(written));
+      }
+      this.#queuedBytes -= chunk.length;
+    } finally {
+      unread.release(chunk, this.#memoryOwner);
     }
   }
 

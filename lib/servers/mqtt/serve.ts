@@ -15,7 +15,12 @@ import { loadWsPackage } from "../../platform/network/ws.ts";
 import { guardCallbacks, type Log } from "../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
-import { createCeilingWarning, getCeiling, sizeCeilings } from "../../platform/runtime/memory_ceilings.ts";
+import {
+  adviseMoreMemory,
+  createCeilingWarning,
+  getCeiling,
+  sizeCeilings,
+} from "../../platform/runtime/memory_ceilings.ts";
 import { acceptIntegers, checkOptions, type OptionRules } from "../../platform/runtime/options.ts";
 import { throttleLog } from "../../platform/runtime/throttle_log.ts";
 import { realTime } from "../../platform/time/clock.ts";
@@ -37,6 +42,7 @@ import {
 import { probeCapabilities } from "./capabilities.ts";
 import { createWebSocketApp, MqttClient, type ProtocolHosts } from "./client.ts";
 import { SharedFeeds } from "./feed.ts";
+import { Router } from "./router.ts";
 import { Sessions } from "./sessions.ts";
 
 /** Options of {@linkcode serveMqtt}. */
@@ -51,9 +57,6 @@ export interface ServeMqttOptions extends ServeOptions {
 
 export const MQTT_RULES: OptionRules<ServeMqttOptions> = { ...SERVE_RULES, maxSubscriptions: acceptIntegers(0) };
 
-/** Number of filters that a client may always have. Each takes far more memory than one of a WebSocket. */
-const GUARANTEED_FILTERS = 4;
-
 /** Time between two checks of the time limits, in milliseconds. */
 const TIMEOUT_CHECK_INTERVAL_MS = 1000;
 
@@ -61,7 +64,7 @@ const TIMEOUT_CHECK_INTERVAL_MS = 1000;
  * Serves a bus over MQTT 3.1.1 and 5, as `ollie hub --mqtt` does. The topic `home.kitchen` is `home/kitchen` there.
  * After a client has subscribed, it first receives the last retained event of each topic.
  *
- * @param served the bus to serve; the caller closes it
+ * @param served the bus to serve; the caller closes it. If it is a hub, the token must allow the filter `>`
  * @returns a promise of the server, which resolves once clients can connect
  * @throws {BusError} If the server cannot listen there, if the bus cannot be subscribed to, or if other machines could
  * use the server without a password and `anonymous` does not allow it.
@@ -96,7 +99,7 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
   const unauthenticated = new Set<MqttClient>();
   const warn = throttleLog(log);
   const sessions = new Sessions(getCeiling("mqttOfflineItems"), () => {
-    warn("sessions", "ended the session of an offline client: there are too many; for more, raise --memory");
+    warn("sessions", `ended the session of an offline client: there are too many; ${adviseMoreMemory()}`);
   });
   const { limiter = new ClientLimiter({ maxConnections, log }) } = options;
   const authenticator = new Authenticator({ bus, limiter, tokens, anonymous, log });
@@ -106,18 +109,18 @@ export async function serveMqtt(served: BusHandle, options: ServeMqttOptions = {
     bus,
     capabilities,
     sessions,
+    router: new Router(bus, capabilities),
     sharedFeeds: new SharedFeeds(),
     memory: new MemoryBudget(maxInboundBytes, warnFull("partly received packets")),
     preAuthMemory: new MemoryBudget(getCeiling("receivingBeforeLogin"), warnFull("packets before a login")),
-    unread: new MemoryBudget(getCeiling("mqttSending", maxMessageBytes), warnFull("partly sent messages")),
+    unread: new SendBufferBudget(getCeiling("mqttSending", maxMessageBytes), warnFull("partly sent messages")),
     waiting: new SendBufferBudget(getCeiling("mqttWaiting", maxMessageBytes), warnFull("events that wait for clients")),
     inbound: { bytes: 0, maxBytes: maxInboundBytes, onFull: warnFull("messages that wait for the bus") },
     maxPacketBytes: maxMessageBytes,
     maxSubscriptions,
     filters: new FilterQuota({
-      max: getCeiling("mqttFilters", options.maxSubscriptions),
+      max: getCeiling("mqttFilters", maxSubscriptions),
       maxPerClient: maxSubscriptions,
-      guaranteed: GUARANTEED_FILTERS,
       owners: () => clients,
       log,
     }),

@@ -8,9 +8,10 @@ import type { Published } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { RawEvent } from "../../core/event/event.ts";
-import type { MemoryBudget, MemoryOwner } from "../../platform/runtime/memory_budget.ts";
+import type { MemoryOwner, SendBufferBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
-import type { Feed, FeedOptions } from "./feed.ts";
+import type { Feed, FeedOptions, RouteLease } from "./feed.ts";
+import type { Route } from "./route.ts";
 
 /** The connection of a session, as {@linkcode Sessions} uses it. */
 export interface SessionOwner {
@@ -31,25 +32,21 @@ export interface SubscriptionOptions {
 }
 
 /** A topic filter that a client has subscribed to. */
-export interface SessionSubscription {
-  /** The feed that reads the subscription's events. */
-  readonly feed: Feed;
-  /** Leaves the feed for good. */
-  readonly release: () => void;
+export interface SessionSubscription extends RouteLease {
   /** The options of the last SUBSCRIBE. */
   options: SubscriptionOptions;
-  /** Whether the client is yet to receive the retained messages. */
-  needsRetained: boolean;
+  /** Whether the client is yet to receive the retained messages, and whether a search for them runs. */
+  retained: "none" | "wanted" | "searching";
 }
 
-/** The flags of an event for one subscription, and where the bus has the event. */
+/** The flags of a message, and where the bus has its event. */
 export interface Delivery {
   readonly qos: Mqtt.QoS;
   readonly retain: boolean;
-  readonly subscriptionIdentifier: number | undefined;
-  readonly eventId: string;
-  /** The filters with which a subscription from the delivery's position begins with the event. */
-  readonly filters: readonly string[];
+  /** The identifiers of all subscriptions that match, if they have any. */
+  readonly subscriptionIdentifier: number[] | undefined;
+  readonly event: Pick<RawEvent, "id" | "time" | "topic">;
+  /** A position before the event. */
   readonly from: StartPosition;
   /** Receives the gap if the event has been removed. */
   readonly onMissed: FeedOptions["onMissed"];
@@ -61,22 +58,25 @@ export interface Delivery {
 export class CachedEvent implements MemoryOwner {
   /** The event, until it is dropped. */
   event: RawEvent | undefined;
-  readonly #memory: MemoryBudget;
+  readonly #memory: SendBufferBudget;
 
-  /** @param memory the budget that the event's bytes are charged to */
-  constructor(event: RawEvent, memory: MemoryBudget) {
+  /** @param memory the budget that the event's bytes are charged to, once for all sessions and connections */
+  constructor(event: RawEvent, memory: SendBufferBudget) {
+    this.event = event;
     this.#memory = memory;
-    if (memory.reserve(this, estimateQueuedBytes(event))) this.event = event;
+    memory.reserve(event.payload, estimateQueuedBytes(event), this);
   }
 
   drop(): void {
-    this.#memory.release(this);
+    if (this.event !== undefined) this.#memory.release(this.event.payload, this);
     this.event = undefined;
   }
 }
 
 /** The state of a client, which can outlast its connection. */
 export class MqttSession {
+  /** The events of all subscriptions that are not shared, once there has been one. */
+  feed: Feed | undefined;
   /** The subscriptions by topic filter. */
   readonly subscriptions = new Map<string, SessionSubscription>();
   /**
@@ -95,6 +95,16 @@ export class MqttSession {
   hasUsedNoLocal = false;
   /** How long the session outlasts its connection, in milliseconds. */
   lifetimeMs = 0;
+
+  /** Returns the subscriptions that the session still has for some routes. */
+  findSubscriptions(routes: readonly Route[]): SessionSubscription[] {
+    const found = [];
+    for (const route of routes) {
+      const subscription = this.subscriptions.get(route.text);
+      if (subscription?.route === route) found.push(subscription);
+    }
+    return found;
+  }
 
   /** Removes a subscription. */
   unsubscribe(filter: string): void {

@@ -3,18 +3,18 @@
  *
  * @module
  */
-import { isTurnOver, waitForTurn } from "../../platform/async/fair_share.ts";
+import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
+import { adviseMoreMemory } from "../../platform/runtime/memory_ceilings.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
 import { type BusFilters, toBusFilters } from "../../protocols/mqtt/topic.ts";
-import { MqttSubscription } from "./subscription.ts";
+import { GUARANTEED_FILTERS } from "../shared/filter_quota.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
-import { Feed, type FeedOptions } from "./feed.ts";
-import type { Outbox } from "./outbox.ts";
+import { Feed, type FeedOptions, type FeedReceiver, type OfferResult } from "./feed.ts";
+import type { Outbox, Sender } from "./outbox.ts";
+import { RetainedSender } from "./retained.ts";
+import type { FeedEntry } from "./route.ts";
 import type { SessionSubscription, SubscriptionOptions } from "./sessions.ts";
-
-/** Maximum number of subscriptions of a client for which the server searches the bus at the same time. */
-const MAX_RETAINED_QUERIES = 8;
 
 /** The values of the option Retain Handling that ask for retained messages. */
 const RetainHandling = { always: 0, ifNew: 1 } as const;
@@ -23,11 +23,9 @@ const RetainHandling = { always: 0, ifNew: 1 } as const;
 export class ClientSubscriber {
   readonly #client: ConnectedClient;
   readonly #outbox: Outbox;
-  /** The subscriptions of the session that this connection has begun, by topic filter. */
-  readonly #active = new Map<string, MqttSubscription>();
-  /** The subscriptions that are queued to search for retained messages. */
-  readonly #retainedQueue = new Set<MqttSubscription>();
-  #runningQueries = 0;
+  readonly #retained: RetainedSender;
+  /** The senders of this connection: one for the feed of the session, and one for each shared subscription. */
+  readonly #senders = new Map<Feed, LiveSender>();
   /** Whether the connection has closed. Then another one may use the session, so this object must not change it. */
   #hasEnded = false;
   /** Whether the quota has counted the subscriptions that the session came with. */
@@ -36,6 +34,7 @@ export class ClientSubscriber {
   constructor(client: ConnectedClient, outbox: Outbox) {
     this.#client = client;
     this.#outbox = outbox;
+    this.#retained = new RetainedSender(client, outbox);
   }
 
   /** Number of subscriptions that count against the quota. */
@@ -51,14 +50,14 @@ export class ClientSubscriber {
   async resume(): Promise<() => void> {
     const { session } = this.#client;
     // An earlier connection may have had a token with the same name and more permissions.
-    for (const [filter, { feed }] of session.subscriptions) {
+    for (const [filter, { route }] of session.subscriptions) {
       if (isTurnOver()) await waitForTurn();
       if (this.#hasEnded) return () => {};
-      if (!this.#mayRead(feed.options.filters)) session.unsubscribe(filter);
+      if (!this.#mayRead(route.filters)) session.unsubscribe(filter);
     }
     this.#admit(session.subscriptions.size);
     this.#isAdmitted = true;
-    return await this.#activateAll(new Map(session.subscriptions));
+    return await this.#activateAll([...session.subscriptions.values()]);
   }
 
   #admit(count: number): void {
@@ -76,14 +75,14 @@ export class ClientSubscriber {
     const { packets, host, id } = this.#client;
     const identifier = properties?.subscriptionIdentifier;
     if (identifier === 0) throw new MqttError(Reason.protocolError, "a subscription has the identifier 0");
-    const accepted = new Map<string, SessionSubscription>();
+    const accepted: SessionSubscription[] = [];
     const granted: number[] = [];
     for (const requested of subscriptions) {
       // The first filter does not wait, so that a later PUBLISH of another client does not overtake it.
       if (granted.length > 0 && isTurnOver()) await waitForTurn();
       if (this.#hasEnded) return;
       try {
-        accepted.set(requested.topic, this.#accept(requested, identifier));
+        accepted.push(this.#accept(requested, identifier));
         granted.push(requested.qos);
       } catch (error) {
         const refusal = toMqttError(error);
@@ -100,13 +99,13 @@ export class ClientSubscriber {
   /** Removes subscriptions, and answers. */
   async unsubscribe({ messageId, unsubscriptions }: Mqtt.IUnsubscribePacket): Promise<void> {
     const { packets, session } = this.#client;
-    const granted = await mapInTurns(unsubscriptions, async (filter) => {
-      const subscription = this.#hasEnded ? undefined : this.#active.get(filter);
+    const granted = await mapInTurns(unsubscriptions, (filter) => {
+      const subscription = this.#hasEnded ? undefined : session.subscriptions.get(filter);
       if (subscription === undefined) return Reason.noSubscriptionExisted;
-      this.#active.delete(filter);
-      this.#retainedQueue.delete(subscription);
+      const { feed } = subscription;
+      this.#retained.cancel(subscription);
+      if (feed !== session.feed) this.#leave(feed);
       session.unsubscribe(filter);
-      await subscription.end();
       return Reason.success;
     });
     await packets.send({ cmd: "unsuback", messageId, granted });
@@ -114,18 +113,21 @@ export class ClientSubscriber {
 
   /** Returns whether the present permissions of the client allow all its subscriptions. */
   async isPermitted(): Promise<boolean> {
-    for (const { feed } of this.#client.session.subscriptions.values()) {
+    for (const { route } of this.#client.session.subscriptions.values()) {
       if (isTurnOver()) await waitForTurn();
-      if (!this.#mayRead(feed.options.filters)) return false;
+      if (!this.#mayRead(route.filters)) return false;
     }
     return true;
   }
 
-  /** Stops reading the bus. Resolves once another connection can resume the session. */
+  /** Stops sending. Resolves once another connection can resume the session. */
   async end(): Promise<void> {
+    const { session } = this.#client;
     this.#hasEnded = true;
-    this.#retainedQueue.clear();
-    await mapInTurns(this.#active.values(), (subscription) => subscription.end());
+    this.#retained.end();
+    await mapInTurns(this.#senders.keys(), (feed) => this.#leave(feed));
+    // The end of the session would remove them all in one turn.
+    if (session.lifetimeMs === 0) await mapInTurns(session.subscriptions.keys(), (text) => session.unsubscribe(text));
   }
 
   /** Records a subscription in the session. */
@@ -133,7 +135,7 @@ export class ClientSubscriber {
     const { session, host: { capabilities } } = this.#client;
     const { topic: filter, qos, nl: noLocal = false, rap: retainAsPublished = false, rh = 0 } = requested;
     const existing = session.subscriptions.get(filter);
-    const filters = existing?.feed.options.filters ?? this.#authorizeFilter(filter);
+    const filters = existing?.route.filters ?? this.#authorizeFilter(filter);
     const isShared = filters.shareName !== undefined;
     if (noLocal && isShared) throw new MqttError(Reason.protocolError, "a shared subscription has the option No Local");
     if (noLocal && !capabilities.hasHeaders) {
@@ -147,30 +149,22 @@ export class ClientSubscriber {
     subscription.options = options;
     session.hasUsedNoLocal ||= noLocal;
     const wantsRetained = rh === RetainHandling.always || (rh === RetainHandling.ifNew && existing === undefined);
-    subscription.needsRetained ||= wantsRetained && capabilities.hasRetained && !isShared;
+    if (wantsRetained && capabilities.hasRetained && !isShared) subscription.retained = "wanted";
+    subscription.route.isHeld = !isShared;
     return subscription;
   }
 
   #add(filter: string, filters: BusFilters, options: SubscriptionOptions): SessionSubscription {
-    const { id, session, host: { bus, capabilities, sharedFeeds, waiting, warn } } = this.#client;
+    const { id, session, host } = this.#client;
+    if (filters.shareName !== undefined && host.sharedFeeds.isFull && this.filterCount >= GUARANTEED_FILTERS) {
+      host.warn("shared", `the memory for shared subscriptions is full; ${adviseMoreMemory()}`);
+      throw new MqttError(Reason.quotaExceeded, "this server has too many shared subscriptions; retry later");
+    }
     this.#admit(1);
-    const offlineState = capabilities.canResume ? "position" : "subscription";
-    const source = filters.shareName === undefined
-      ? createExclusiveFeed({
-        bus,
-        waiting,
-        filters,
-        offlineState: session.lifetimeMs > 0 ? offlineState : "nothing",
-        onMissed: createMissedEventLogger(warn, id),
-      })
-      : sharedFeeds.acquire(filter, {
-        bus,
-        waiting,
-        filters,
-        offlineState,
-        onMissed: createMissedEventLogger(warn, filter),
-      });
-    const subscription = { ...source, options, needsRetained: false };
+    const lease = filters.shareName === undefined
+      ? (session.feed ??= new Feed(createFeedOptions(host, id))).createRoute(filter, filters)
+      : host.sharedFeeds.acquire(filter, filters, createFeedOptions(host, filter));
+    const subscription: SessionSubscription = { ...lease, options, retained: "none" };
     session.subscriptions.set(filter, subscription);
     return subscription;
   }
@@ -190,60 +184,93 @@ export class ClientSubscriber {
       (shareName === undefined || visitor.mayWork(shareName));
   }
 
-  /** Subscribes to the bus for the new ones among some subscriptions. Returns a function that begins to send events. */
-  async #activateAll(states: ReadonlyMap<string, SessionSubscription>): Promise<() => void> {
+  /** Resolves once some subscriptions miss no event. Returns a function that begins to send their events. */
+  async #activateAll(subscriptions: readonly SessionSubscription[]): Promise<() => void> {
     const subscribedAt = Date.now();
-    const added = [...states].filter(([filter]) => !this.#active.has(filter));
-    await mapInTurns(added, async ([filter, state]) => {
-      // Start no subscription after `end`: nothing would cancel it.
+    await mapInTurns(subscriptions, async ({ feed, route }) => {
+      // Add nothing after `end`: nothing would remove it.
       if (this.#hasEnded) return;
-      const subscription = new MqttSubscription(state, this.#client, this.#outbox);
-      this.#active.set(filter, subscription);
-      await state.feed.join(subscription);
+      if (!this.#senders.has(feed)) this.#join(feed);
+      await this.#client.host.router.add(route);
     });
     return () => {
-      for (const filter of states.keys()) {
-        const subscription = this.#active.get(filter);
-        if (subscription === undefined || this.#hasEnded) return;
-        subscription.start(subscribedAt);
-        if (subscription.state.needsRetained) this.#retainedQueue.add(subscription);
-        if (this.#runningQueries < MAX_RETAINED_QUERIES) this.#drainRetainedQueue().catch(this.#client.fail);
-      }
+      if (this.#hasEnded) return;
+      this.#retained.send(subscriptions, subscribedAt);
+      for (const { feed } of subscriptions) this.#senders.get(feed)?.start();
     };
   }
 
-  /** Sends the retained messages of one subscription after another. */
-  async #drainRetainedQueue(): Promise<void> {
-    this.#runningQueries++;
-    for (const subscription of this.#retainedQueue) {
-      this.#retainedQueue.delete(subscription);
-      if (isTurnOver()) await waitForTurn();
-      await subscription.sendRetained();
-    }
-    this.#runningQueries--;
+  #join(feed: Feed): void {
+    const sender = new LiveSender(feed, this.#client, this.#outbox, this.#retained);
+    this.#senders.set(feed, sender);
+    if (feed === this.#client.session.feed) feed.join(sender);
+    else runForAll(() => feed.join(sender));
+  }
+
+  #leave(feed: Feed): void {
+    const sender = this.#senders.get(feed);
+    if (sender === undefined) return;
+    this.#senders.delete(feed);
+    this.#outbox.removeSender(sender);
+    feed.leave(sender);
   }
 }
 
-/** Returns a feed for one session, and a function that the session calls when it leaves. */
-function createExclusiveFeed(options: FeedOptions): Pick<SessionSubscription, "feed" | "release"> {
-  const feed = new Feed(options);
-  return { feed, release: () => feed.cancel() };
+/** Passes the events of a feed to the outbox of one connection. */
+class LiveSender implements FeedReceiver, Sender {
+  readonly #feed: Feed;
+  readonly #client: ConnectedClient;
+  readonly #outbox: Outbox;
+  readonly #retained: RetainedSender;
+  #hasStarted = false;
+
+  constructor(feed: Feed, client: ConnectedClient, outbox: Outbox, retained: RetainedSender) {
+    this.#feed = feed;
+    this.#client = client;
+    this.#outbox = outbox;
+    this.#retained = retained;
+  }
+
+  /** Starts delivery, after the CONNACK or the first SUBACK. */
+  start(): void {
+    if (this.#hasStarted) return;
+    this.#hasStarted = true;
+    this.#feed.offer();
+  }
+
+  tryDeliver({ queued: { content: event }, before, routes }: FeedEntry): OfferResult {
+    if (!this.#hasStarted) return "busy";
+    const subscriptions = this.#client.session.findSubscriptions(routes);
+    const unsent = this.#retained.filterUnsent(event, subscriptions);
+    const result = this.#outbox.offer(event, unsent, before === undefined ? "now" : { after: before }, this);
+    if (result !== "busy") this.#retained.recordLiveEvent(event, subscriptions);
+    return result;
+  }
+
+  retry(): void {
+    this.#feed.offer();
+  }
+
+  fail(error: unknown): void {
+    this.#client.fail(error);
+  }
 }
 
-/** Returns a function that logs missed events. A session keeps it, so it must not refer to a connection. */
-function createMissedEventLogger(warn: ClientHost["warn"], subscriber: string): FeedOptions["onMissed"] {
-  return ({ name, message }) => warn(name, `${JSON.stringify(subscriber)} has missed events: ${message}`);
+/** Returns the options of a feed. A session keeps them, so they must not refer to a connection. */
+function createFeedOptions({ bus, router, waiting, warn }: ClientHost, subscriber: string): FeedOptions {
+  const prefix = `${JSON.stringify(subscriber)} has missed events`;
+  return { bus, router, waiting, onMissed: ({ name, message }) => warn(name, `${prefix}: ${message}`) };
 }
 
 /** Calls a function for each item, and waits for all results. Yields whenever the client's turn ends. */
 async function mapInTurns<Item, Result>(
   items: Iterable<Item>,
-  call: (item: Item) => Promise<Result>,
+  call: (item: Item) => Result | Promise<Result>,
 ): Promise<Result[]> {
   const results: Promise<Result>[] = [];
   for (const item of items) {
     if (results.length > 0 && isTurnOver()) await waitForTurn();
-    const result = call(item);
+    const result = Promise.resolve(call(item));
     // The last line throws its error. Until then, the unhandled rejection would end the process.
     result.catch(() => {});
     results.push(result);

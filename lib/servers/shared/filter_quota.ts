@@ -1,14 +1,16 @@
 /**
  * Limits the number of filters that all clients have together. Each takes a kilobyte or more, so without a limit, a few
- * hundred clients could exhaust the server's memory. A filter that does not fit is refused, and all others stay.
+ * hundred clients could exhaust the server's memory. The quota refuses a filter that does not fit, and keeps all
+ * others.
  *
  * @module
  */
 import { createCeilingWarning } from "../../platform/runtime/memory_ceilings.ts";
 import { throttleLog } from "../../platform/runtime/throttle_log.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import type { Visitor } from "../auth/visitor.ts";
 
-/** Number of filters that a WebSocket or an event stream may always have. */
+/** Number of filters that each client may have beyond the maximum, so that greedy clients lock out no others. */
 export const GUARANTEED_FILTERS = 16;
 
 /** A client that has filters. */
@@ -25,15 +27,13 @@ export interface FilterQuotaOptions {
   readonly max: number;
   /** Maximum number of filters of one client. `@default {Infinity}` */
   readonly maxPerClient?: number;
-  /** Number of filters that each client may have beyond `max`, so that greedy clients lock out no others. */
-  readonly guaranteed: number;
   /** Returns all clients. */
   readonly owners: () => Iterable<FilterOwner>;
   /** Receives each kind of refusal, at most once a minute. */
   readonly log?: (message: string) => void;
 }
 
-/** Why filters are refused. */
+/** The reason for refusing filters. */
 export interface FilterRefusal {
   /** Whether they may fit once other clients have fewer. */
   readonly isTemporary: boolean;
@@ -49,6 +49,7 @@ export class FilterQuota {
   /** Upper bounds of the filters of all clients, and of each user. Only a recount finds those that were removed. */
   #total = 0;
   #totalByUser = new WeakMap<object, number>();
+  #hasJustRecounted = false;
 
   constructor(options: FilterQuotaOptions) {
     this.#options = options;
@@ -62,13 +63,15 @@ export class FilterQuota {
    * @returns why they do not fit; `undefined` if they do
    */
   admit(owner: FilterOwner, count: number): FilterRefusal | undefined {
-    const { maxPerClient = Infinity, guaranteed } = this.#options;
+    const { maxPerClient = Infinity } = this.#options;
     if (owner.filters + count > maxPerClient) {
       const message = `a connection may subscribe to ${maxPerClient} filters, and no more`;
       this.#log("client", `refused a subscription: ${message}; for more, raise --max-subscriptions`);
       return { isTemporary: false, message };
     }
-    if (count > 0 && owner.filters + count > guaranteed && this.#findExceededLimit(owner, count) !== undefined) {
+    if (
+      count > 0 && owner.filters + count > GUARANTEED_FILTERS && this.#findExceededLimit(owner, count) !== undefined
+    ) {
       this.#recount();
       const limit = this.#findExceededLimit(owner, count);
       if (limit === "server") {
@@ -92,6 +95,10 @@ export class FilterQuota {
   }
 
   #recount(): void {
+    // A packet can have thousands of filters, and a server thousands of clients.
+    if (this.#hasJustRecounted) return;
+    this.#hasJustRecounted = true;
+    realTime.queueMicrotask(() => this.#hasJustRecounted = false);
     this.#total = 0;
     this.#totalByUser = new WeakMap();
     for (const owner of this.#options.owners()) this.#add(owner, owner.filters);

@@ -7,6 +7,8 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 export interface Mosquitto extends AsyncDisposable {
   /** Its port at 127.0.0.1. */
   readonly port: number;
+  /** Its process id. */
+  readonly pid: number;
 }
 
 /** Starts a broker, with further lines for its configuration, and waits until it accepts connections. */
@@ -19,6 +21,7 @@ export async function startMosquitto(settings = ""): Promise<Mosquitto> {
   await until("mosquitto", () => isPortListening(port));
   return {
     port,
+    pid: child.pid,
     async [Symbol.asyncDispose]() {
       child.kill("SIGKILL");
       await child.status;

@@ -95,7 +95,7 @@ export class PacketClient implements Disposable {
   }
 
   async #read(): Promise<boolean> {
-    const buffer = Buffer.alloc(4096);
+    const buffer = Buffer.allocUnsafe(65_536);
     const size = await within(this.#connection.read(buffer).catch(() => null), "a packet");
     if (size !== null) this.#parser.parse(buffer.subarray(0, size));
     return size !== null;

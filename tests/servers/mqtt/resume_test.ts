@@ -63,7 +63,7 @@ for (const [bus, serve] of [["a directory", serveDirectory], ["mem:", serveMemor
 
 Deno.test("the server reports to the client and in its log that a session's queue has overflowed", async () => {
   const logged: string[] = [];
-  await using bus = new MemoryBus({ maxQueueBytes: 1 });
+  await using bus = new MemoryBus({ maxQueueBytes: 300 });
   await using served = await serveMqtt(bus, { port: 0, log: (line) => logged.push(line) });
   using first = await PacketClient.connect(served.url, DURABLE);
   await first.subscribe("a");

@@ -376,24 +376,18 @@ Deno.test("no read returns an event of the old filter after the new one was writ
   }
 });
 
-Deno.test("if all clients together have too many filters, the server closes the connection that has the most", async () => {
+Deno.test("if all clients together have too many filters, the server refuses more, and keeps all clients", async () => {
   await using served = serve();
+  using greedy = await attached(served.path, 1024 * 1024);
+  const filters = Array.from({ length: 12_000 }, (_, i) => `${i}`).join(" ");
+  for (let fid = 1; fid <= 8; fid++) {
+    await open(greedy, fid, "event", ORDWR);
+    assert.match(await write(greedy, fid, filters), fid <= 6 ? /^Rwrite/ : /^Rerror .* have too many filters; retry/);
+  }
+  assert.deepEqual(served.log, ["the memory for filters is full; for more, raise --memory"]);
   using modest = await attached(served.path);
   await open(modest, 1, "event", ORDWR);
   assert.match(await write(modest, 1, "a b c"), /^Rwrite/);
-  using greedy = await attached(served.path, 1024 * 1024);
-  const filters = Array.from({ length: 12_000 }, (_, i) => `${i}`).join(" ");
-  let answered = 0;
-  try {
-    for (let fid = 1; fid <= 100; fid++, answered++) {
-      await open(greedy, fid, "event", ORDWR);
-      await write(greedy, fid, filters);
-    }
-  } catch {
-    // The server has closed the connection.
-  }
-  assert(answered >= 6 && answered < 8, `${answered} requests were answered`);
-  assert.match(served.log[0], /is full; for more, raise --memory$/);
-  assert.match(served.log[1], /closed connection \d+: .* took too much memory, and it had the most \(\d+ KB\)$/);
-  assert.match(await write(modest, 1, "d"), /^Rwrite/);
+  assert.match(await write(greedy, 1, "a"), /^Rwrite/);
+  assert.match(await write(greedy, 7, filters), /^Rwrite/);
 });

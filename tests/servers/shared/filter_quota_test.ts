@@ -8,7 +8,7 @@ import { createOpenVisitor } from "../auth/open_visitor.ts";
 /** Returns a quota of 1,000 filters, with a function that connects a client. */
 function createServer() {
   const [owners, log]: [FilterOwner[], string[]] = [[], []];
-  const quota = new FilterQuota({ max: 1000, guaranteed: 4, owners: () => owners, log: (line) => log.push(line) });
+  const quota = new FilterQuota({ max: 1000, owners: () => owners, log: (line) => log.push(line) });
   function connect(user?: FilterOwner["user"]) {
     const client = {
       filters: 0,
@@ -25,13 +25,14 @@ function createServer() {
   return { connect, log };
 }
 
-Deno.test("filters that do not fit are refused and logged once, and fit when others have gone", () => {
+Deno.test("filters that do not fit are refused and logged once, and fit when others have gone", async () => {
   const { connect, log } = createServer();
   const [first, second] = [connect(), connect()];
   assert.deepEqual([first.subscribe(700), second.subscribe(300)], [undefined, undefined]);
   for (const client of [first, second]) assert.match(client.subscribe(1) ?? "", /too many filters/);
   assert.deepEqual(log, ["the memory for filters is full; for more, raise --memory"]);
   first.filters = 0;
+  await Promise.resolve();
   assert.equal(second.subscribe(700), undefined);
 });
 
@@ -39,7 +40,7 @@ Deno.test("each client gets a few filters, although another one has taken all", 
   const { connect } = createServer();
   connect().subscribe(1000);
   const late = connect();
-  assert.equal(late.subscribe(4), undefined);
+  assert.equal(late.subscribe(16), undefined);
   assert.match(late.subscribe(1) ?? "", /too many filters/);
 });
 
@@ -48,7 +49,7 @@ Deno.test("the clients of a user share its limit, unless there is only one", () 
   const user = { maxFilters: 100 };
   const first = connect(user);
   assert.deepEqual([first.subscribe(90), first.subscribe(90)], [undefined, undefined]);
-  assert.equal(connect(user).subscribe(10), "the connections of a user may have 100 filters together");
+  assert.equal(connect(user).subscribe(20), "the connections of a user may have 100 filters together");
   assert.match(log.join(), /raise --limit connections$/);
   assert.equal(connect({ maxFilters: 100 }).subscribe(100), undefined);
 });

@@ -104,7 +104,7 @@ class HostileUser {
     this.#nameCount = nameCount;
   }
 
-  /** Returns a connection's share of a ceiling. Beyond it, the hub would disconnect the load instead of bearing it. */
+  /** Returns a connection's share of a ceiling. Beyond it, the hub would refuse or disconnect the load. */
   divideCeiling(total: number): number {
     return Math.floor(total / this.#nameCount / this.connectionCount);
   }

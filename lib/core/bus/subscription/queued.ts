@@ -7,7 +7,7 @@
 import { Queue } from "../../../platform/async/queue.ts";
 import { SlowConsumerError } from "../../../platform/errors/bus_error.ts";
 import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../../platform/runtime/memory_budget.ts";
-import { getCeiling } from "../../../platform/runtime/memory_ceilings.ts";
+import { getCeiling, scaleByMemory } from "../../../platform/runtime/memory_ceilings.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { RawEvent } from "../../event/event.ts";
 import {
@@ -82,9 +82,42 @@ export class Backlog extends QueueBudget {
     super.add(event);
     if (this.bytes <= this.maxQueueBytes) return;
     // A server sizes the ceilings after its bus is open.
-    const max = Math.min(TOTAL_BUDGET_FACTOR * this.maxQueueBytes, getCeiling("liveEvents", this.maxQueueBytes));
+    const max = Math.min(
+      scaleByMemory(TOTAL_BUDGET_FACTOR * this.maxQueueBytes),
+      getCeiling("liveEvents", this.maxQueueBytes),
+    );
     // Defer the eviction: the bus may be delivering the event to other queues at this moment.
     if (before <= max && this.bytes > max) realTime.queueMicrotask(() => this.shrink(this.#queues, max));
+  }
+}
+
+/**
+ * Passes on each live event of a bus at once, to listeners with queues of their own. A subscription for all those
+ * queues would overflow in a burst that only one of them wants.
+ */
+export class Tap {
+  /** The budget of the bus, which the queues must count against. It slows down the publishers. */
+  readonly backlog: Backlog;
+  readonly #listeners = new Set<(event: QueuedEvent<RawEvent>) => void>();
+
+  constructor(backlog: Backlog) {
+    this.backlog = backlog;
+  }
+
+  /** Returns the tap of a bus. Only a bus that is in this process and stores no events has one. */
+  static find(bus: object): Tap | undefined {
+    return "tap" in bus && bus.tap instanceof Tap ? bus.tap : undefined;
+  }
+
+  /** Calls a function with each event until the signal is aborted. The function must not throw or publish. */
+  listen(listener: (event: QueuedEvent<RawEvent>) => void, signal: AbortSignal): void {
+    this.#listeners.add(listener);
+    signal.addEventListener("abort", () => this.#listeners.delete(listener));
+  }
+
+  /** Calls the listeners. */
+  deliver(event: QueuedEvent<RawEvent>): void {
+    for (const listener of this.#listeners) listener(event);
   }
 }
 
@@ -151,7 +184,9 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
     if (size === 0) return;
     this.#clear();
     this.#overflow(
-      `all subscribers together have too many queued events, and it has missed ${size} event${size === 1 ? "" : "s"}`,
+      `all subscribers together have too many queued events (see --memory), and it has missed ${size} event${
+        size === 1 ? "" : "s"
+      }`,
     );
   }
 
@@ -189,8 +224,10 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
 }
 
 /** Copies the payload if it is a small part of a larger buffer, which it would keep in memory. */
-function detachPayload(event: QueuedEvent): QueuedEvent {
-  const { content } = event;
+export function detachPayload<Content extends EventOrError>(
+  event: QueuedEvent<Content>,
+): QueuedEvent<Content | RawEvent> {
+  const content: EventOrError = event.content;
   if (content instanceof Error || content.payload.buffer.byteLength <= content.payload.length + EVENT_OVERHEAD_BYTES) {
     return event;
   }

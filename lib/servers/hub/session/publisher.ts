@@ -30,8 +30,8 @@ import type { ClientSession } from "./session.ts";
 import { Throttle } from "./throttle.ts";
 
 /**
- * Queued bytes beyond which the transport `ws` reads no further event from the client. So a hub slows down some 250
- * clients that flood it with small events before it has to disconnect one.
+ * Queued bytes beyond which the transport `ws` reads no further event from the client. So a hub with 512 MB slows down
+ * some 250 clients that flood it with small events before it has to disconnect one.
  */
 const HIGH_WATER_BYTES = 256 * 1024;
 

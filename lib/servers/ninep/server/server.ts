@@ -15,6 +15,7 @@ import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
 import { realTime, type Timer } from "../../../platform/time/clock.ts";
 import { ServerEndingError } from "../../../protocols/ninep/error.ts";
 import type { Message } from "../../../protocols/ninep/message.ts";
+import { FilterQuota, GUARANTEED_FILTERS } from "../../shared/filter_quota.ts";
 import type { Directory } from "../tree/file.ts";
 import { NinepSession } from "./session.ts";
 
@@ -73,6 +74,7 @@ export class NinepServer {
   readonly #replyMemory: MemoryBudget;
   readonly #fileMemory: MemoryBudget;
   readonly #stateQuota: Quota<NinepSession>;
+  readonly #filterQuota: FilterQuota;
   readonly #pendingWrites = { bytes: 0 };
   readonly #log: (kind: string, message: string) => void;
   readonly #logDrop: DropLog;
@@ -87,8 +89,15 @@ export class NinepServer {
     this.#messageMemory = new MemoryBudget(getCeiling("receiving"), warn("partly received messages"));
     this.#replyMemory = new MemoryBudget(getCeiling("sending"), warn("partly sent messages"));
     this.#fileMemory = new MemoryBudget(getCeiling("ninepFiles"), warn("the unread data of files"));
+    const maxKilobytes = getCeiling("ninepState") / 1024;
+    this.#filterQuota = new FilterQuota({
+      max: maxKilobytes,
+      owners: () => this.#sessions,
+      log: (message) => options.log?.(message),
+    });
     this.#stateQuota = new Quota({
-      max: getCeiling("ninepState") / 1024,
+      // With the default number of connections, subscriptions alone do not reach this.
+      max: maxKilobytes + GUARANTEED_FILTERS * getCeiling("ninepConnections"),
       clients: () => this.#sessions,
       measureUsage: ({ kilobytes }) => kilobytes,
       drop: (session) => session.dropOverQuota(),
@@ -124,6 +133,7 @@ export class NinepServer {
       replyMemory: this.#replyMemory,
       fileMemory: this.#fileMemory,
       stateQuota: this.#stateQuota,
+      filterQuota: this.#filterQuota,
       pendingWrites: this.#pendingWrites,
       trace: trace && ((direction, message) => trace(connectionId, direction, message)),
       onVersion: () => this.#clearVersionTimer(session),

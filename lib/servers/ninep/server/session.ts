@@ -53,6 +53,7 @@ import {
   supportsRequest,
   type TypedMessage,
 } from "../../../protocols/ninep/message.ts";
+import type { FilterQuota } from "../../shared/filter_quota.ts";
 import type { CloseCause, Directory, File, OpenFile, OpenMode, ReadRequest, WriteRequest } from "../tree/file.ts";
 import { PendingCalls, type ReplySink } from "./calls.ts";
 import { DirectoryReads, ListingMutex } from "./directory_reads.ts";
@@ -74,6 +75,8 @@ export interface SessionOptions {
   readonly fileMemory: MemoryBudget;
   /** Limits the fids, filters and unanswered requests of all clients. */
   readonly stateQuota: Pick<Quota<unknown>, "add">;
+  /** Refuses new subscriptions before that limit is reached. It counts kilobytes as filters. */
+  readonly filterQuota?: FilterQuota;
   /** Bytes of the unfinished writes of all clients. */
   readonly pendingWrites: { bytes: number };
   /** Receives each message, in both directions. */
@@ -170,11 +173,21 @@ export class NinepSession implements ReplySink, MemoryOwner {
     return this.#fids.size;
   }
 
+  /** The session's state as a number of filters, each of which takes a kilobyte. */
+  get filters(): number {
+    return this.kilobytes;
+  }
+
   /**
    * Approximate memory of the session's fids, filters and unanswered requests, in kilobytes. Four requests take one.
    */
   get kilobytes(): number {
     return this.#fids.kilobytes + Math.ceil(this.#calls.size / 4);
+  }
+
+  #admit(kilobytes: number): void {
+    const refusal = this.#options.filterQuota?.admit(this, kilobytes);
+    if (refusal !== undefined) throw new NinepError(refusal.message, Errno.ENOBUFS);
   }
 
   /** Closes the connection, which uses the largest part of the exceeded quota. */
@@ -483,6 +496,7 @@ export class NinepSession implements ReplySink, MemoryOwner {
       isCloned: fid.isCloned,
       iounit: this.#iounit,
       memory: this.#options.fileMemory,
+      admit: (kilobytes) => this.#admit(kilobytes),
       lastError: this.#lastError,
     };
     const reply = type === "Topen" ? "Ropen" : "Rlopen";

@@ -57,6 +57,7 @@ export class FidEventStream implements OpenFile {
   readonly #counters: Counters;
   readonly #reads: RecordReads;
   #request = DEFAULT_REQUEST;
+  readonly #admit: OpenMode["admit"];
   /** Whether the next record must be the position where the events begin. */
   #mustSendPosition = false;
   #isClosed = false;
@@ -70,6 +71,7 @@ export class FidEventStream implements OpenFile {
     this.#bus = bus;
     this.#counters = counters;
     this.#format = format;
+    this.#admit = openMode.admit;
     this.#reads = new RecordReads(openMode, () => this.#nextRecord());
   }
 
@@ -81,6 +83,7 @@ export class FidEventStream implements OpenFile {
    */
   static open(source: EventSource, format: EventFormat, openMode: OpenMode): FidEventStream | Promise<FidEventStream> {
     const stream = new FidEventStream(source, format, openMode);
+    openMode.admit?.(stream.kilobytes);
     return openMode.write ? stream : stream.#ensureSubscribed().then(() => stream);
   }
 
@@ -100,6 +103,7 @@ export class FidEventStream implements OpenFile {
     try {
       const parsed = parseRequest(decodeClientText(request.data, "the request"));
       this.#format.checkRequest(parsed);
+      this.#admit?.(Math.max(0, parsed.filters.length - this.#request.filters.length));
       this.#request = parsed;
       this.#resumeAt = undefined;
       this.#mustSendPosition = parsed.reportsPosition;

@@ -61,6 +61,8 @@ export interface OpenMode {
   readonly iounit: number;
   /** Limits the bytes that open files keep for the next reads of their clients. */
   readonly memory: MemoryBudget;
+  /** Counts the kilobytes of a new subscription, or throws a `NinepError` if the server has no room for them. */
+  readonly admit?: (kilobytes: number) => void;
   /** The last error with details that the connection has had, as a line. */
   readonly lastError?: Uint8Array;
 }

@@ -116,7 +116,7 @@ testOnNats(
     await server.administer(({ streams }) => {
       return streams.add({ name: "EVENTS", subjects: ["ollie.>"], max_msgs_per_subject: 1 });
     });
-    // The subscription reads 64 events, and then 2000 at a time. It reads ahead, so publish before it has read all.
+    // The subscription reads ahead, so publish before it has read all.
     const others = Array.from({ length: 2100 }, (_, i) => `t.${i}`);
     await publishAll(bus, ...others.map((topic) => `${topic}=`), "last=1");
     await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "latest", until: "now" });

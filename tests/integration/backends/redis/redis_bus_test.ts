@@ -78,7 +78,7 @@ Deno.test("if entries have long fields, the bus reads fewer of them at a time", 
   await using bus = new RedisBus(server.url());
   assert.equal((await takeTexts(bus.subscribe(">", { from: "start", until: "now" }), 100)).length, 100);
   await until("the end of the reading", () => counts.length >= 18);
-  assert.deepEqual(counts.slice(0, 3), ["8", "4", "4"]);
+  assert.deepEqual(counts.slice(0, 3), ["4", "4", "4"]);
 });
 
 Deno.test("topics whose events were removed take no memory at the server", async () => {

@@ -290,11 +290,10 @@ Deno.test("a name cannot multiply its filters by its connections", async () => {
     const topic = Array.from({ length: 10_000 }, (_, index) => `chat.${index}`);
     sockets.push(await sendMessages(served.hub.url, token, [{ type: "__subscribe", payload: { topic } }]));
   }
-  const names = served.hub.hub.connections.map(({ name }) => name);
+  const { connections, subscriptions } = served.hub.hub.stats;
   await served.hub.close();
   await untilClosed(...sockets);
-  // The quota counts before it adds the filters of a request.
-  assert.deepEqual(names, ["ann", ...Array(6).fill("eve")]);
+  assert.deepEqual([connections, subscriptions], [9, 60_000]);
 });
 
 Deno.test("a waiting event keeps neither its batch nor the objects of its ref in memory", async () => {

@@ -13,6 +13,7 @@ import { type ConnectionHost, MqttConnection } from "../../../../lib/servers/mqt
 import { SharedFeeds } from "../../../../lib/servers/mqtt/feed.ts";
 import { serveMqtt, Tokens } from "../../../../lib/servers/mqtt/mod.ts";
 import { PacketStream } from "../../../../lib/servers/mqtt/packet_stream.ts";
+import { Router } from "../../../../lib/servers/mqtt/router.ts";
 import { Sessions } from "../../../../lib/servers/mqtt/sessions.ts";
 import { FilterQuota } from "../../../../lib/servers/shared/filter_quota.ts";
 import { createOpenVisitor } from "../../../servers/auth/open_visitor.ts";
@@ -75,19 +76,21 @@ Deno.test("a new client replaces the one that has waited longest without a CONNE
 
 /** Returns a server for single connections. */
 function createHost(bus: RawBus): ConnectionHost {
+  const capabilities = { hasRetained: bus.capabilities.replay, hasHeaders: true, canResume: bus.capabilities.replay };
   return {
     bus,
-    capabilities: { hasRetained: false, hasHeaders: true, canResume: false },
+    capabilities,
+    router: new Router(bus, capabilities),
     sessions: new Sessions(10),
     sharedFeeds: new SharedFeeds(),
     memory: new MemoryBudget(10_000),
     preAuthMemory: new MemoryBudget(10_000),
-    unread: new MemoryBudget(1_000_000),
+    unread: new SendBufferBudget(1_000_000),
     waiting: new SendBufferBudget(15_000),
     inbound: { bytes: 0, maxBytes: 1_000_000, onFull: () => {} },
     maxPacketBytes: 1000,
     maxSubscriptions: 10,
-    filters: new FilterQuota({ max: 10, guaranteed: 0, owners: () => [] }),
+    filters: new FilterQuota({ max: 10, owners: () => [] }),
     logIn: () => Promise.resolve(createOpenVisitor(bus)),
     onAuthenticated: () => {},
     warn: () => {},
@@ -328,7 +331,7 @@ const LIMITS = {
   maxPacketBytes: 1_048_576,
   maxSubscriptions: 1000,
   preAuthMemory: new MemoryBudget(1_048_576),
-  unread: new MemoryBudget(1_048_576),
+  unread: new SendBufferBudget(1_048_576),
 };
 
 Deno.test("other connections have their turn while a client has many packets waiting", async () => {
@@ -396,16 +399,16 @@ class CountingBus extends DirectoryBus {
   }
 }
 
-Deno.test("the server searches the bus for only a few subscriptions of a client at the same time", async () => {
+Deno.test("the server searches the bus once at a time for the subscriptions of a client", async () => {
   using directory = temporaryDirectory();
   await using bus = new CountingBus(directory.path);
   const topics = Array.from({ length: 100 }, (_, i) => `t/${i}`);
   for (const topic of topics) await bus.publish(topic.replace("/", "."), "x", { headers: { retain: "true" } });
   await using served = await serveMqtt(bus, { port: 0 });
   await using client = await TestClient.connect(served.url);
-  await client.client.subscribeAsync(topics);
+  await Promise.all(topics.map((topic) => client.client.subscribeAsync(topic)));
   assert.deepEqual((await client.take(100)).sort(), topics.map((topic) => `${topic} x`).sort());
-  assert(bus.most <= 8, `${bus.most} searches`);
+  assert.equal(bus.most, 1);
 });
 
 Deno.test("the subscriptions of a client that leaves without reading do not block the server", async () => {
@@ -430,39 +433,44 @@ Deno.test("if clients leave too much unread, the one that has read nothing for l
     };
     return new PacketStream({ read: () => Promise.resolve(null), write: () => end.promise, close }, LIMITS);
   });
-  const writes = Promise.allSettled(clients.map((client) => client.write(new Uint8Array(500_000))));
+  await loadCodec();
+  const packet = { cmd: "publish", topic: "a", qos: 0, dup: false, retain: false } as const;
+  const writes = Promise.allSettled(clients.map((client) => client.publish(packet, new Uint8Array(500_000))));
+  await yieldToEventLoop();
   assert.deepEqual(closed, [0]);
   clients.forEach((client) => client.close());
   await writes;
 });
 
-/** A bus that counts how many subscriptions begin or end in one turn of the event loop. */
-class TurnCountingBus extends MemoryBus {
+/** A bus that counts how many filters its selection gains or loses in one turn of the event loop. */
+class TurnCountingBus extends DirectoryBus {
   changes = new TurnCounter();
 
   get most(): number {
     return Math.max(0, ...this.changes.turns);
   }
 
-  override subscribe(...[filter, options]: Parameters<MemoryBus["subscribe"]>): ReturnType<MemoryBus["subscribe"]> {
-    this.changes.count();
-    const subscription = super.subscribe(filter, options);
-    const end = subscription.return.bind(subscription);
-    subscription.return = () => {
-      this.changes.count();
-      return end();
-    };
-    return subscription;
+  override get capabilities(): RawBus["capabilities"] {
+    return { ...super.capabilities, select: true };
+  }
+
+  override select(options: Parameters<RawBus["select"]>[0]): ReturnType<RawBus["select"]> {
+    const count = () => void this.changes.count();
+    return Object.assign(this.subscribe(">", { ...options, resumable: true }), { add: count, delete: count });
   }
 }
 
 Deno.test("other clients have their turn while a client subscribes to many topics or leaves", async () => {
-  await using bus = new TurnCountingBus();
+  using directory = temporaryDirectory();
+  await using bus = new TurnCountingBus(directory.path);
   const count = 10_000;
   const served = await serveMqtt(bus, { port: 0, maxSubscriptions: count });
   const client = await TestClient.connect(served.url);
+  await client.client.subscribeAsync("first");
+  await using other = await TestClient.connect(served.url);
+  await other.client.subscribeAsync("other");
   using _clock = steppedClock(0.01);
-  await client.client.subscribeAsync(Array.from({ length: count }, (_, i) => `${i}`));
+  await client.client.subscribeAsync(Array.from({ length: count - 1 }, (_, i) => `${i}`));
   assert(bus.most < count / 2, `${bus.most} subscriptions began in one turn`);
   bus.changes = new TurnCounter();
   await client[Symbol.asyncDispose]();
@@ -470,25 +478,29 @@ Deno.test("other clients have their turn while a client subscribes to many topic
   assert(bus.most > 0 && bus.most < count / 2, `${bus.most} subscriptions ended in one turn`);
 });
 
-Deno.test("the subscriptions of a slow client queue one large event at a time", async () => {
+Deno.test("the feeds of a slow client queue one large event at a time", async () => {
   await using bus = new MemoryBus();
   const host = createHost(bus);
-  const subscriptions = Array.from({ length: 10 }, (_, i) => ({ topic: `a/${"+/".repeat(i)}#`, qos: 0 as const }));
+  const subscriptions = Array.from({ length: 10 }, (_, i) => ({ topic: `$share/group/t${i}`, qos: 0 as const }));
   const { read, close } = createStream(
     Buffer.concat([CONNECT, mqtt.generate({ cmd: "subscribe", messageId: 1, subscriptions })]),
   );
   const payload = new Uint8Array(300_000);
-  let [written, most] = [0, 0];
+  let [written, isPublished] = [0, false];
+  let mostAhead = 0;
   const all = Promise.withResolvers<void>();
   const end = Promise.withResolvers<null>();
   const connection = new MqttConnection({
     read: async (into) => await read(into) ?? await end.promise,
     write: async ({ length }) => {
-      most = Math.max(most, length);
       await yieldToEventLoop();
+      mostAhead = Math.max(mostAhead, host.unread.bytes);
       written += length;
       // The SUBACK is the first packet that is longer than ten bytes.
-      if (length > 10 && length < 100) await bus.publish(`a${".b".repeat(10)}`, payload);
+      if (length > 10 && !isPublished) {
+        isPublished = true;
+        for (const { topic } of subscriptions) await bus.publish(topic.split("/")[2], payload);
+      }
       if (written > subscriptions.length * payload.length) all.resolve();
       return length;
     },
@@ -498,51 +510,61 @@ Deno.test("the subscriptions of a slow client queue one large event at a time", 
   await within(all.promise, "all messages");
   end.resolve(null);
   await running;
-  assert(most < 2 * payload.length, `${most} bytes at once`);
+  assert(mostAhead < 2 * payload.length, `${mostAhead} bytes at once`);
 });
 
-/** Connects a client that takes one message at a time, to a server with memory for one waiting event of 10 KB. */
-async function connectSlowClient(held: AsyncDisposableStack, fields: Connect = {}) {
+/** Starts a server with memory for one waiting event of 10 KB. Its clients take one message at a time. */
+async function startSmallServer() {
   await loadCodec();
+  const held = new AsyncDisposableStack();
   const bus = held.use(new DirectoryBus(held.use(temporaryDirectory()).path));
-  const capabilities = { hasRetained: true, hasHeaders: true, canResume: true };
-  const host = { ...createHost(bus), capabilities };
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const running = listener.accept().then((accepted) => new MqttConnection(accepted, host).run());
-  held.defer(() => running);
-  const properties = { ...fields.properties, receiveMaximum: 1 };
-  const client = held.use(await PacketClient.connect(`:${listener.addr.port}`, { ...fields, properties }));
-  return { bus, client, waiting: host.waiting };
+  const host = createHost(bus);
+  held.defer(() => host.sessions.expire(Infinity));
+  const connect = async (fields: Connect = {}) => {
+    using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+    const running = listener.accept().then((accepted) => new MqttConnection(accepted, host).run());
+    held.defer(() => running);
+    const properties = { ...fields.properties, receiveMaximum: 1 };
+    return held.use(await PacketClient.connect(`:${listener.addr.port}`, { ...fields, properties }));
+  };
+  return Object.assign(held, { bus, connect, waiting: host.waiting });
 }
 
-for (const kind of ["live", "retained"]) {
-  Deno.test(`a client with a clean session is disconnected if too many long ${kind} events wait for it`, async () => {
-    await using held = new AsyncDisposableStack();
-    const { bus, client } = await connectSlowClient(held);
-    for (const topic of ["a", "b", "c"]) {
-      if (kind === "retained") await bus.publish(topic, topic.repeat(10_000), { headers: { retain: "true" } });
-      await client.subscribe(topic, { qos: 1, rh: kind === "retained" ? 0 : 2 });
-      if (kind === "live") await bus.publish(topic, topic.repeat(10_000));
+Deno.test("a client is disconnected if too many long retained events wait for clients", async () => {
+  await using server = await startSmallServer();
+  for (const topic of ["a.1", "a.2", "b.1", "b.2"]) {
+    await server.bus.publish(topic, "x".repeat(10_000), { headers: { retain: "true" } });
+  }
+  const first = await server.connect();
+  await first.subscribe("a/#", { qos: 1 });
+  await until("the second event waits", () => server.waiting.bytes === 10_000);
+  await (await server.connect()).subscribe("b/#", { qos: 1 });
+  assert.match((await first.next("disconnect")).properties?.reasonString ?? "", /too many long events wait/);
+});
+
+Deno.test("a client receives the stored events that were dropped while they waited for it", async () => {
+  await using server = await startSmallServer();
+  const witness = await server.connect();
+  await witness.subscribe("routed", { qos: 0 });
+  const clients = [];
+  for (const [index, topic] of ["a", "b", "c"].entries()) {
+    const session = { ...DURABLE, clientId: topic };
+    const away = await server.connect(session);
+    await away.subscribe(topic, { qos: 1 });
+    await away.disconnect();
+    for (const bytes of [1, 10_000 + index]) await server.bus.publish(topic, new Uint8Array(bytes));
+    // Once another client has a later event, the server has recorded these for the absent one.
+    await witness.publish("routed", "");
+    await witness.next("publish");
+    clients.push(await server.connect(session));
+    await until("only the last event waits", () => server.waiting.bytes === 10_000 + index);
+  }
+  for (const [index, client] of clients.entries()) {
+    for (const bytes of [1, 10_000 + index]) {
+      const { payload, messageId } = await client.next("publish");
+      assert.equal(payload.length, bytes);
+      await client.send({ cmd: "puback", messageId, reasonCode: 0 });
     }
-    assert.match((await client.next("disconnect")).properties?.reasonString ?? "", /too many long events wait/);
-  });
-}
-
-Deno.test("a client with a kept session receives the events that were dropped while they waited for it", async () => {
-  await using held = new AsyncDisposableStack();
-  const { bus, client, waiting } = await connectSlowClient(held, DURABLE);
-  const topics = ["a", "b", "c", "d"];
-  for (const topic of topics) await client.subscribe(topic, { qos: 1, rh: 2 });
-  for (const [index, topic] of topics.entries()) {
-    await bus.publish(topic, topic.repeat(10_000 + index));
-    if (index > 0) await until("only the last event waits", () => waiting.bytes === 10_000 + index);
   }
-  const received = [];
-  while (received.length < topics.length) {
-    const { topic, messageId } = await client.next("publish");
-    received.push(topic);
-    await client.send({ cmd: "puback", messageId, reasonCode: 0 });
-  }
-  assert.deepEqual(received.sort(), topics);
-  assert.equal(waiting.bytes, 0);
+  assert.equal(server.waiting.bytes, 0);
 });

@@ -1,0 +1,210 @@
+/**
+ * Reads the live events of the bus once for the whole server, and passes each to the feeds whose filters match. It
+ * never waits for a client. So a topic filter is only an entry of an index, and a change takes effect between events.
+ *
+ * @module
+ */
+import type { RawBus, RawSubscribeOptions, RawSubscription, Selection } from "../../core/bus/bus.ts";
+import type { Position } from "../../core/bus/position/position.ts";
+import { Backlog, detachPayload, QueuedEvent, Tap } from "../../core/bus/subscription/queued.ts";
+import { MAX_TAIL_QUEUE_BYTES } from "../../core/bus/subscription/tail.ts";
+import type { RawEvent } from "../../core/event/event.ts";
+import { isTurnOver, runForAll, waitForTurn } from "../../platform/async/fair_share.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { Capabilities } from "./capabilities.ts";
+import { type Route, RouteIndex, type RouteTarget } from "./route.ts";
+import { isPositionRefused, type RangeEnd } from "./stored_range.ts";
+
+/** Maximum number of topics and their routes that the index caches. */
+const MAX_CACHED_ROUTES = 20_000;
+
+/**
+ * Bytes of events that the router passes on before it yields. The feeds use up each time slice, and would otherwise
+ * get a single event for each write.
+ */
+const BATCH_BYTES = 32 * 1024;
+
+/** One attempt to read the bus. */
+interface Source {
+  readonly stop: AbortController;
+  /** Resolves once no event is missed, with the selection if the bus has one. */
+  readonly ready: PromiseWithResolvers<Selection | undefined>;
+  /** The routes that the selection has, each with the answer of the bus. */
+  readonly selected: Map<Route, Promise<unknown>>;
+  selection?: Selection | undefined;
+}
+
+/** The routes of a server. It reads the bus while there are any. */
+export class Router {
+  /** The memory budget for the queues of all feeds. */
+  readonly backlog: Backlog;
+  readonly #bus: RawBus;
+  readonly #routes = new Set<Route>();
+  readonly #index = new RouteIndex(MAX_CACHED_ROUTES);
+  #source: Source | undefined;
+  /** The position after the events that the feeds have received. After a failure, the router resumes there. */
+  #position: Position | undefined;
+  /** Whether the router has yet to read the events since a failure. They are not for new routes. */
+  #isRecovering = false;
+  #batchBytes = 0;
+  /** The last event that the router has read. */
+  #last: RangeEnd = { id: "", topic: "", maxTime: "" };
+
+  constructor(bus: RawBus, { canResume }: Capabilities) {
+    this.#bus = bus;
+    this.backlog = Tap.find(bus)?.backlog ?? new Backlog(canResume ? MAX_TAIL_QUEUE_BYTES : undefined);
+  }
+
+  /**
+   * Adds a route, unless the router has it. Resolves once the route misses no event. After a failure, the first call
+   * reads the bus again.
+   *
+   * @throws {BusError} If the bus cannot be subscribed to.
+   */
+  async add(route: Route): Promise<void> {
+    const source = this.#source ??= this.#start();
+    this.#routes.add(route);
+    if (this.#isRecovering) await source.ready.promise;
+    if (this.#routes.has(route)) this.#index.add(route);
+    const selection = await source.ready.promise;
+    if (selection === undefined || !this.#routes.has(route)) return;
+    const adding = source.selected.get(route) ?? Promise.all(route.filters.filters.map((text) => selection.add(text)));
+    source.selected.set(route, adding);
+    await adding.catch((error) => {
+      // The next connection of the session asks again.
+      deselect(source, route);
+      throw error;
+    });
+  }
+
+  /** Removes a route. */
+  delete(route: Route): void {
+    const source = this.#source;
+    if (source !== undefined) deselect(source, route);
+    this.#index.delete(route);
+    this.#routes.delete(route);
+    if (this.#routes.size > 0) return;
+    source?.stop.abort();
+    this.#source = this.#position = undefined;
+    this.#isRecovering = false;
+  }
+
+  /**
+   * Stops passing events to the routes of an absent client, so that it costs nothing. Call it within `push`.
+   *
+   * @returns a function that ends the pause, and returns the range that the routes have missed, if there is one
+   */
+  pause(routes: ReadonlySet<Route>): () => { readonly after: Position; readonly end: RangeEnd } | undefined {
+    const [after, last] = [this.#position, this.#last];
+    for (const route of routes) this.#index.delete(route);
+    return () => {
+      for (const route of routes) if (this.#routes.has(route)) this.#index.add(route);
+      return after === undefined || this.#last === last ? undefined : { after, end: this.#last };
+    };
+  }
+
+  #start(): Source {
+    const source: Source = { stop: new AbortController(), ready: Promise.withResolvers(), selected: new Map() };
+    runForAll(() => this.#follow(source)).catch((error) => {
+      if (this.#source === source) this.#fail(error);
+      source.stop.abort();
+      source.ready.reject(error);
+    });
+    return source;
+  }
+
+  async #follow(source: Source): Promise<void> {
+    const bus = this.#bus;
+    const { signal } = source.stop;
+    const tap = Tap.find(bus);
+    if (tap !== undefined) {
+      tap.listen((event) => this.#route(event, undefined), signal);
+      return source.ready.resolve(undefined);
+    }
+    if (this.#position !== undefined) await this.#recover(this.#position, signal);
+    if (signal.aborted) return source.ready.resolve(undefined);
+    this.#isRecovering = false;
+    const options = this.#createOptions(signal);
+    const after = this.#position;
+    // A selection cannot begin at a position.
+    source.selection = bus.capabilities.select && after === undefined ? bus.select(options) : undefined;
+    const events = source.selection ??
+      bus.subscribe(">", { ...options, from: after === undefined ? "now" : { after } });
+    await events.ready;
+    source.ready.resolve(source.selection);
+    await this.#routeAll(events, signal);
+  }
+
+  /** Routes the events since a failure. If the bus works but refuses the position, reports them as missed. */
+  async #recover(after: Position, signal: AbortSignal): Promise<void> {
+    const options = { ...this.#createOptions(signal), from: { after }, until: "now" } as const;
+    try {
+      await this.#routeAll(this.#bus.subscribe(">", options), signal);
+    } catch (error) {
+      if (!(error instanceof BusError && await isPositionRefused(this.#bus, error))) throw error;
+      if (signal.aborted) return;
+      this.#position = undefined;
+      this.#reportMissed(error, undefined);
+    }
+  }
+
+  #createOptions(signal: AbortSignal): RawSubscribeOptions {
+    return {
+      signal,
+      resumable: true,
+      onGap: (gap) => this.#reportMissed(gap, gap.topics),
+      onUnreadable: (error) => this.#reportMissed(error, error.event && [error.event.topic]),
+    };
+  }
+
+  async #routeAll(events: RawSubscription, signal: AbortSignal): Promise<void> {
+    await events.ready;
+    while (!signal.aborted && await this.#routeNext(events, signal));
+  }
+
+  /** Returns whether more events may follow. A `for await` would keep the last one in memory while the bus is idle. */
+  async #routeNext(events: RawSubscription, signal: AbortSignal): Promise<boolean> {
+    const before = this.#position = events.position;
+    const { value: event } = await events.next();
+    if (event === undefined || signal.aborted) return false;
+    const { id, topic, time } = event;
+    this.#position = events.position;
+    this.#last = { id, topic, maxTime: time > this.#last.maxTime ? time : this.#last.maxTime };
+    const queued = new QueuedEvent(event);
+    this.#route(queued, before);
+    // If the router fell behind on a bus without positions, all clients would miss events.
+    if (before === undefined || (this.#batchBytes += queued.bytes) < BATCH_BYTES) return true;
+    this.#batchBytes = 0;
+    if (isTurnOver()) await waitForTurn();
+    return true;
+  }
+
+  #route(event: QueuedEvent<RawEvent>, before: Position | undefined): void {
+    const routesByFeed = this.#index.matchByFeed(event.content.topic);
+    if (routesByFeed.size === 0) return;
+    const queued = detachPayload(event);
+    for (const [feed, routes] of routesByFeed) feed.push(queued, before, routes);
+  }
+
+  /** Disconnects the subscribers. Their sessions miss nothing if the router can resume. */
+  #fail(error: unknown): void {
+    this.#source = undefined;
+    this.#isRecovering = this.#position !== undefined;
+    if (!this.#isRecovering && error instanceof BusError) this.#reportMissed(error, undefined);
+    for (const feed of listFeeds(this.#routes)) feed.fail(error);
+  }
+
+  /** @param topics `undefined` if they are unknown */
+  #reportMissed(error: BusError, topics: readonly string[] | undefined): void {
+    const routes = topics?.flatMap((topic) => this.#index.match(topic)) ?? this.#routes;
+    for (const feed of listFeeds(routes)) feed.options.onMissed(error);
+  }
+}
+
+function deselect({ selected, selection }: Source, route: Route): void {
+  if (selected.delete(route)) { for (const filter of route.filters.filters) selection?.delete(filter); }
+}
+
+function listFeeds(routes: Iterable<Route>): Set<RouteTarget> {
+  return new Set(Array.from(routes, ({ target }) => target));
+}

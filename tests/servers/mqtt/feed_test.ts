@@ -1,0 +1,172 @@
+/** A session has one ordered feed, and no other session or search delays it. */
+import assert from "node:assert/strict";
+import { DirectoryBus, MemoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { BusError } from "../../../mod.ts";
+import { moveEvent } from "../../backends/directory/move_event.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { testFeeds } from "./feed_suite.ts";
+import { DURABLE, PacketClient } from "./packet_client.ts";
+import { serveDirectory, serveMemory } from "./served_directory.ts";
+
+const RETAINED = { headers: { retain: "true" } };
+
+function openDatabase(resources: AsyncDisposableStack): Promise<RawBus> {
+  return openRawBus(`sqlite:${resources.use(temporaryDirectory()).path}/bus.db`);
+}
+
+async function openHub(resources: AsyncDisposableStack, bus: RawBus): Promise<RawBus> {
+  const { url } = resources.use(await serveHub(resources.use(bus), { port: 0, maxQueueBytes: 64 * 1024 * 1024 }));
+  return await openRawBus(url);
+}
+
+testFeeds("mem:", () => new MemoryBus());
+testFeeds("a directory", (resources) => new DirectoryBus(resources.use(temporaryDirectory()).path, { sync: false }));
+testFeeds("a database", openDatabase);
+testFeeds("a hub", async (resources) => openHub(resources, await openDatabase(resources)));
+testFeeds("a hub of mem:", (resources) => openHub(resources, new MemoryBus()));
+testFeeds("9P", async (resources) => {
+  const bus = resources.use(await openDatabase(resources));
+  const listen = `unix:${resources.use(temporaryDirectory()).path}/socket`;
+  resources.use(await serveNinep(bus, { listen }));
+  return await openRawBus(listen);
+});
+
+Deno.test("on mem:, a burst of 30 MB on one topic disconnects no MQTT subscriber of another", async () => {
+  await using served = await serveMemory();
+  using flooded = await PacketClient.connect(served.url);
+  using other = await PacketClient.connect(served.url);
+  await flooded.subscribe("camera");
+  await other.subscribe("door");
+  const burst = Array.from({ length: 300 }, () => ({ topic: "camera", payload: new Uint8Array(100_000) }));
+  await served.bus.publishBatch([...burst, { topic: "door", payload: "ring" }]);
+  assert.deepEqual([await other.texts(1), await other.ping()], [["ring"], 0]);
+});
+
+/** Makes each search for retained events wait with its results, until the returned function is called. */
+function blockSearches(bus: RawBus): () => void {
+  const { promise: released, resolve } = Promise.withResolvers<void>();
+  const subscribe = bus.subscribe.bind(bus);
+  bus.subscribe = (filter, options) => {
+    const subscription = subscribe(filter, options);
+    const next = subscription.next.bind(subscription);
+    if (options?.from === "retained") subscription.next = () => released.then(next);
+    return subscription;
+  };
+  return resolve;
+}
+
+Deno.test("the live events of a new MQTT subscription follow its retained ones", async () => {
+  await using served = await serveMemory();
+  await served.bus.publish("state.a", "retained", RETAINED);
+  const release = blockSearches(served.bus);
+  using client = await PacketClient.connect(served.url);
+  await client.subscribe("state/#");
+  await client.publish("state/end", "live");
+  assert.equal(await client.ping(), 0);
+  release();
+  assert.deepEqual(await client.texts(2), ["retained", "live"]);
+});
+
+Deno.test("a search for retained events delays no live event of another MQTT subscription", async () => {
+  await using served = await serveMemory();
+  for (const topic of ["state.a", "state.b"]) await served.bus.publish(topic, `old ${topic}`, RETAINED);
+  const release = blockSearches(served.bus);
+  using client = await PacketClient.connect(served.url);
+  await client.subscribe("alarm", { rh: 2 });
+  await client.subscribe("state/#");
+  await served.bus.publish("state.a", "new state.a", RETAINED);
+  await served.bus.publish("alarm", "fire");
+  assert.deepEqual(await client.texts(2), ["new state.a", "fire"]);
+  release();
+  assert.deepEqual([await client.texts(1), await client.ping()], [["old state.b"], 0]);
+});
+
+/** Returns a function that makes the live subscriptions of a bus fail at their next event. */
+function prepareFailure(bus: RawBus): () => void {
+  const subscribe = bus.subscribe.bind(bus);
+  let failures = 0;
+  bus.subscribe = (filter, options) => {
+    const subscription = subscribe(filter, options);
+    const [next, failuresBefore] = [subscription.next.bind(subscription), failures];
+    subscription.next = async () => {
+      const result = await next();
+      if (failures > failuresBefore) throw new BusError("failed", "the disk is gone");
+      return result;
+    };
+    return subscription;
+  };
+  return () => failures++;
+}
+
+Deno.test("after a failure of the bus, an MQTT session misses nothing, and a new one gets no old events", async () => {
+  await using served = await serveDirectory();
+  const fail = prepareFailure(served.bus);
+  using first = await PacketClient.connect(served.url, DURABLE);
+  await first.subscribe("a");
+  fail();
+  await served.bus.publish("a", "1");
+  assert.match((await first.next("disconnect")).properties?.reasonString ?? "", /the disk is gone/);
+  await served.bus.publish("a", "2");
+  using stranger = await PacketClient.connect(served.url);
+  await stranger.subscribe("a");
+  using second = await PacketClient.connect(served.url, DURABLE);
+  await served.bus.publish("a", "3");
+  assert.deepEqual([await second.texts(3), await stranger.texts(1)], [["1", "2", "3"], ["3"]]);
+});
+
+Deno.test("an MQTT server goes on, and logs the loss, if the bus no longer knows its position", async () => {
+  const log: string[] = [];
+  await using served = await serveDirectory({ log: (line) => log.push(line) });
+  const { bus } = served;
+  const fail = prepareFailure(bus);
+  using first = await PacketClient.connect(served.url, DURABLE);
+  await first.subscribe("a");
+  fail();
+  await bus.publish("a", "lost");
+  await first.next("disconnect");
+  const subscribe = bus.subscribe.bind(bus);
+  bus.subscribe = (filter, options) =>
+    subscribe(filter, { ...options, from: typeof options?.from === "object" ? { after: "foreign" } : options?.from });
+  using second = await PacketClient.connect(served.url, DURABLE);
+  await bus.publish("a", "new");
+  assert.deepEqual(await second.texts(1), ["new"]);
+  assert(log.some((line) => line.startsWith('"durable" has missed events: ')), log.join("\n"));
+});
+
+Deno.test("an absent MQTT client misses no event that is dated before an earlier one", async () => {
+  await using served = await serveDirectory();
+  using witness = await PacketClient.connect(served.url);
+  await witness.subscribe("#", { qos: 0 });
+  using away = await PacketClient.connect(served.url, DURABLE);
+  for (const filter of ["a", "b"]) await away.subscribe(filter);
+  await away.disconnect();
+  await served.bus.publish("a", "first");
+  await witness.texts(1);
+  moveEvent(served.path, "2020-01-01T00:00:00,000000000+00:00_b", "late");
+  await witness.texts(1);
+  await served.bus.publish("path:/tmp", "no name in MQTT");
+  using back = await PacketClient.connect(served.url, DURABLE);
+  await back.publish("a", "live");
+  assert.deepEqual([await back.texts(3), await back.ping()], [["first", "late", "live"], 0]);
+});
+
+Deno.test("an MQTT client that returns many times without reading gets each event once", async () => {
+  await using served = await serveDirectory();
+  using witness = await PacketClient.connect(served.url);
+  await witness.subscribe("a", { qos: 0 });
+  const expected = [];
+  for (let round = 0; round < 8; round++) {
+    const properties = { ...DURABLE.properties, receiveMaximum: 1 };
+    using client = await PacketClient.connect(served.url, { ...DURABLE, properties });
+    await client.subscribe("a");
+    await client.disconnect();
+    for (const text of ["x", "y", "z"]) expected.push(`${round}${text}`);
+    for (const text of expected.slice(-3)) await served.bus.publish("a", text);
+    await witness.texts(3);
+  }
+  using client = await PacketClient.connect(served.url, DURABLE);
+  await served.bus.publish("a", "end");
+  assert.deepEqual(await client.texts(25), [...expected, "end"]);
+});
