@@ -16,7 +16,7 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
       assert.equal(await worker.stdout.next(), "ran");
       const { code, stderr } = await ollie(["move", from, to]);
       assert.equal(code, 1);
-      for (const [{ pid }, words] of [[hub, "hub --listen"], [subscriber, "sub -v"], [worker, "work -g g"]] as const) {
+      for (const [{ pid }, words] of [[hub, "hub --memory"], [subscriber, "sub -v"], [worker, "work -g g"]] as const) {
         assert(stderr.includes(`\n  process ${pid} (`) && stderr.includes(`ollie ${words}`), stderr);
       }
       assert(!exists(`${directory.path}/new.db`));
