@@ -56,7 +56,7 @@ export class Feed implements RouteTarget, BudgetedQueue {
   readonly #receivers = new Set<FeedReceiver>();
   /** The events before the queue. */
   readonly #ranges: StoredRange[] = [];
-  /** The entries count against the backlog, too, since they keep routes in memory. */
+  /** The live events. Besides its event, each entry counts the routes that it keeps in memory against the backlog. */
   readonly #queue = new Queue<FeedEntry & { bytes: number; queues: number }>();
   /** The error that follows the queue, in place of the events that were lost. */
   #overflow: SlowConsumerError | undefined;
@@ -131,10 +131,9 @@ export class Feed implements RouteTarget, BudgetedQueue {
     const isStored = before !== undefined;
     // An event that exceeds the limit by itself is delivered when no other is queued.
     if (this.#queue.size > 0 && this.bufferedBytes + queued.bytes > backlog.maxQueueBytes) {
+      const usage = `${this.#queue.size} events, ${this.bufferedBytes} bytes`;
       if (isStored) this.evict();
-      else {this.#recordOverflow(
-          `its queue is full (${this.#queue.size} events, ${this.bufferedBytes} bytes); read faster`,
-        );}
+      else this.#recordOverflow(`its queue is full (${usage}); read faster`);
     }
     if (this.#overflow !== undefined || this.#endPause !== undefined) return;
     const entry = { queued, before, routes, bytes: routes.length * REFERENCE_BYTES, queues: 0 };

@@ -31,9 +31,9 @@ const MAX_SENT_EVENTS = 1000;
 export class RetainedSender implements Sender {
   readonly #client: ConnectedClient;
   readonly #outbox: Outbox;
-  /** The subscriptions for the next search, each with the time of its SUBSCRIBE in milliseconds since 1970. */
+  /** The subscriptions that wait for a search, each with the time of its SUBSCRIBE in milliseconds since 1970. */
   readonly #waiting = new Map<SessionSubscription, number>();
-  /** The same for the running search. */
+  /** The subscriptions of the running search, each with the time of its SUBSCRIBE in milliseconds since 1970. */
   #searching = new Map<SessionSubscription, number>();
   /** The topics that have had a live retained event during the running search. */
   readonly #supersededTopics = new Set<string>();

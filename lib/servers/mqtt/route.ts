@@ -69,7 +69,7 @@ export class RouteIndex {
 
   /** Returns the routes of a topic. */
   match(topic: string): Route[] {
-    return this.#index.match(topic).filter(({ filters }) => filters.matches(topic));
+    return narrowToMqtt(this.#index.match(topic), topic);
   }
 
   /** Returns the routes of a topic, grouped by their feeds. */
@@ -78,11 +78,16 @@ export class RouteIndex {
     if (key.length === 0) return NO_ROUTES;
     let groups = this.#groups.get(key);
     if (groups === undefined) {
-      groups = Map.groupBy(key.filter(({ filters }) => filters.matches(topic)), ({ target }) => target);
+      groups = Map.groupBy(narrowToMqtt(key, topic), ({ target }) => target);
       this.#groups.set(key, groups);
     }
     return groups;
   }
+}
+
+/** Leaves out the routes that match a topic only on the bus, whose wildcards match more than those of MQTT. */
+function narrowToMqtt(routes: readonly Route[], topic: string): Route[] {
+  return routes.filter(({ filters }) => filters.matches(topic));
 }
 
 /**

@@ -202,7 +202,8 @@ export class Router {
 }
 
 function deselect({ selected, selection }: Source, route: Route): void {
-  if (selected.delete(route)) { for (const filter of route.filters.filters) selection?.delete(filter); }
+  if (!selected.delete(route)) return;
+  for (const filter of route.filters.filters) selection?.delete(filter);
 }
 
 function listFeeds(routes: Iterable<Route>): Set<RouteTarget> {

@@ -53,7 +53,7 @@ export class StoredRange implements MemoryOwner {
   #after: Position;
   /** The earliest time among the events of each route. */
   readonly #minTimes = new Map<Route, string>();
-  /** The time bounds the range if its last event has been removed. */
+  /** The last event of the range. If that has been removed, the latest time bounds the range instead. */
   #end: RangeEnd = { id: "", topic: "", maxTime: "" };
   #state: "growing" | "reading" | "ended" = "growing";
   #query: { readonly events: RawSubscription; readonly index: RouteIndex } | undefined;

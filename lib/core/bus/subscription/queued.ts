@@ -183,11 +183,8 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
     const { size } = this.#queue;
     if (size === 0) return;
     this.#clear();
-    this.#overflow(
-      `all subscribers together have too many queued events (see --memory), and it has missed ${size} event${
-        size === 1 ? "" : "s"
-      }`,
-    );
+    const missed = `${size} event${size === 1 ? "" : "s"}`;
+    this.#overflow(`all subscribers together have too many queued events (see --memory), and it has missed ${missed}`);
   }
 
   #overflow(reason: string): void {

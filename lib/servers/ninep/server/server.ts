@@ -92,8 +92,8 @@ export class NinepServer {
     const maxKilobytes = getCeiling("ninepState") / 1024;
     this.#filterQuota = new FilterQuota({
       max: maxKilobytes,
-      owners: () => this.#sessions,
-      log: (message) => options.log?.(message),
+      owners: () => this.#sessions.values().map(({ kilobytes }) => ({ filters: kilobytes })),
+      log: options.log,
     });
     this.#stateQuota = new Quota({
       // With the default number of connections, subscriptions alone do not reach this.

@@ -75,7 +75,7 @@ export interface SessionOptions {
   readonly fileMemory: MemoryBudget;
   /** Limits the fids, filters and unanswered requests of all clients. */
   readonly stateQuota: Pick<Quota<unknown>, "add">;
-  /** Refuses new subscriptions before that limit is reached. It counts kilobytes as filters. */
+  /** Refuses new subscriptions before `stateQuota` would close a connection. It counts each kilobyte as a filter. */
   readonly filterQuota?: FilterQuota;
   /** Bytes of the unfinished writes of all clients. */
   readonly pendingWrites: { bytes: number };
@@ -173,11 +173,6 @@ export class NinepSession implements ReplySink, MemoryOwner {
     return this.#fids.size;
   }
 
-  /** The session's state as a number of filters, each of which takes a kilobyte. */
-  get filters(): number {
-    return this.kilobytes;
-  }
-
   /**
    * Approximate memory of the session's fids, filters and unanswered requests, in kilobytes. Four requests take one.
    */
@@ -186,7 +181,7 @@ export class NinepSession implements ReplySink, MemoryOwner {
   }
 
   #admit(kilobytes: number): void {
-    const refusal = this.#options.filterQuota?.admit(this, kilobytes);
+    const refusal = this.#options.filterQuota?.admit({ filters: this.kilobytes }, kilobytes);
     if (refusal !== undefined) throw new NinepError(refusal.message, Errno.ENOBUFS);
   }
 
