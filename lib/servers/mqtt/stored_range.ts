@@ -93,14 +93,27 @@ export class StoredRange implements MemoryOwner {
   }
 
   /**
-   * Reads one event. It becomes {@linkcode first} if it belongs to the range.
+   * Reads one event. It becomes {@linkcode first} if it belongs to the range. If the bus refuses the position, the range
+   * ends, and its events are reported as missed.
    *
    * @throws {BusError} If the bus cannot be read.
    */
   async read(): Promise<void> {
+    const { bus, onMissed } = this.#options;
     this.#state = "reading";
+    try {
+      await this.#readNext();
+    } catch (error) {
+      // After a fault of a disk, the next read may succeed. A refused position would fail each connection.
+      if (!(error instanceof BusError && error.code !== "failed" && await isPositionRefused(bus, error))) throw error;
+      onMissed(error);
+      this.#state = "ended";
+    }
+  }
+
+  async #readNext(): Promise<void> {
     const query = this.#query ??= this.#startQuery();
-    const { value: event } = await query.events.next().catch((error) => this.#skipIfRefused(error));
+    const { value: event } = await query.events.next();
     if (this.#query !== query) return;
     if (event === undefined) return void (this.#state = "ended");
     const routes = query.index.match(event.topic).filter((route) => this.#includes(route, event.time));
@@ -140,14 +153,6 @@ export class StoredRange implements MemoryOwner {
       onUnreadable: onMissed,
     });
     return { events, index };
-  }
-
-  /** Ends the range if the bus refuses its position. Each connection of the session would fail otherwise. */
-  async #skipIfRefused(error: unknown): Promise<{ readonly value: undefined }> {
-    const { bus, onMissed } = this.#options;
-    if (!(error instanceof BusError && await isPositionRefused(bus, error))) throw error;
-    onMissed(error);
-    return { value: undefined };
   }
 
   #includes(route: Route, time: string): boolean {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, MemoryBus, openRawBus, type RawBus } from "../../../lib/backends/mod.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { BusError } from "../../../mod.ts";
 import { moveEvent } from "../../backends/directory/move_event.ts";
@@ -100,6 +101,13 @@ function prepareFailure(bus: RawBus): () => void {
   return () => failures++;
 }
 
+/** Makes a bus refuse each position, as another bus in its place would. */
+function forgetPositions(bus: RawBus): void {
+  const subscribe = bus.subscribe.bind(bus);
+  bus.subscribe = (filter, options) =>
+    subscribe(filter, { ...options, from: typeof options?.from === "object" ? { after: "foreign" } : options?.from });
+}
+
 Deno.test("after a failure of the bus, an MQTT session misses nothing, and a new one gets no old events", async () => {
   await using served = await serveDirectory();
   const fail = prepareFailure(served.bus);
@@ -126,9 +134,7 @@ Deno.test("an MQTT server goes on, and logs the loss, if the bus no longer knows
   fail();
   await bus.publish("a", "lost");
   await first.next("disconnect");
-  const subscribe = bus.subscribe.bind(bus);
-  bus.subscribe = (filter, options) =>
-    subscribe(filter, { ...options, from: typeof options?.from === "object" ? { after: "foreign" } : options?.from });
+  forgetPositions(bus);
   using second = await PacketClient.connect(served.url, DURABLE);
   await bus.publish("a", "new");
   assert.deepEqual(await second.texts(1), ["new"]);
@@ -169,4 +175,70 @@ Deno.test("an MQTT client that returns many times without reading gets each even
   using client = await PacketClient.connect(served.url, DURABLE);
   await served.bus.publish("a", "end");
   assert.deepEqual(await client.texts(25), [...expected, "end"]);
+});
+
+Deno.test("an MQTT session goes on, and the loss is logged, if the bus refuses the position of its missed events", async () => {
+  const log: string[] = [];
+  await using served = await serveDirectory({ log: (line) => log.push(line) });
+  using witness = await PacketClient.connect(served.url);
+  await witness.subscribe("a");
+  using away = await PacketClient.connect(served.url, DURABLE);
+  await away.subscribe("a");
+  await away.disconnect();
+  await served.bus.publish("a", "lost");
+  await witness.texts(1);
+  forgetPositions(served.bus);
+  using back = await PacketClient.connect(served.url, DURABLE);
+  await served.bus.publish("a", "new");
+  assert.deepEqual(await back.texts(1), ["new"]);
+  assert.match(log.join("\n"), /^"durable" has missed events: /m);
+});
+
+/** A directory with selections, which refuse each filter until that is allowed. */
+class RefusingBus extends DirectoryBus {
+  isAllowed = false;
+
+  override get capabilities(): RawBus["capabilities"] {
+    return { ...super.capabilities, select: true };
+  }
+
+  override select(options: Parameters<RawBus["select"]>[0]): ReturnType<RawBus["select"]> {
+    const add = () => this.isAllowed ? undefined : Promise.reject(new BusError("forbidden", "no such right"));
+    return Object.assign(this.subscribe(">", { ...options, resumable: true }), { add, delete() {} });
+  }
+}
+
+Deno.test("an MQTT session resumes once the bus allows a filter that it has refused", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new RefusingBus(directory.path);
+  await using served = await serveMqtt(bus, { port: 0, log() {} });
+  using refused = await PacketClient.connect(served.url, DURABLE);
+  await refused.send({ cmd: "subscribe", messageId: 1, subscriptions: [{ topic: "a", qos: 1 }] });
+  await refused.next("disconnect");
+  bus.isAllowed = true;
+  using client = await PacketClient.connect(served.url, DURABLE);
+  await bus.publish("a", "allowed");
+  assert.deepEqual(await client.texts(1), ["allowed"]);
+});
+
+Deno.test("an MQTT session keeps its missed events if one read of them fails", async () => {
+  await using served = await serveDirectory({ log() {} });
+  const { bus } = served;
+  using witness = await PacketClient.connect(served.url);
+  await witness.subscribe("a");
+  using away = await PacketClient.connect(served.url, DURABLE);
+  await away.subscribe("a");
+  await away.disconnect();
+  await bus.publish("a", "kept");
+  await witness.texts(1);
+  const subscribe = bus.subscribe.bind(bus);
+  bus.subscribe = (filter, options) => {
+    bus.subscribe = subscribe;
+    const next = () => Promise.reject(new BusError("failed", "the disk has stumbled"));
+    return Object.assign(subscribe(filter, options), { next });
+  };
+  using _failed = await PacketClient.connect(served.url, DURABLE);
+  using back = await PacketClient.connect(served.url, DURABLE);
+  await bus.publish("a", "new");
+  assert.deepEqual(await back.texts(1), ["kept"]);
 });
