@@ -19,7 +19,7 @@ import { FENCE_FILE, formatFence, readFence } from "../store/move/fence.ts";
 import type { MoveOrigin } from "../store/move/move.ts";
 import type { SourceStore } from "../store/move/source.ts";
 import { Producers } from "../store/producers.ts";
-import { JOB_SCHEMA } from "../store/work/job_store.ts";
+import { JOB_SCHEMA } from "../store/work/job_tables.ts";
 import { checkDatabaseFiles, claimDatabase } from "./database_file.ts";
 import { readOrCreateIdentity } from "./identity.ts";
 import { SHARED_INDEX_FILE } from "./index/database.ts";

@@ -24,7 +24,7 @@ import {
   type Search,
   toGroupError,
 } from "../store/work/group_host.ts";
-import { JOB_SCHEMA } from "../store/work/job_store.ts";
+import { JOB_SCHEMA } from "../store/work/job_tables.ts";
 
 /** Maximum number of groups. They stay when their workers have left, and clients of a server can create them. */
 const MAX_GROUPS = 1000;

@@ -26,7 +26,7 @@ import { readFence } from "../store/move/fence.ts";
 import type { MoveTarget, TargetState } from "../store/move/move.ts";
 import type { MoveSource, SourceRow, SourceStore } from "../store/move/source.ts";
 import { GroupPosition } from "../store/work/group_position.ts";
-import { type Group, listGroups } from "../store/work/job_store.ts";
+import { type Group, listGroups } from "../store/work/job_tables.ts";
 import { DatabaseConnection } from "./connection.ts";
 import { prepareFiles } from "./files.ts";
 import { APPLICATION_ID, DatabaseTable, UNFINISHED_APPLICATION_ID } from "./schema.ts";

@@ -11,7 +11,7 @@ import { DATABASE_ID_FORMAT, isCopyId } from "../store/database_id.ts";
 import { EventTable, LOG_SCHEMA, parseMetadata, type Row, type RowContent } from "../store/event_table.ts";
 import { FORMAT_VIEW } from "../store/format.ts";
 import { LEDGER_SCHEMA } from "../store/ledger.ts";
-import { JOB_SCHEMA } from "../store/work/job_store.ts";
+import { JOB_SCHEMA } from "../store/work/job_tables.ts";
 
 /** `Olli` in ASCII, in the header of the file. See https://sqlite.org/pragma.html#pragma_application_id. */
 export const APPLICATION_ID = 0x4f6c6c69;

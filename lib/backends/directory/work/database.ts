@@ -49,7 +49,7 @@ import { FIRST_FORMAT, FORMAT, FORMAT_VIEW, migrate } from "../../store/format.t
 import { LEDGER_SCHEMA } from "../../store/ledger.ts";
 import { checkFence } from "../../store/move/fence.ts";
 import type { GroupDatabase } from "../../store/work/group_host.ts";
-import { JOB_SCHEMA } from "../../store/work/job_store.ts";
+import { JOB_SCHEMA } from "../../store/work/job_tables.ts";
 import {
   checkConnection,
   checkDatabaseFiles,

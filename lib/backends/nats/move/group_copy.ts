@@ -17,7 +17,7 @@ import type { Row } from "../../store/event_table.ts";
 import type { MoveSource } from "../../store/move/source.ts";
 import { selectNewEvents } from "../../store/work/backlog.ts";
 import { GroupPosition } from "../../store/work/group_position.ts";
-import type { Group, JobRow, StoredWorkerOptions } from "../../store/work/job_store.ts";
+import type { Group, JobRow, StoredWorkerOptions } from "../../store/work/job_tables.ts";
 import { type ConsumerConfig, errors, type Msg } from "../library.ts";
 import { readMessage } from "../message.ts";
 import { MISSING_FEATURES } from "../missing_features.ts";

@@ -19,7 +19,7 @@ import type { EventTable, Row } from "../event_table.ts";
 import { formatPosition, locatePosition, type Offset, parsePosition } from "../log.ts";
 import { addJobs } from "./backlog.ts";
 import type { GroupCursor } from "./group_host.ts";
-import { listGroups } from "./job_store.ts";
+import { listGroups } from "./job_tables.ts";
 
 /** Maximum number of indexes. While the shared one has stalled, each process has its own. */
 const MAX_OFFSETS = 100;

@@ -27,18 +27,17 @@ import { formatEpochMs } from "../../../platform/time/clock.ts";
 import { selectNewEvents } from "./backlog.ts";
 import { type BacklogEvent, type GroupHost, toGroupError } from "./group_host.ts";
 import { JobClient } from "./job_client.ts";
+import type { JobStore, OperatorAction } from "./job_store.ts";
 import {
   findGroup,
   type Group,
   type JobRow,
-  type JobStore,
   listGroups,
   listWorkerFilters,
-  type OperatorAction,
   type StoredState,
   toJobStatus,
   toPublicState,
-} from "./job_store.ts";
+} from "./job_tables.ts";
 
 /** Number of jobs that are read or changed at once. */
 const PAGE_SIZE = 256;

@@ -11,7 +11,8 @@ import { warn } from "../../../platform/runtime/errors.ts";
 import { isLocked, isOutOfSpaceError, type Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import type { GroupDatabase, GroupHost } from "./group_host.ts";
-import { EXPIRED_JOBS, findGroup, type Group, JobStore } from "./job_store.ts";
+import { JobStore } from "./job_store.ts";
+import { EXPIRED_JOBS, findGroup, type Group } from "./job_tables.ts";
 import { PollPace } from "./poll_pace.ts";
 
 /** Time between two attempts of a transaction on a full disk, in milliseconds. */

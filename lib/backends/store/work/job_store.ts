@@ -1,5 +1,5 @@
 /**
- * The rules of jobs, as queries and changes of the tables that all processes of a bus share.
+ * The rules of jobs, as changes of the tables that all processes of a bus share. `claim.ts` chooses the next job.
  *
  * The bus is the queue. When no job of a group is waiting, a worker makes jobs of the next page of events, and moves
  * the group's position in the same transaction. So no process leads the others, and any of them may be killed at any
@@ -16,12 +16,11 @@
  *
  * @module
  */
-import type { EventHead } from "../../../core/event/event.ts";
-import { hasPassed, MAX_PRIORITY } from "../../../core/event/headers.ts";
+import { hasPassed } from "../../../core/event/headers.ts";
 import { decodeTopic } from "../../../core/event/topic.ts";
 import { compileSelector, createAnnouncement } from "../../../core/work/announcements.ts";
 import { hasEnded } from "../../../core/work/format.ts";
-import { formatNewFilters, narrowFilters, selectUncovered, widenFilters } from "../../../core/work/group_filters.ts";
+import { formatNewFilters, narrowFilters, widenFilters } from "../../../core/work/group_filters.ts";
 import {
   isAnswer,
   type JobAnswer,
@@ -38,7 +37,6 @@ import {
   createGroupInUseError,
   createMissingGroupError,
   formatFiniteJson,
-  isWorkerLoss,
   mergeGroupSettings,
   toExpiredLeaseOutcome,
   WORKER_LOST_REASON,
@@ -46,192 +44,45 @@ import {
 import {
   type Attempt,
   DEFAULT_JOB_HISTORY,
-  DEFAULT_RETRIES,
   FINISHED_JOB_STATES,
   type GroupSettings,
-  type JobState,
-  type JobStatus,
   MAX_WORKER_NAME_LENGTH,
-  type RawWorkOptions,
   type WorkerStatus,
   type WorkOrder,
 } from "../../../core/work/work.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
-import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
+import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import { addForgotten, addJobs, JobBacklog } from "./backlog.ts";
-import type { BacklogEvent, GroupCursor, GroupDatabase, GroupHost } from "./group_host.ts";
-import { chooseQueueState, clearLanes, enterLane, listNextInLane, toQueueRank, tryEnterLane } from "./lanes.ts";
-import { Bookmarks, type QueueState, type Subset, toSubset } from "./subsets.ts";
-
-const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
-
-const MAY_EXPIRE = "expires NOT NULL AND state IN ('blocked', 'waiting', 'retrying')";
-
-/** The jobs that have expired by the time `?1`. Until `at`, a lost attempt may still run, so its lane stays blocked. */
-export const EXPIRED_JOBS = `jobs INDEXED BY expiring_jobs WHERE expires <= ?1 AND at <= ?1 AND ${MAY_EXPIRE}`;
-
-/** The tables. `name` is always that of a group, and times are milliseconds since 1970. */
-export const JOB_SCHEMA: readonly string[] = [
-  // `clock` is about the latest time at which the group has changed. `done` counts the done jobs that it has forgotten,
-  // and `expired` all expired ones.
-  `CREATE TABLE groups (name TEXT PRIMARY KEY, definition TEXT NOT NULL, position TEXT NOT NULL,
-    paused INTEGER NOT NULL, done INTEGER NOT NULL, clock INTEGER NOT NULL, expired INTEGER NOT NULL) STRICT, WITHOUT ROWID`,
-  // `process` is the key of a process's lock. A worker without a process has one job, under a lease.
-  `CREATE TABLE workers (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, process TEXT,
-    options TEXT NOT NULL, since INTEGER NOT NULL) STRICT`,
-  `CREATE TABLE leases (worker INTEGER PRIMARY KEY REFERENCES workers ON DELETE CASCADE, secret TEXT NOT NULL,
-    duration INTEGER NOT NULL, expires INTEGER NOT NULL) STRICT`,
-  "CREATE INDEX by_expiry ON leases (expires)",
-  // `at` is when a retrying job is due, and since when another one has had its state. For a waiting or blocked
-  // job, it is the result of `toQueueRank`.
-  // `lanes.ts` explains `lane`.
-  // A done job has the start of its last attempt, and the name of that worker. So most jobs write no attempt.
-  `CREATE TABLE jobs (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, id TEXT NOT NULL, time TEXT NOT NULL,
-    topic TEXT NOT NULL, state TEXT NOT NULL, lane TEXT, at INTEGER NOT NULL DEFAULT 0, worker INTEGER,
-    attempts INTEGER NOT NULL DEFAULT 0, failures INTEGER NOT NULL DEFAULT 0, reason TEXT NOT NULL DEFAULT '',
-    bytes INTEGER, expires INTEGER, priority INTEGER NOT NULL DEFAULT 0, started INTEGER, finisher TEXT,
-    UNIQUE (name, id)) STRICT`,
-  "CREATE INDEX by_state ON jobs (name, state, at)",
-  // Compare `state` with `? || ''`. For a bare parameter, this index makes SQLite compile the statement for each call.
-  "CREATE INDEX retries ON jobs (name, priority, at) WHERE state = 'retrying'",
-  "CREATE INDEX by_lane ON jobs (name, lane) WHERE lane NOT NULL",
-  `CREATE INDEX expiring_jobs ON jobs (name, expires) WHERE ${MAY_EXPIRE}`,
-  // An attempt that is running or done has a row only if it has output. That row stays `running`.
-  `CREATE TABLE attempts (job INTEGER REFERENCES jobs ON DELETE CASCADE, number INTEGER, worker TEXT NOT NULL,
-    started INTEGER NOT NULL, ended INTEGER, status TEXT NOT NULL, reason TEXT NOT NULL,
-    text TEXT NOT NULL DEFAULT '', skipped INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (job, number)) STRICT, WITHOUT ROWID`,
-  // The stored events that the group may read, but must skip: their jobs have left the history, or they are older than
-  // their filter. Prune deletes the rows.
-  `CREATE TABLE forgotten (id TEXT, ${GROUP_COLUMN}, PRIMARY KEY (id, name)) STRICT, WITHOUT ROWID`,
-  // A search has found all events up to `position` whose priority is above `floor`. `backlog.ts` explains both tables.
-  `CREATE TABLE searches (${GROUP_COLUMN}, floor INTEGER, position TEXT NOT NULL, PRIMARY KEY (name, floor))
-    STRICT, WITHOUT ROWID`,
-  // The events of a lane are jobs up to `position`. After it, a search has found `priority`. The table also has
-  // the bookmarks of `subsets.ts`.
-  `CREATE TABLE lanes (${GROUP_COLUMN}, lane TEXT NOT NULL, priority INTEGER, position TEXT,
-    UNIQUE (name, lane)) STRICT`,
-  // The last attempts of a group with a rate.
-  `CREATE TABLE starts (${GROUP_COLUMN}, number INTEGER, at INTEGER NOT NULL, PRIMARY KEY (name, number)) STRICT, WITHOUT ROWID`,
-  // The ends of jobs that have yet to be published.
-  `CREATE TABLE outbox (id TEXT NOT NULL UNIQUE, topic TEXT NOT NULL, payload TEXT NOT NULL,
-    attempts INTEGER NOT NULL) STRICT`,
-];
-
-const JOB_MEMBERS = "number name id time topic state lane at worker attempts failures reason bytes expires priority"
-  .split(" ");
-const SELECT_JSON = `SELECT json_object(${JOB_MEMBERS.map((name) => `'${name}', ${name}`)}) AS json FROM jobs`;
-const LIST_FIRST_JOBS = `${SELECT_JSON} WHERE name = ? AND state = ? || '' ORDER BY at, number LIMIT ? + 0`;
-const RETRIES = "INDEXED BY retries WHERE name = ? AND state = 'retrying'";
-const LIST_DUE_RETRIES = `${SELECT_JSON} ${RETRIES} AND priority = ? AND at <= ? ORDER BY at, number LIMIT ? + 0`;
-const LIST_NUMBERED_JOBS = `${SELECT_JSON} WHERE number IN (SELECT value FROM json_each(?)) ORDER BY at, number`;
-const FIND_RETRY_PRIORITY = `SELECT max(priority) AS number FROM jobs ${RETRIES} AND priority < ?`;
-
-/** Number of attempts that a job remembers. */
-const MAX_STORED_ATTEMPTS = 25;
-
-/** A claim stops prefetching at this many jobs, or bytes for one worker. A slow client keeps its jobs from others. */
-const MAX_PREFETCH_JOBS = 128;
-const MAX_PREFETCH_BYTES = 256 * 1024;
+import { type Claim, claimJobs, type ClaimMemory, type Demand } from "./claim.ts";
+import type { BacklogEvent, EventPage, GroupDatabase, GroupHost } from "./group_host.ts";
+import {
+  EXPIRED_JOBS,
+  findGroup,
+  type Group,
+  type GroupMember,
+  hasJobs,
+  type JobRow,
+  listNumberedJobs,
+  listWorkerFilters,
+  type StoredState,
+  type StoredWorkerOptions,
+  toJobStatus,
+  toMember,
+  toPublicState,
+  type WorkerRow,
+} from "./job_tables.ts";
+import { chooseQueueState, clearLanes, enterLane, listNextInLane, toQueueRank } from "./lanes.ts";
+import { Bookmarks, toSubset } from "./subsets.ts";
 
 /** Number of finished jobs that a group forgets at once on a full disk. */
 const FULL_DISK_TRIM_SIZE = 16;
-
-/** Maximum steps of a search in one claim. Each takes a few milliseconds at most, and blocks the event loop. */
-const MAX_SEARCH_STEPS = 8;
-
-/** Maximum number of jobs that one claim blocks or postpones. */
-const MAX_DEFERRED_JOBS = 256;
-
-/** Maximum delay of a suspected poison job while another runs, in milliseconds. With jitter, one is due soon. */
-const SUSPECT_DELAY_MS = 1000;
-
-/** Lists the reasons of running jobs with `?2` failures or more, in the groups of the process of the worker `?1`. */
-const LIST_RUNNING_FAILURES = `SELECT reason FROM jobs
-  WHERE state IN ('running', 'cancelling') AND failures >= ?2 AND name IN (
-    SELECT other.name FROM workers AS own, workers AS other WHERE own.number = ?1 AND (other.number = ?1 OR (
-      other.process = own.process AND own.options ->> 'proxy' IS NOT TRUE AND other.options ->> 'proxy' IS NOT TRUE)))`;
 
 /** Number of expired leases or jobs that one command ends. */
 const EXPIRY_BATCH_SIZE = 256;
 
 /** The latest time that a client can parse: RFC 3339 has four digits for the year. */
 const MAX_TIME = Date.UTC(9999, 11, 31);
-
-/** A group. */
-export interface Group extends GroupCursor {
-  readonly order: WorkOrder;
-  readonly settings: GroupSettings;
-  readonly paused: boolean;
-  /** Number of the done jobs that the group has forgotten. */
-  readonly done: number;
-  /** Number of the jobs that have ended as expired. */
-  readonly expired: number;
-  /** The approximate time of the group's last change. */
-  readonly clock: number;
-}
-
-type GroupRow = Pick<Group, "name" | "position" | "done" | "expired" | "clock"> & {
-  definition: string;
-  paused: number;
-};
-
-/** The options of a worker that are stored, since they still apply after its process has died. */
-export type StoredWorkerOptions =
-  & Pick<RawWorkOptions, "retries" | "backoffMs" | "graceMs" | "worker" | "sync" | "proxy" | "address">
-  & Pick<WorkerStatus, "filters">;
-
-/** A worker of a group. */
-export interface GroupMember {
-  readonly number: number;
-  readonly options: StoredWorkerOptions;
-}
-
-/** A row of the table of workers. */
-type WorkerRow = { number: number; name: string; options: string };
-
-/** A state in the table. A `blocked` job waits for another one of its lane, and a `cancelling` one still runs. */
-export type StoredState = JobState | "blocked" | "cancelling";
-
-/** A row of the table of jobs. */
-export interface JobRow extends EventHead {
-  readonly number: number;
-  readonly name: string;
-  readonly state: StoredState;
-  readonly lane: string | null;
-  readonly at: number;
-  readonly worker: number | null;
-  readonly attempts: number;
-  readonly failures: number;
-  readonly reason: string;
-  /** The size of the job's payload, if that is known. */
-  readonly bytes: number | null;
-  /** When the job's event expires. */
-  readonly expires: number | null;
-  readonly priority: number;
-  /** The start and the worker of the last attempt, once the job is done. */
-  readonly started?: number | null;
-  readonly finisher?: string | null;
-}
-
-/** The state of a claim for workers with the same jobs. Each list of jobs is in order, and is read on demand. */
-interface ClaimState {
-  /** The jobs that the workers may take; `undefined` if they may take all. */
-  readonly subset: Subset | undefined;
-  readonly pageSize: number;
-  waiting?: JobRow[];
-  dueRetries?: JobRow[];
-  /** Whether the claim has read a page of the backlog, and if so, whether that was the last. */
-  page?: "more" | "last";
-  /** Whether the claim has read a page of only the subset's events, and if so, whether that was the last. */
-  subsetPage?: "more" | "last";
-  /** The lowest floor for which the claim has completed a search. */
-  searchedFloor: number;
-  searchSteps: number;
-  deferredJobs: number;
-  /** The last event that was removed before it could become a job. */
-  missedId?: string;
-}
 
 /** A worker's request to join a group. */
 export interface JoinRequest {
@@ -245,24 +96,6 @@ export interface JoinRequest {
   readonly options: StoredWorkerOptions;
   /** The key of the lock of the worker's process. */
   readonly process: string;
-}
-
-/** The jobs that a worker wants. */
-export interface Demand {
-  readonly worker: number;
-  /** The worker's filters; `undefined` stands for those of the group. */
-  readonly filters: readonly string[] | undefined;
-  readonly retries: number | undefined;
-  readonly jobs: number;
-  /** Number of further jobs that the worker takes while their payloads are small. */
-  readonly prefetch: number;
-}
-
-/** The result of a claim. */
-export interface Claim extends Pick<ClaimState, "page" | "missedId"> {
-  readonly jobs: JobRow[];
-  /** If the other jobs must wait, until when. It is `Infinity` if only another change of the group ends the wait. */
-  readonly until?: number;
 }
 
 /** An action of an operator on a job. */
@@ -290,8 +123,7 @@ export class JobStore {
   readonly #groupCache = new Map<string, Group>();
   /** The time of the current transaction. */
   #now = 0;
-  /** The groups whose next job is a retry, if one is due. */
-  readonly #groupsPreferringRetry = new Set<string>();
+  readonly #claimMemories = new Map<string, ClaimMemory>();
   /** The number of jobs that have ended in each group since its history was trimmed. */
   readonly #endedSinceTrim = new Map<string, number>();
 
@@ -393,7 +225,7 @@ export class JobStore {
     // Blocked jobs come first, since the end of another job would change their state.
     for (const state of ["blocked", "waiting", "retrying", "dead"]) {
       for (const [number, topic] of this.#sql.allArrays<[number, string]>(sql, name, state)) {
-        if (!isSelected(decodeTopic(topic))) this.#drop(this.#listJobs(LIST_NUMBERED_JOBS, `[${number}]`)[0]);
+        if (!isSelected(decodeTopic(topic))) this.#drop(listNumberedJobs(this.#sql, [number])[0]);
       }
     }
   }
@@ -408,7 +240,7 @@ export class JobStore {
     const workers = listWorkerFilters(this.#sql, this.getGroup(name).name).length;
     if (workers > 0) throw createGroupInUseError(name, workers);
     this.#sql.run("DELETE FROM groups WHERE name = ?", name);
-    for (const cache of [this.#groupCache, this.#groupsPreferringRetry, this.#endedSinceTrim]) cache.delete(name);
+    for (const cache of [this.#groupCache, this.#claimMemories, this.#endedSinceTrim]) cache.delete(name);
     this.#host.release?.(name);
   }
 
@@ -438,7 +270,7 @@ export class JobStore {
   #prepareOrder(group: Group, order: WorkOrder): void {
     const { name } = group;
     const states = ["blocked", "waiting", "running", "cancelling", "retrying"] as const;
-    if (order !== "none" && states.some((state) => this.#hasJobs(name, state))) {
+    if (order !== "none" && states.some((state) => hasJobs(this.#sql, name, state))) {
       throw new BusError(
         "conflict",
         `cannot give the group ${name} the order "${order}": it has unfinished jobs in the order "${group.order}"; ` +
@@ -551,175 +383,30 @@ export class JobStore {
 
   /** Begins attempts of the next jobs of a group. */
   claim(name: string, demands: readonly Demand[]): Claim {
-    if (this.expireJobs(name) === EXPIRY_BATCH_SIZE) return { jobs: [], until: this.#now };
+    return claimJobs({
+      database: this.#database,
+      backlog: this.#backlog,
+      bookmarks: this.#bookmarks,
+      now: this.#now,
+      memory: this.#getClaimMemory(name),
+      getGroup: () => this.getGroup(name),
+      advance: () => this.#advance(name),
+      tryExpireAll: () => this.expireJobs(name) < EXPIRY_BATCH_SIZE,
+      updateJob: (job) => this.#updateJob(job),
+    }, demands);
+  }
+
+  #getClaimMemory(name: string): ClaimMemory {
+    const memory = this.#claimMemories.get(name) ?? { prefersRetry: false };
+    this.#claimMemories.set(name, memory);
+    return memory;
+  }
+
+  #advance(name: string): EventPage | undefined {
     const group = this.getGroup(name);
-    const formatSubsetKey = ({ filters = group.filters }: Demand) =>
-      selectUncovered(group.filters, filters).length === 0 ? "" : JSON.stringify(filters);
-    const claims = Array.from(
-      Map.groupBy(demands, formatSubsetKey).values(),
-      (demands) => this.#claimSubset(name, toSubset(group, demands[0].filters), demands),
-    );
-    const untils = claims.flatMap(({ until }) => until ?? []);
-    return {
-      jobs: claims.flatMap(({ jobs }) => jobs),
-      until: untils.length === 0 ? undefined : Math.min(...untils),
-      page: claims.findLast(({ page }) => page)?.page,
-      missedId: claims.findLast(({ missedId }) => missedId)?.missedId,
-    };
-  }
-
-  /** Claims jobs for workers that may take the same ones. They prefetch in turn, once all other demand is met. */
-  #claimSubset(name: string, subset: Subset | undefined, demands: readonly Demand[]): Claim {
-    const pageSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
-    const state: ClaimState = { subset, pageSize, searchedFloor: Infinity, searchSteps: 0, deferredJobs: 0 };
-    const jobs: JobRow[] = [];
-    const turns = demands.map((demand) => ({ ...demand, bytes: 0 }));
-    for (const turn of turns) {
-      for (let count = 0; count < turn.jobs; count++) {
-        const next = this.#claimNextJob(name, turn, state);
-        if (typeof next !== "object") return { ...state, jobs, until: next };
-        jobs.push(next);
-        turn.bytes += next.bytes ?? Infinity;
-      }
-      if (turn.prefetch > 0 && turn.bytes < MAX_PREFETCH_BYTES && jobs.length < MAX_PREFETCH_JOBS) {
-        turns.push({ ...turn, jobs: 1, prefetch: turn.prefetch - 1 });
-      }
-    }
-    return { ...state, jobs };
-  }
-
-  /** Claims the next job. Returns the job, or {@linkcode Claim.until} if all must wait. */
-  #claimNextJob(name: string, demand: Demand, state: ClaimState): JobRow | number | undefined {
-    const group = this.getGroup(name);
-    const { limit, rate } = group.settings;
-    const countRunningSql = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
-    if (group.paused || (limit && (this.#sql.getNumber(countRunningSql, name) ?? 0) >= limit)) return Infinity;
-    let lastStartNumber = 0;
-    if (rate) {
-      lastStartNumber = this.#sql.getNumber("SELECT max(number) AS number FROM starts WHERE name = ?", name) ?? 0;
-      const sql = "SELECT at AS number FROM starts WHERE name = ? AND number = ?";
-      const nextAllowedAt = (this.#sql.getNumber(sql, name, lastStartNumber - rate.jobs + 1) ?? -Infinity) +
-        rate.periodMs;
-      if (nextAllowedAt > this.#now) return nextAllowedAt;
-    }
-    const job = this.#takeRunnableJob(group, demand, state);
-    if (typeof job !== "object") return job;
-    if (rate) {
-      this.#sql.run("INSERT INTO starts VALUES (?, ?, ?)", name, lastStartNumber + 1, this.#now);
-      this.#sql.run("DELETE FROM starts WHERE name = ? AND number <= ?", name, lastStartNumber + 1 - rate.jobs);
-    }
-    const { worker } = demand;
-    const attempts = job.attempts + 1;
-    const update = "UPDATE jobs SET state = 'running', at = ?, worker = ?, attempts = ? WHERE number = ?";
-    this.#sql.run(update, this.#now, worker, attempts, job.number);
-    if (attempts > MAX_STORED_ATTEMPTS) {
-      this.#sql.run("DELETE FROM attempts WHERE job = ? AND number <= ?", job.number, attempts - MAX_STORED_ATTEMPTS);
-    }
-    return { ...job, state: "running", at: this.#now, worker, attempts };
-  }
-
-  /** Takes the next job off the lists of a claim, and defers those before it that must wait for a running one. */
-  #takeRunnableJob(group: Group, demand: Demand, state: ClaimState): JobRow | number | undefined {
-    const { limitPerId } = group.settings;
-    for (; state.deferredJobs < MAX_DEFERRED_JOBS; state.deferredJobs++) {
-      const job = this.#chooseNextJob(group, state);
-      if (typeof job !== "object") return job;
-      const list = job.state === "waiting" ? "waiting" : "dueRetries";
-      state[list] = state[list]?.length === 1 ? undefined : state[list]?.slice(1);
-      if (this.#isSecondSuspect(job, demand)) {
-        this.#updateJob({ ...job, state: "retrying", at: this.#computeDeadline(Math.random() * SUSPECT_DELAY_MS) });
-      } else if (!limitPerId || tryEnterLane(this.#sql, group, job)) return job;
-    }
-    return this.#now;
-  }
-
-  /**
-   * Whether a job is suspected of killing its worker, and another suspect runs. A crash fails all jobs of a process.
-   * So the jobs that keep losing their worker run one at a time, and only the poison job dies.
-   */
-  #isSecondSuspect({ failures, reason }: JobRow, { worker, retries = DEFAULT_RETRIES }: Demand): boolean {
-    // One loss may be a deployment. It makes a suspect only of a job that would not survive another.
-    const minFailures = Math.min(2, retries);
-    if (failures < minFailures || !isWorkerLoss(reason)) return false;
-    return this.#sql.allArrays<[string]>(LIST_RUNNING_FAILURES, worker, minFailures).flat().some(isWorkerLoss);
-  }
-
-  /** Chooses the next job. Within a priority, new jobs and retries alternate, so that neither starves the others. */
-  #chooseNextJob({ name, order }: Group, state: ClaimState): JobRow | number | undefined {
-    const prefersRetry = this.#groupsPreferringRetry.delete(name);
-    if (!prefersRetry) this.#groupsPreferringRetry.add(name);
-    const { isLowOnSpace } = this.#database;
-    const searchedSubset = order === "id" ? undefined : state.subset;
-    state.dueRetries ??= this.#listDueJobs(name, "retrying", state);
-    if (state.dueRetries === undefined) return this.#now;
-    const [retry] = state.dueRetries;
-    for (;;) {
-      state.waiting ??= this.#listDueJobs(name, "waiting", state);
-      if (state.waiting === undefined) return this.#now;
-      const [waiting] = state.waiting;
-      const [preferred, other] = prefersRetry ? [retry, waiting] : [waiting, retry];
-      const job = other !== undefined && other.priority > (preferred?.priority ?? -Infinity) ? other : preferred;
-      // In the turn of new jobs, an event with the priority of a retry comes first. The next page may not have it.
-      const yields = job?.state === "retrying" && !prefersRetry && (job.priority > 0 || waiting !== undefined);
-      const floor = (job?.priority ?? 0) - Number(yields);
-      // On a full disk, more jobs that cannot begin would take the space that the others need.
-      const mayAdvance = !waiting && !(isLowOnSpace && this.#hasJobs(name, "blocked"));
-      // The position stays while jobs of other filters wait, since any number of their events may follow.
-      if (mayAdvance && state.page === undefined && !(searchedSubset && this.#hasJobs(name, "waiting"))) {
-        const page = this.#backlog.advance(this.getGroup(name));
-        state.page = page === undefined || page.isLast ? "last" : "more";
-        state.missedId = page?.removed.at(-1)?.id;
-        if (page === undefined) continue;
-        this.#groupCache.set(name, { ...this.getGroup(name), position: page.position });
-      } else if (mayAdvance && searchedSubset && state.page !== "last" && state.subsetPage === undefined) {
-        state.subsetPage = this.#backlog.advanceSubset(this.getGroup(name), searchedSubset) ? "more" : "last";
-      } else if (isLowOnSpace || state.page === "last" || state.subsetPage === "last" || floor >= state.searchedFloor) {
-        if (job !== undefined || state.page === "more" || state.subsetPage === "more") return job ?? this.#now;
-        // A retry that is due now has another worker's filters.
-        const sql = "SELECT min(at) AS number FROM jobs WHERE name = ? AND state = 'retrying' AND at > ?";
-        return this.#sql.getNumber(sql, name, this.#now) ?? (mayAdvance ? undefined : Infinity);
-      } else if (state.searchSteps++ >= MAX_SEARCH_STEPS) {
-        return this.#now;
-      } else if (!this.#backlog.search(this.getGroup(name), floor, searchedSubset)) {
-        state.searchedFloor = floor;
-        continue;
-      }
-      // Events have become jobs.
-      if (this.expireJobs(name) === EXPIRY_BATCH_SIZE) return this.#now;
-      state.waiting = undefined;
-    }
-  }
-
-  #hasJobs(name: string, state: StoredState): boolean {
-    return this.#sql.get("SELECT 1 FROM jobs WHERE name = ? AND state = ? || ''", name, state) !== undefined;
-  }
-
-  /** Lists the next jobs that a claim may take. Returns `undefined` if it has yet to pass jobs of other filters. */
-  #listDueJobs(name: string, state: QueueState, { subset, pageSize }: ClaimState): JobRow[] | undefined {
-    if (subset !== undefined) {
-      const numbers = this.#bookmarks.scanQueues(name, subset, state, this.#now, pageSize);
-      return numbers && this.#listJobs(LIST_NUMBERED_JOBS, JSON.stringify(numbers));
-    }
-    if (state === "retrying") return this.#listDueRetries(name, pageSize);
-    return this.#listJobs(LIST_FIRST_JOBS, name, state, pageSize);
-  }
-
-  /**
-   * Lists the retries that are due. It visits one priority after the other, since a single query would read all retries
-   * that are not due.
-   */
-  #listDueRetries(name: string, limit: number): JobRow[] {
-    let priority: number | undefined = MAX_PRIORITY + 1;
-    while ((priority = this.#sql.getNumber(FIND_RETRY_PRIORITY, name, priority)) !== undefined) {
-      const jobs = this.#listJobs(LIST_DUE_RETRIES, name, priority, this.#now, limit);
-      if (jobs.length > 0) return jobs;
-    }
-    return [];
-  }
-
-  #listJobs(query: string, ...values: (string | number)[]): JobRow[] {
-    // An object from SQLite is slow to make and to copy.
-    return this.#sql.all<{ json: string }>(query, ...values).map(({ json }) => JSON.parse(json));
+    const page = this.#backlog.advance(group);
+    if (page !== undefined) this.#groupCache.set(name, { ...group, position: page.position });
+    return page;
   }
 
   /** Adds output to an attempt, as {@linkcode claim} has returned it. */
@@ -788,7 +475,7 @@ export class JobStore {
     this.#updateJob({ ...ended, state: "retrying", at, lane: leavesLane ? null : job.lane });
     if (leavesLane) this.#unblockLane(job);
     // An immediate retry must not starve new jobs.
-    if (at === this.#now) this.#groupsPreferringRetry.delete(job.name);
+    if (at === this.#now) this.#getClaimMemory(job.name).prefersRetry = false;
   }
 
   #recordAttempt(job: JobRow, status: Attempt["status"], reason: string, { worker = "" }: StoredWorkerOptions): void {
@@ -938,61 +625,6 @@ export class JobStore {
   removeAnnouncements(ids: readonly string[]): void {
     for (const id of ids) this.#sql.run("DELETE FROM outbox WHERE id = ?", id);
   }
-}
-
-/** Returns all groups of a database, by name. */
-export function listGroups(sql: Sqlite): Group[] {
-  return sql.all<GroupRow>("SELECT * FROM groups ORDER BY name").map(toGroup);
-}
-
-/** Returns a group; `undefined` if there is none. */
-export function findGroup(sql: Sqlite, name: string): Group | undefined {
-  const row = sql.get<GroupRow>("SELECT * FROM groups WHERE name = ?", name);
-  return row && toGroup(row);
-}
-
-/** Lists the workers of a group with their filters, in all processes. */
-export function listWorkerFilters(sql: Sqlite, name: string): Pick<WorkerStatus, "name" | "filters">[] {
-  return sql.all<WorkerRow>("SELECT * FROM workers WHERE name = ?", name).map(toMember)
-    .map(({ options: { worker = "", filters } }) => ({ name: worker, filters }));
-}
-
-/** Deletes the groups' records of removed events. Call it in a transaction of their database. */
-export function releaseForgotten(sql: Sqlite, ids: readonly string[]): void {
-  if (sql.get("SELECT 1 FROM forgotten") === undefined) return;
-  sql.run("DELETE FROM forgotten WHERE id IN (SELECT value FROM json_each(?))", JSON.stringify(ids));
-}
-
-function toMember({ number, options }: WorkerRow): GroupMember {
-  return { number, options: JSON.parse(options) };
-}
-
-function toGroup({ definition, paused, ...columns }: GroupRow): Group {
-  const { filters, starts, order, settings } = JSON.parse(definition);
-  return { ...columns, filters, starts, order, settings, paused: paused > 0 };
-}
-
-/** Returns the state that an operator sees. */
-export function toPublicState({ state, failures, at }: Pick<JobRow, "state" | "failures" | "at">): JobState {
-  if (state === "cancelling") return "running";
-  return state === "blocked" || (state === "retrying" && failures === 0 && at <= Date.now()) ? "waiting" : state;
-}
-
-/** Returns a job as an operator sees it, without the name of its worker. */
-export function toJobStatus(job: JobRow): JobStatus {
-  const { id, time, topic, failures, priority, at, reason } = job;
-  const state = toPublicState(job);
-  return {
-    id,
-    time,
-    topic: decodeTopic(topic),
-    state,
-    failures,
-    ...priority ? { priority } : {},
-    ...state === "retrying" ? { due: formatEpochMs(Math.max(at, Date.now())) } : {},
-    ...state === "retrying" || state === "waiting" ? {} : { since: formatEpochMs(at) },
-    ...reason === "" ? {} : { reason },
-  };
 }
 
 /** Replaces each NUL, at which a text from SQLite would end. */

@@ -20,7 +20,8 @@ import { isLocked } from "../../../platform/sqlite/sqlite.ts";
 import { programTime } from "../../../platform/time/clock.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
 import { JobClient } from "./job_client.ts";
-import { findGroup, type GroupMember, type JobRow, type JoinRequest } from "./job_store.ts";
+import type { JoinRequest } from "./job_store.ts";
+import { findGroup, type GroupMember, type JobRow } from "./job_tables.ts";
 
 /** Time between two records of the workers' progress, in milliseconds. After a kill, a new filter goes back so far. */
 const PROGRESS_INTERVAL_MS = 30_000;

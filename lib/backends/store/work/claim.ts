@@ -1,0 +1,344 @@
+/**
+ * The claim: the choice of a group's next jobs for its idle workers, in one transaction. Each job takes these steps:
+ *
+ * 1. **Check the group:** its pause, its concurrency limit and its rate.
+ * 2. **Choose a job** among the waiting ones and the due retries. If the backlog may have a better one, read it.
+ * 3. **Defer the job** if it must wait for a running one, and choose again.
+ * 4. **Begin the attempt.**
+ *
+ * A claim blocks the event loop, so each step has a bound. At a bound, it asks to be repeated at once.
+ *
+ * @module
+ */
+import { MAX_PRIORITY } from "../../../core/event/headers.ts";
+import { selectUncovered } from "../../../core/work/group_filters.ts";
+import { isWorkerLoss } from "../../../core/work/rules.ts";
+import { DEFAULT_RETRIES, type Rate } from "../../../core/work/work.ts";
+import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import type { JobBacklog } from "./backlog.ts";
+import type { EventPage, GroupDatabase } from "./group_host.ts";
+import { type Group, hasJobs, type JobRow, listJobs, listNumberedJobs, SELECT_JOB_JSON } from "./job_tables.ts";
+import { tryEnterLane } from "./lanes.ts";
+import { type Bookmarks, type QueueState, type Subset, toSubset } from "./subsets.ts";
+
+const LIST_WAITING_JOBS = `${SELECT_JOB_JSON} WHERE name = ? AND state = ? || '' ORDER BY at, number LIMIT ? + 0`;
+const RETRIES = "INDEXED BY retries WHERE name = ? AND state = 'retrying'";
+const LIST_DUE_RETRIES = `${SELECT_JOB_JSON} ${RETRIES} AND priority = ? AND at <= ? ORDER BY at, number LIMIT ? + 0`;
+const FIND_RETRY_PRIORITY = `SELECT max(priority) AS number FROM jobs ${RETRIES} AND priority < ?`;
+const COUNT_RUNNING_JOBS = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
+
+/** Lists the reasons of running jobs with `?2` failures or more, in the groups of the process of the worker `?1`. */
+const LIST_RUNNING_FAILURES = `SELECT reason FROM jobs
+  WHERE state IN ('running', 'cancelling') AND failures >= ?2 AND name IN (
+    SELECT other.name FROM workers AS own, workers AS other WHERE own.number = ?1 AND (other.number = ?1 OR (
+      other.process = own.process AND own.options ->> 'proxy' IS NOT TRUE AND other.options ->> 'proxy' IS NOT TRUE)))`;
+
+/** Number of attempts that a job remembers. */
+const MAX_STORED_ATTEMPTS = 25;
+
+/** A claim stops prefetching at this many jobs, or bytes for one worker. A slow client keeps its jobs from others. */
+const MAX_PREFETCH_JOBS = 128;
+const MAX_PREFETCH_BYTES = 256 * 1024;
+
+/** Maximum steps of a search in one claim. Each takes a few milliseconds at most. */
+const MAX_SEARCH_STEPS = 8;
+
+/** Maximum number of jobs that one claim blocks or postpones. */
+const MAX_DEFERRED_JOBS = 256;
+
+/** Maximum delay of a suspected poison job while another runs, in milliseconds. With jitter, one is due soon. */
+const SUSPECT_DELAY_MS = 1000;
+
+/** The jobs that a worker wants. */
+export interface Demand {
+  readonly worker: number;
+  /** The worker's filters; `undefined` stands for those of the group. */
+  readonly filters: readonly string[] | undefined;
+  readonly retries: number | undefined;
+  readonly jobs: number;
+  /** Number of further jobs that the worker takes while their payloads are small. */
+  readonly prefetch: number;
+}
+
+/**
+ * The time of the next claim, if jobs must wait. It is `Infinity` if only another change of the group ends the wait,
+ * and `undefined` if only a new event can be a job.
+ */
+type Until = number | undefined;
+
+/** Whether more events followed a page of the backlog. */
+type PageEnd = "more" | "last";
+
+/** The result of a claim. */
+export interface Claim {
+  readonly jobs: JobRow[];
+  readonly until?: Until;
+  /** The end of the page that the claim has read, if any. */
+  readonly page?: PageEnd;
+  /** The last event that was removed before it could become a job. */
+  readonly missedId?: string;
+}
+
+/** The state that a process keeps between its claims of a group. */
+export interface ClaimMemory {
+  /** Whether the next job is a retry, if one is due. */
+  prefersRetry: boolean;
+}
+
+/** The store, as the claim of one group uses it. */
+export interface ClaimContext {
+  readonly database: GroupDatabase;
+  readonly backlog: JobBacklog;
+  readonly bookmarks: Bookmarks;
+  /** The time of the transaction. */
+  readonly now: number;
+  readonly memory: ClaimMemory;
+  /** Returns the group with its current position. */
+  getGroup(): Group;
+  /** Makes jobs of the next page of the backlog, and moves the group's position. */
+  advance(): EventPage | undefined;
+  /** Ends a batch of expired jobs. Returns `false` if more may be left. */
+  tryExpireAll(): boolean;
+  /** Stores the state of a job that has no worker. */
+  updateJob(job: JobRow): void;
+}
+
+/** Begins attempts of the next jobs of a group. */
+export function claimJobs(context: ClaimContext, demands: readonly Demand[]): Claim {
+  if (!context.tryExpireAll()) return { jobs: [], until: context.now };
+  const group = context.getGroup();
+  const formatSubsetKey = ({ filters = group.filters }: Demand) =>
+    selectUncovered(group.filters, filters).length === 0 ? "" : JSON.stringify(filters);
+  const claims = Array.from(
+    Map.groupBy(demands, formatSubsetKey).values(),
+    (demands) => new SubsetClaim(context, demands).run(),
+  );
+  const untils = claims.flatMap(({ until }) => until ?? []);
+  return {
+    jobs: claims.flatMap(({ jobs }) => jobs),
+    until: untils.length === 0 ? undefined : Math.min(...untils),
+    page: claims.findLast(({ page }) => page)?.page,
+    missedId: claims.findLast(({ missedId }) => missedId)?.missedId,
+  };
+}
+
+/** The part of a claim for the workers that may take the same jobs. */
+class SubsetClaim {
+  readonly #context: ClaimContext;
+  readonly #sql: Sqlite;
+  readonly #now: number;
+  readonly #group: Omit<Group, "position">;
+  readonly #demands: readonly Demand[];
+  /** The jobs that the workers may take; `undefined` if they may take all. */
+  readonly #subset: Subset | undefined;
+  /** The subset, unless its jobs must wait for earlier events of any filter. */
+  readonly #searchedSubset: Subset | undefined;
+  /** Number of jobs that one query lists. */
+  readonly #listSize: number;
+  /** The first jobs in each state, in their order. A missing list is read on demand. */
+  readonly #lists: { [State in QueueState]?: JobRow[] } = {};
+  #page: PageEnd | undefined;
+  /** The end of the page that has only the subset's events, once the claim has read one. */
+  #subsetPage: PageEnd | undefined;
+  #missedId: string | undefined;
+  /** The lowest floor for which the claim has completed a search. */
+  #searchedFloor = Infinity;
+  #searchSteps = 0;
+  #deferredJobs = 0;
+
+  constructor(context: ClaimContext, demands: readonly Demand[]) {
+    const group = context.getGroup();
+    this.#context = context;
+    this.#sql = context.database.sql;
+    this.#now = context.now;
+    this.#group = group;
+    this.#demands = demands;
+    this.#subset = toSubset(group, demands[0].filters);
+    this.#searchedSubset = group.order === "id" ? undefined : this.#subset;
+    this.#listSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
+  }
+
+  run(): Claim {
+    const jobs: JobRow[] = [];
+    const until = this.#meetDemands(jobs);
+    return { jobs, until, page: this.#page, missedId: this.#missedId };
+  }
+
+  /** Adds the claimed jobs to a list. The workers prefetch in turn, once all other demand is met. */
+  #meetDemands(jobs: JobRow[]): Until {
+    const turns = this.#demands.map((demand) => ({ ...demand, bytes: 0 }));
+    for (const turn of turns) {
+      for (let count = 0; count < turn.jobs; count++) {
+        const next = this.#checkGroup() ?? this.#takeRunnableJob(turn);
+        if (typeof next !== "object") return next;
+        jobs.push(this.#beginAttempt(next, turn.worker));
+        turn.bytes += next.bytes ?? Infinity;
+      }
+      if (turn.prefetch > 0 && turn.bytes < MAX_PREFETCH_BYTES && jobs.length < MAX_PREFETCH_JOBS) {
+        turns.push({ ...turn, jobs: 1, prefetch: turn.prefetch - 1 });
+      }
+    }
+  }
+
+  // 1. Check the group.
+
+  /** Returns until when no attempt may begin; `undefined` if one may. */
+  #checkGroup(): number | undefined {
+    const { name, paused, settings: { limit, rate } } = this.#group;
+    if (paused || (limit && (this.#sql.getNumber(COUNT_RUNNING_JOBS, name) ?? 0) >= limit)) return Infinity;
+    if (!rate) return undefined;
+    const sql = "SELECT at AS number FROM starts WHERE name = ? AND number = ?";
+    const oldestStart = this.#sql.getNumber(sql, name, this.#countStarts() - rate.jobs + 1) ?? -Infinity;
+    const allowedAt = oldestStart + rate.periodMs;
+    return allowedAt > this.#now ? allowedAt : undefined;
+  }
+
+  #countStarts(): number {
+    return this.#sql.getNumber("SELECT max(number) AS number FROM starts WHERE name = ?", this.#group.name) ?? 0;
+  }
+
+  // 2. Choose a job.
+
+  /** Returns the best job, and first reads as much of the backlog as may have a better one. */
+  #chooseJob(): JobRow | Until {
+    const { memory, backlog } = this.#context;
+    const { prefersRetry } = memory;
+    memory.prefersRetry = !prefersRetry;
+    const retries = this.#lists.retrying ??= this.#listDueJobs("retrying");
+    if (retries === undefined) return this.#now;
+    for (;;) {
+      const waiting = this.#lists.waiting ??= this.#listDueJobs("waiting");
+      if (waiting === undefined) return this.#now;
+      const { job, floor } = selectCandidate(waiting.at(0), retries.at(0), prefersRetry);
+      const needsPage = waiting.length === 0 && this.#hasSpaceForJobs();
+      const subset = this.#searchedSubset;
+      if (needsPage && this.#mayAdvance()) {
+        if (!this.#advance()) continue;
+      } else if (needsPage && subset && this.#page !== "last" && this.#subsetPage === undefined) {
+        this.#subsetPage = backlog.advanceSubset(this.#context.getGroup(), subset) ? "more" : "last";
+      } else if (!this.#needsSearch(floor)) {
+        return job ?? this.#findNextClaimTime() ?? (needsPage ? undefined : Infinity);
+      } else if (this.#searchSteps++ >= MAX_SEARCH_STEPS) {
+        return this.#now;
+      } else if (!backlog.search(this.#context.getGroup(), floor, subset)) {
+        this.#searchedFloor = floor;
+        continue;
+      }
+      // Events have become jobs.
+      if (!this.#context.tryExpireAll()) return this.#now;
+      this.#lists.waiting = undefined;
+    }
+  }
+
+  /** On a full disk, more jobs that cannot begin would take the space that the others need. */
+  #hasSpaceForJobs(): boolean {
+    return !(this.#context.database.isLowOnSpace && hasJobs(this.#sql, this.#group.name, "blocked"));
+  }
+
+  /** The position stays while jobs of other filters wait, since any number of their events may follow. */
+  #mayAdvance(): boolean {
+    return this.#page === undefined && !(this.#searchedSubset && hasJobs(this.#sql, this.#group.name, "waiting"));
+  }
+
+  /** Makes jobs of the next page. Returns whether there was one. */
+  #advance(): boolean {
+    const page = this.#context.advance();
+    this.#page = page === undefined || page.isLast ? "last" : "more";
+    this.#missedId = page?.removed.at(-1)?.id;
+    return page !== undefined;
+  }
+
+  /** Whether the backlog may have an event with a priority above a floor. A full disk has no space for its job. */
+  #needsSearch(floor: number): boolean {
+    if (this.#context.database.isLowOnSpace || this.#page === "last" || this.#subsetPage === "last") return false;
+    return floor < this.#searchedFloor;
+  }
+
+  /** Returns when a page or a retry may give the workers a job. */
+  #findNextClaimTime(): number | undefined {
+    if (this.#page === "more" || this.#subsetPage === "more") return this.#now;
+    // A retry that is due now has another worker's filters.
+    const sql = "SELECT min(at) AS number FROM jobs WHERE name = ? AND state = 'retrying' AND at > ?";
+    return this.#sql.getNumber(sql, this.#group.name, this.#now);
+  }
+
+  /** Lists the next jobs that the workers may take. Returns `undefined` if it has yet to pass jobs of other filters. */
+  #listDueJobs(state: QueueState): JobRow[] | undefined {
+    const { name } = this.#group;
+    if (this.#subset !== undefined) {
+      const numbers = this.#context.bookmarks.scanQueues(name, this.#subset, state, this.#now, this.#listSize);
+      return numbers && listNumberedJobs(this.#sql, numbers);
+    }
+    if (state === "waiting") return listJobs(this.#sql, LIST_WAITING_JOBS, name, state, this.#listSize);
+    // One priority after the other, since a single query would read all retries that are not due.
+    let priority: number | undefined = MAX_PRIORITY + 1;
+    while ((priority = this.#sql.getNumber(FIND_RETRY_PRIORITY, name, priority)) !== undefined) {
+      const jobs = listJobs(this.#sql, LIST_DUE_RETRIES, name, priority, this.#now, this.#listSize);
+      if (jobs.length > 0) return jobs;
+    }
+    return [];
+  }
+
+  // 3. Defer the job.
+
+  /** Takes the next job off its list, and defers those before it that must wait for a running one. */
+  #takeRunnableJob(demand: Demand): JobRow | Until {
+    const { limitPerId } = this.#group.settings;
+    for (; this.#deferredJobs < MAX_DEFERRED_JOBS; this.#deferredJobs++) {
+      const job = this.#chooseJob();
+      if (typeof job !== "object") return job;
+      const state = job.state === "waiting" ? "waiting" : "retrying";
+      this.#lists[state] = this.#lists[state]?.length === 1 ? undefined : this.#lists[state]?.slice(1);
+      if (this.#isSecondSuspect(job, demand)) {
+        const at = this.#now + Math.ceil(Math.random() * SUSPECT_DELAY_MS);
+        this.#context.updateJob({ ...job, state: "retrying", at });
+      } else if (!limitPerId || tryEnterLane(this.#sql, this.#group, job)) return job;
+    }
+    return this.#now;
+  }
+
+  /**
+   * Whether a job is suspected of killing its worker, and another suspect runs. A crash fails all jobs of a process.
+   * So the jobs that keep losing their worker run one at a time, and only the poison job dies.
+   */
+  #isSecondSuspect({ failures, reason }: JobRow, { worker, retries = DEFAULT_RETRIES }: Demand): boolean {
+    // One loss may be a deployment. It makes a suspect only of a job that would not survive another.
+    const minFailures = Math.min(2, retries);
+    if (failures < minFailures || !isWorkerLoss(reason)) return false;
+    return this.#sql.allArrays<[string]>(LIST_RUNNING_FAILURES, worker, minFailures).flat().some(isWorkerLoss);
+  }
+
+  // 4. Begin the attempt.
+
+  #beginAttempt(job: JobRow, worker: number): JobRow {
+    const { rate } = this.#group.settings;
+    if (rate) this.#recordStart(rate);
+    const attempts = job.attempts + 1;
+    const update = "UPDATE jobs SET state = 'running', at = ?, worker = ?, attempts = ? WHERE number = ?";
+    this.#sql.run(update, this.#now, worker, attempts, job.number);
+    if (attempts > MAX_STORED_ATTEMPTS) {
+      this.#sql.run("DELETE FROM attempts WHERE job = ? AND number <= ?", job.number, attempts - MAX_STORED_ATTEMPTS);
+    }
+    return { ...job, state: "running", at: this.#now, worker, attempts };
+  }
+
+  #recordStart(rate: Rate): void {
+    const { name } = this.#group;
+    const number = this.#countStarts() + 1;
+    this.#sql.run("INSERT INTO starts VALUES (?, ?, ?)", name, number, this.#now);
+    this.#sql.run("DELETE FROM starts WHERE name = ? AND number <= ?", name, number - rate.jobs);
+  }
+}
+
+/**
+ * Selects the first waiting job or the first due retry. Within a priority they alternate, so that neither starves.
+ *
+ * @returns the job, and the floor above which the priority of an event in the backlog comes before it
+ */
+function selectCandidate(waiting: JobRow | undefined, retry: JobRow | undefined, prefersRetry: boolean) {
+  const [preferred, other] = prefersRetry ? [retry, waiting] : [waiting, retry];
+  const job = other !== undefined && other.priority > (preferred?.priority ?? -Infinity) ? other : preferred;
+  // In the turn of new jobs, an event with the priority of a retry comes first. The next page may not have it.
+  const yields = job?.state === "retrying" && !prefersRetry && (job.priority > 0 || waiting !== undefined);
+  return { job, floor: (job?.priority ?? 0) - Number(yields) };
+}

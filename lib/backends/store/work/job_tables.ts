@@ -1,0 +1,209 @@
+/**
+ * The tables in which all processes of a bus share its work groups, the types of their rows, and the common queries.
+ *
+ * @module
+ */
+import type { EventHead } from "../../../core/event/event.ts";
+import { decodeTopic } from "../../../core/event/topic.ts";
+import type {
+  GroupSettings,
+  JobState,
+  JobStatus,
+  RawWorkOptions,
+  WorkerStatus,
+  WorkOrder,
+} from "../../../core/work/work.ts";
+import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
+import type { GroupCursor } from "./group_host.ts";
+
+const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
+
+const MAY_EXPIRE = "expires NOT NULL AND state IN ('blocked', 'waiting', 'retrying')";
+
+/** The jobs that have expired by the time `?1`. Until `at`, a lost attempt may still run, so its lane stays blocked. */
+export const EXPIRED_JOBS = `jobs INDEXED BY expiring_jobs WHERE expires <= ?1 AND at <= ?1 AND ${MAY_EXPIRE}`;
+
+/** The tables. `name` is always that of a group, and times are milliseconds since 1970. */
+export const JOB_SCHEMA: readonly string[] = [
+  // `clock` is about the latest time at which the group has changed. `done` counts the done jobs that it has forgotten,
+  // and `expired` all expired ones.
+  `CREATE TABLE groups (name TEXT PRIMARY KEY, definition TEXT NOT NULL, position TEXT NOT NULL,
+    paused INTEGER NOT NULL, done INTEGER NOT NULL, clock INTEGER NOT NULL, expired INTEGER NOT NULL) STRICT, WITHOUT ROWID`,
+  // `process` is the key of a process's lock. A worker without a process has one job, under a lease.
+  `CREATE TABLE workers (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, process TEXT,
+    options TEXT NOT NULL, since INTEGER NOT NULL) STRICT`,
+  `CREATE TABLE leases (worker INTEGER PRIMARY KEY REFERENCES workers ON DELETE CASCADE, secret TEXT NOT NULL,
+    duration INTEGER NOT NULL, expires INTEGER NOT NULL) STRICT`,
+  "CREATE INDEX by_expiry ON leases (expires)",
+  // `at` is when a retrying job is due, and since when another one has had its state. For a waiting or blocked
+  // job, it is the result of `toQueueRank`.
+  // `lanes.ts` explains `lane`.
+  // A done job has the start of its last attempt, and the name of that worker. So most jobs write no attempt.
+  `CREATE TABLE jobs (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, id TEXT NOT NULL, time TEXT NOT NULL,
+    topic TEXT NOT NULL, state TEXT NOT NULL, lane TEXT, at INTEGER NOT NULL DEFAULT 0, worker INTEGER,
+    attempts INTEGER NOT NULL DEFAULT 0, failures INTEGER NOT NULL DEFAULT 0, reason TEXT NOT NULL DEFAULT '',
+    bytes INTEGER, expires INTEGER, priority INTEGER NOT NULL DEFAULT 0, started INTEGER, finisher TEXT,
+    UNIQUE (name, id)) STRICT`,
+  "CREATE INDEX by_state ON jobs (name, state, at)",
+  // Compare `state` with `? || ''`. For a bare parameter, this index makes SQLite compile the statement for each call.
+  "CREATE INDEX retries ON jobs (name, priority, at) WHERE state = 'retrying'",
+  "CREATE INDEX by_lane ON jobs (name, lane) WHERE lane NOT NULL",
+  `CREATE INDEX expiring_jobs ON jobs (name, expires) WHERE ${MAY_EXPIRE}`,
+  // An attempt that is running or done has a row only if it has output. That row stays `running`.
+  `CREATE TABLE attempts (job INTEGER REFERENCES jobs ON DELETE CASCADE, number INTEGER, worker TEXT NOT NULL,
+    started INTEGER NOT NULL, ended INTEGER, status TEXT NOT NULL, reason TEXT NOT NULL,
+    text TEXT NOT NULL DEFAULT '', skipped INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (job, number)) STRICT, WITHOUT ROWID`,
+  // The stored events that the group may read, but must skip: their jobs have left the history, or they are older than
+  // their filter. Prune deletes the rows.
+  `CREATE TABLE forgotten (id TEXT, ${GROUP_COLUMN}, PRIMARY KEY (id, name)) STRICT, WITHOUT ROWID`,
+  // A search has found all events up to `position` whose priority is above `floor`. `backlog.ts` explains both tables.
+  `CREATE TABLE searches (${GROUP_COLUMN}, floor INTEGER, position TEXT NOT NULL, PRIMARY KEY (name, floor))
+    STRICT, WITHOUT ROWID`,
+  // The events of a lane are jobs up to `position`. After it, a search has found `priority`. The table also has
+  // the bookmarks of `subsets.ts`.
+  `CREATE TABLE lanes (${GROUP_COLUMN}, lane TEXT NOT NULL, priority INTEGER, position TEXT,
+    UNIQUE (name, lane)) STRICT`,
+  // The last attempts of a group with a rate.
+  `CREATE TABLE starts (${GROUP_COLUMN}, number INTEGER, at INTEGER NOT NULL, PRIMARY KEY (name, number)) STRICT, WITHOUT ROWID`,
+  // The ends of jobs that have yet to be published.
+  `CREATE TABLE outbox (id TEXT NOT NULL UNIQUE, topic TEXT NOT NULL, payload TEXT NOT NULL,
+    attempts INTEGER NOT NULL) STRICT`,
+];
+
+const JOB_MEMBERS = "number name id time topic state lane at worker attempts failures reason bytes expires priority"
+  .split(" ");
+
+/** Begins a query for {@linkcode listJobs}. An object from SQLite is slower to make and to copy than its JSON. */
+export const SELECT_JOB_JSON = `SELECT json_object(${
+  JOB_MEMBERS.map((name) => `'${name}', ${name}`)
+}) AS json FROM jobs`;
+
+const LIST_NUMBERED_JOBS = `${SELECT_JOB_JSON} WHERE number IN (SELECT value FROM json_each(?)) ORDER BY at, number`;
+
+/** A group. */
+export interface Group extends GroupCursor {
+  readonly order: WorkOrder;
+  readonly settings: GroupSettings;
+  readonly paused: boolean;
+  /** Number of the done jobs that the group has forgotten. */
+  readonly done: number;
+  /** Number of the jobs that have ended as expired. */
+  readonly expired: number;
+  /** The approximate time of the group's last change. */
+  readonly clock: number;
+}
+
+type GroupRow = Pick<Group, "name" | "position" | "done" | "expired" | "clock"> & {
+  definition: string;
+  paused: number;
+};
+
+/** The options of a worker that are stored, since they still apply after its process has died. */
+export type StoredWorkerOptions =
+  & Pick<RawWorkOptions, "retries" | "backoffMs" | "graceMs" | "worker" | "sync" | "proxy" | "address">
+  & Pick<WorkerStatus, "filters">;
+
+/** A worker of a group. */
+export interface GroupMember {
+  readonly number: number;
+  readonly options: StoredWorkerOptions;
+}
+
+/** A row of the table of workers. */
+export type WorkerRow = { number: number; name: string; options: string };
+
+/** A state in the table. A `blocked` job waits for another one of its lane, and a `cancelling` one still runs. */
+export type StoredState = JobState | "blocked" | "cancelling";
+
+/** A row of the table of jobs. */
+export interface JobRow extends EventHead {
+  readonly number: number;
+  readonly name: string;
+  readonly state: StoredState;
+  readonly lane: string | null;
+  readonly at: number;
+  readonly worker: number | null;
+  readonly attempts: number;
+  readonly failures: number;
+  readonly reason: string;
+  /** The size of the job's payload, if that is known. */
+  readonly bytes: number | null;
+  /** When the job's event expires. */
+  readonly expires: number | null;
+  readonly priority: number;
+  /** The start and the worker of the last attempt, once the job is done. */
+  readonly started?: number | null;
+  readonly finisher?: string | null;
+}
+
+/** Returns the jobs of a query that begins with {@linkcode SELECT_JOB_JSON}. */
+export function listJobs(sql: Sqlite, query: string, ...values: (string | number | null)[]): JobRow[] {
+  return sql.all<{ json: string }>(query, ...values).map(({ json }) => JSON.parse(json));
+}
+
+/** Returns the jobs with some numbers, in the order of their queue. */
+export function listNumberedJobs(sql: Sqlite, numbers: readonly number[]): JobRow[] {
+  return listJobs(sql, LIST_NUMBERED_JOBS, JSON.stringify(numbers));
+}
+
+/** Whether a group has a job in a state. */
+export function hasJobs(sql: Sqlite, name: string, state: StoredState): boolean {
+  return sql.get("SELECT 1 FROM jobs WHERE name = ? AND state = ? || ''", name, state) !== undefined;
+}
+
+/** Returns all groups of a database, by name. */
+export function listGroups(sql: Sqlite): Group[] {
+  return sql.all<GroupRow>("SELECT * FROM groups ORDER BY name").map(toGroup);
+}
+
+/** Returns a group; `undefined` if there is none. */
+export function findGroup(sql: Sqlite, name: string): Group | undefined {
+  const row = sql.get<GroupRow>("SELECT * FROM groups WHERE name = ?", name);
+  return row && toGroup(row);
+}
+
+/** Lists the workers of a group with their filters, in all processes. */
+export function listWorkerFilters(sql: Sqlite, name: string): Pick<WorkerStatus, "name" | "filters">[] {
+  return sql.all<WorkerRow>("SELECT * FROM workers WHERE name = ?", name).map(toMember)
+    .map(({ options: { worker = "", filters } }) => ({ name: worker, filters }));
+}
+
+/** Deletes the groups' records of removed events. Call it in a transaction of their database. */
+export function releaseForgotten(sql: Sqlite, ids: readonly string[]): void {
+  if (sql.get("SELECT 1 FROM forgotten") === undefined) return;
+  sql.run("DELETE FROM forgotten WHERE id IN (SELECT value FROM json_each(?))", JSON.stringify(ids));
+}
+
+/** Returns the worker of a row. */
+export function toMember({ number, options }: WorkerRow): GroupMember {
+  return { number, options: JSON.parse(options) };
+}
+
+function toGroup({ definition, paused, ...columns }: GroupRow): Group {
+  const { filters, starts, order, settings } = JSON.parse(definition);
+  return { ...columns, filters, starts, order, settings, paused: paused > 0 };
+}
+
+/** Returns the state that an operator sees. */
+export function toPublicState({ state, failures, at }: Pick<JobRow, "state" | "failures" | "at">): JobState {
+  if (state === "cancelling") return "running";
+  return state === "blocked" || (state === "retrying" && failures === 0 && at <= Date.now()) ? "waiting" : state;
+}
+
+/** Returns a job as an operator sees it, without the name of its worker. */
+export function toJobStatus(job: JobRow): JobStatus {
+  const { id, time, topic, failures, priority, at, reason } = job;
+  const state = toPublicState(job);
+  return {
+    id,
+    time,
+    topic: decodeTopic(topic),
+    state,
+    failures,
+    ...priority ? { priority } : {},
+    ...state === "retrying" ? { due: formatEpochMs(Math.max(at, Date.now())) } : {},
+    ...state === "retrying" || state === "waiting" ? {} : { since: formatEpochMs(at) },
+    ...reason === "" ? {} : { reason },
+  };
+}
