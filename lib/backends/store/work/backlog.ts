@@ -15,14 +15,13 @@
 import { MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic, encodeTopic } from "../../../core/event/topic.ts";
 import { compileSelector } from "../../../core/work/announcements.ts";
-import type { WorkOrder } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_host.ts";
-import { chooseQueueState, ID_LANE_PREFIX, toLane, toQueueRank } from "./lanes.ts";
+import { chooseQueueState, ID_LANE_PREFIX, type LaneRules, toLane, toQueueRank } from "./lanes.ts";
 import { type Bookmarks, IS_BOOKMARK, IS_PROGRESS, type Subset } from "./subsets.ts";
 
-/** A group, with its rule for lanes. */
-type OrderedGroup = GroupCursor & { readonly order: WorkOrder };
+/** A group, with its rules for lanes. */
+type OrderedGroup = GroupCursor & LaneRules;
 
 /** The backlogs of the groups of one bus. Call its methods in a transaction. */
 export class JobBacklog {
@@ -167,7 +166,7 @@ export function addJobs(sql: Sqlite, group: OrderedGroup, events: readonly Backl
     VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`;
   for (const event of selectNewEvents(sql, group, events)) {
     const { id, time, topic, bytes = null, expires = null, priority = 0 } = event;
-    const { state, lane } = chooseQueueState(sql, group, topic);
+    const { state, lane } = chooseQueueState(sql, group, topic, priority);
     const rank = toQueueRank(priority);
     sql.run(insert, group.name, id, time, encodeTopic(topic), state, lane, bytes, expires, priority, rank);
   }

@@ -6,6 +6,8 @@
  * 3. **Defer the job** if it must wait for a running one, and choose again.
  * 4. **Begin the attempt.**
  *
+ * Only a job can take its id's turn, so a group with a limit per id first makes jobs of its backlog.
+ *
  * A claim blocks the event loop, so each step has a bound. At a bound, it asks to be repeated at once.
  *
  * @module
@@ -15,10 +17,11 @@ import { selectUncovered } from "../../../core/work/group_filters.ts";
 import { isWorkerLoss } from "../../../core/work/rules.ts";
 import { DEFAULT_RETRIES, type Rate } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import { parseEpochMs } from "../../../platform/time/clock.ts";
 import type { JobBacklog } from "./backlog.ts";
 import type { EventPage, GroupDatabase } from "./group_host.ts";
 import { type Group, hasJobs, type JobRow, listJobs, listNumberedJobs, SELECT_JOB_JSON } from "./job_tables.ts";
-import { tryEnterLane } from "./lanes.ts";
+import { deferIfLaneIsFull, enterLane } from "./lanes.ts";
 import { type Bookmarks, type QueueState, type Subset, toSubset } from "./subsets.ts";
 
 const LIST_WAITING_JOBS = `${SELECT_JOB_JSON} WHERE name = ? AND state = ? || '' ORDER BY at, number LIMIT ? + 0`;
@@ -42,6 +45,9 @@ const MAX_PREFETCH_BYTES = 256 * 1024;
 
 /** Maximum steps of a search in one claim. Each takes a few milliseconds at most. */
 const MAX_SEARCH_STEPS = 8;
+
+/** Maximum number of pages that a group reads ahead in a row. Then a job begins, however fast events arrive. */
+const MAX_PAGES_IN_A_ROW = 32;
 
 /** Maximum number of jobs that one claim blocks or postpones. */
 const MAX_DEFERRED_JOBS = 256;
@@ -83,6 +89,8 @@ export interface Claim {
 export interface ClaimMemory {
   /** Whether the next job is a retry, if one is due. */
   prefersRetry: boolean;
+  /** Number of pages that the group has read ahead since it last looked for a job. */
+  pagesRead: number;
 }
 
 /** The store, as the claim of one group uses it. */
@@ -101,18 +109,22 @@ export interface ClaimContext {
   tryExpireAll(): boolean;
   /** Stores the state of a job that has no worker. */
   updateJob(job: JobRow): void;
+  /** Lets the jobs begin that have waited behind one. */
+  unblockLane(job: JobRow): void;
 }
 
 /** Begins attempts of the next jobs of a group. */
 export function claimJobs(context: ClaimContext, demands: readonly Demand[]): Claim {
   if (!context.tryExpireAll()) return { jobs: [], until: context.now };
+  const ahead = readAhead(context);
+  if (ahead.until !== undefined) return ahead;
   const group = context.getGroup();
   const formatSubsetKey = ({ filters = group.filters }: Demand) =>
     selectUncovered(group.filters, filters).length === 0 ? "" : JSON.stringify(filters);
-  const claims = Array.from(
-    Map.groupBy(demands, formatSubsetKey).values(),
-    (demands) => new SubsetClaim(context, demands).run(),
-  );
+  const claims = [ahead];
+  for (const subsetDemands of Map.groupBy(demands, formatSubsetKey).values()) {
+    claims.push(new SubsetClaim(context, subsetDemands, ahead.page).run());
+  }
   const untils = claims.flatMap(({ until }) => until ?? []);
   return {
     jobs: claims.flatMap(({ jobs }) => jobs),
@@ -120,6 +132,23 @@ export function claimJobs(context: ClaimContext, demands: readonly Demand[]): Cl
     page: claims.findLast(({ page }) => page)?.page,
     missedId: claims.findLast(({ missedId }) => missedId)?.missedId,
   };
+}
+
+/** Reads a page, if the group needs its whole backlog as jobs. The result has `until` if more must come first. */
+function readAhead(context: ClaimContext): Claim {
+  const { memory, database, now } = context;
+  const { paused, settings } = context.getGroup();
+  if (!settings.limitPerId || paused || database.isLowOnSpace) return { jobs: [] };
+  const page = context.advance();
+  const claim = { jobs: [], ...describePage(page) };
+  if (page !== undefined && !context.tryExpireAll()) return { ...claim, until: now };
+  if (claim.page === "more" && ++memory.pagesRead < MAX_PAGES_IN_A_ROW) return { ...claim, until: now };
+  memory.pagesRead = 0;
+  return claim;
+}
+
+function describePage(page: EventPage | undefined): Pick<Claim, "page" | "missedId"> {
+  return { page: page === undefined || page.isLast ? "last" : "more", missedId: page?.removed.at(-1)?.id };
 }
 
 /** The part of a claim for the workers that may take the same jobs. */
@@ -146,8 +175,10 @@ class SubsetClaim {
   #searchSteps = 0;
   #deferredJobs = 0;
 
-  constructor(context: ClaimContext, demands: readonly Demand[]) {
+  /** @param page the end of the page that the claim has read ahead */
+  constructor(context: ClaimContext, demands: readonly Demand[], page: PageEnd | undefined) {
     const group = context.getGroup();
+    this.#page = page;
     this.#context = context;
     this.#sql = context.database.sql;
     this.#now = context.now;
@@ -209,7 +240,8 @@ class SubsetClaim {
     for (;;) {
       const waiting = this.#lists.waiting ??= this.#listDueJobs("waiting");
       if (waiting === undefined) return this.#now;
-      const { job, floor } = selectCandidate(waiting.at(0), retries.at(0), prefersRetry);
+      const [first, retry] = [waiting.at(0), retries.at(0)];
+      const { job, floor } = selectCandidate(first, retry, prefersRetry && !this.#isBehind(retry, first));
       const needsPage = waiting.length === 0 && this.#hasSpaceForJobs();
       const subset = this.#searchedSubset;
       if (needsPage && this.#mayAdvance()) {
@@ -230,6 +262,12 @@ class SubsetClaim {
     }
   }
 
+  /** Under a limit per id, a retry without a failure has gone to the back, behind the events published until then. */
+  #isBehind(retry: JobRow | undefined, waiting: JobRow | undefined): boolean {
+    if (!this.#group.settings.limitPerId || retry?.failures !== 0 || waiting === undefined) return false;
+    return retry.at >= parseEpochMs(waiting.time);
+  }
+
   /** On a full disk, more jobs that cannot begin would take the space that the others need. */
   #hasSpaceForJobs(): boolean {
     return !(this.#context.database.isLowOnSpace && hasJobs(this.#sql, this.#group.name, "blocked"));
@@ -243,8 +281,7 @@ class SubsetClaim {
   /** Makes jobs of the next page. Returns whether there was one. */
   #advance(): boolean {
     const page = this.#context.advance();
-    this.#page = page === undefined || page.isLast ? "last" : "more";
-    this.#missedId = page?.removed.at(-1)?.id;
+    ({ page: this.#page, missedId: this.#missedId } = describePage(page));
     return page !== undefined;
   }
 
@@ -283,18 +320,24 @@ class SubsetClaim {
 
   /** Takes the next job off its list, and defers those before it that must wait for a running one. */
   #takeRunnableJob(demand: Demand): JobRow | Until {
-    const { limitPerId } = this.#group.settings;
     for (; this.#deferredJobs < MAX_DEFERRED_JOBS; this.#deferredJobs++) {
       const job = this.#chooseJob();
       if (typeof job !== "object") return job;
       const state = job.state === "waiting" ? "waiting" : "retrying";
       this.#lists[state] = this.#lists[state]?.length === 1 ? undefined : this.#lists[state]?.slice(1);
-      if (this.#isSecondSuspect(job, demand)) {
-        const at = this.#now + Math.ceil(Math.random() * SUSPECT_DELAY_MS);
-        this.#context.updateJob({ ...job, state: "retrying", at });
-      } else if (!limitPerId || tryEnterLane(this.#sql, this.#group, job)) return job;
+      const deferred = this.#defer(job, demand);
+      if (deferred === undefined) return job;
+      this.#context.updateJob(deferred);
     }
     return this.#now;
+  }
+
+  /** Returns a job in the state in which it must wait; `undefined` if it may begin. */
+  #defer(job: JobRow, demand: Demand): JobRow | undefined {
+    if (this.#isSecondSuspect(job, demand)) {
+      return { ...job, state: "retrying", at: this.#now + Math.ceil(Math.random() * SUSPECT_DELAY_MS) };
+    }
+    return this.#group.settings.limitPerId ? deferIfLaneIsFull(this.#sql, this.#group, job, this.#now) : undefined;
   }
 
   /**
@@ -311,7 +354,7 @@ class SubsetClaim {
   // 4. Begin the attempt.
 
   #beginAttempt(job: JobRow, worker: number): JobRow {
-    const { rate } = this.#group.settings;
+    const { rate, limitPerId } = this.#group.settings;
     if (rate) this.#recordStart(rate);
     const attempts = job.attempts + 1;
     const update = "UPDATE jobs SET state = 'running', at = ?, worker = ?, attempts = ? WHERE number = ?";
@@ -319,7 +362,16 @@ class SubsetClaim {
     if (attempts > MAX_STORED_ATTEMPTS) {
       this.#sql.run("DELETE FROM attempts WHERE job = ? AND number <= ?", job.number, attempts - MAX_STORED_ATTEMPTS);
     }
+    if (limitPerId !== undefined) this.#leaveQueue(job);
     return { ...job, state: "running", at: this.#now, worker, attempts };
+  }
+
+  /** Moves a job from its queue into its lane, so that the next one of the queue is due. */
+  #leaveQueue(job: JobRow): void {
+    enterLane(this.#sql, job);
+    this.#context.unblockLane(job);
+    // Listing the retries for each job would be slow. The new one matters now only if it may be the first.
+    if (job.priority > (this.#lists.retrying?.at(0)?.priority ?? -Infinity)) this.#lists.retrying = undefined;
   }
 
   #recordStart(rate: Rate): void {

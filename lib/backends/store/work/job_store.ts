@@ -72,7 +72,7 @@ import {
   toPublicState,
   type WorkerRow,
 } from "./job_tables.ts";
-import { chooseQueueState, clearLanes, enterLane, listNextInLane, toQueueRank } from "./lanes.ts";
+import { chooseQueueState, clearLanes, enterLane, listNextInLane, splitQueuesByTopic, toQueueRank } from "./lanes.ts";
 import { Bookmarks, toSubset } from "./subsets.ts";
 
 /** Number of finished jobs that a group forgets at once on a full disk. */
@@ -185,8 +185,8 @@ export class JobStore {
     this.#groupCache.delete(name);
   }
 
-  #writeDefinition({ name, filters, starts, order, settings }: Group): void {
-    this.#setGroupColumn(name, "definition", formatFiniteJson({ filters, starts, order, settings }));
+  #writeDefinition({ name, filters, starts, order, settings, hasTopicQueues }: Group): void {
+    this.#setGroupColumn(name, "definition", formatFiniteJson({ filters, starts, order, settings, hasTopicQueues }));
   }
 
   /** Adds filters to a group. Returns a message that says where they begin. */
@@ -263,7 +263,9 @@ export class JobStore {
     this.#writeDefinition({ ...this.getGroup(name), order, settings });
     if (settings.limitPerId !== group.settings.limitPerId) this.#applyLimitPerId(name);
     const worker = replaceNuls(options.worker?.slice(0, MAX_WORKER_NAME_LENGTH) ?? "");
-    return { member: this.#addWorker(name, process, { ...options, worker, filters }), notice };
+    const member = this.#addWorker(name, process, { ...options, worker, filters });
+    this.#splitQueuesForSubsets(this.getGroup(name));
+    return { member, notice };
   }
 
   /** @throws {BusError} If the group has jobs that may have left the new order already. */
@@ -288,6 +290,15 @@ export class JobStore {
       enterLane(this.#sql, job);
       this.#unblockLane(job);
     }
+  }
+
+  /** Keeps the jobs of one worker from waiting in a queue behind a job that no worker takes. */
+  #splitQueuesForSubsets(group: Group): void {
+    if (group.settings.limitPerId === undefined || group.hasTopicQueues) return;
+    if (!listWorkerFilters(this.#sql, group.name).some(({ filters }) => toSubset(group, filters))) return;
+    this.#writeDefinition({ ...group, hasTopicQueues: true });
+    splitQueuesByTopic(this.#sql, group.name);
+    this.#backlog.restartSearches(group);
   }
 
   /** Records how far some live workers have come. It writes nothing unless events have been published. */
@@ -393,11 +404,12 @@ export class JobStore {
       advance: () => this.#advance(name),
       tryExpireAll: () => this.expireJobs(name) < EXPIRY_BATCH_SIZE,
       updateJob: (job) => this.#updateJob(job),
+      unblockLane: (job) => this.#unblockLane(job),
     }, demands);
   }
 
   #getClaimMemory(name: string): ClaimMemory {
-    const memory = this.#claimMemories.get(name) ?? { prefersRetry: false };
+    const memory = this.#claimMemories.get(name) ?? { prefersRetry: false, pagesRead: 0 };
     this.#claimMemories.set(name, memory);
     return memory;
   }
@@ -473,7 +485,7 @@ export class JobStore {
     const at = this.#computeDeadline(Math.max(Math.min((delayMs || 0) - elapsedMs, remainingTtlMs), graceMs));
     const leavesLane = limitPerId !== undefined && graceMs === 0;
     this.#updateJob({ ...ended, state: "retrying", at, lane: leavesLane ? null : job.lane });
-    if (leavesLane) this.#unblockLane(job);
+    if (limitPerId !== undefined) this.#unblockLane(job);
     // An immediate retry must not starve new jobs.
     if (at === this.#now) this.#getClaimMemory(job.name).prefersRetry = false;
   }
@@ -517,9 +529,9 @@ export class JobStore {
   /** Lets the next jobs of a lane begin, once one that has left its lane has had the time to stop. */
   #unblockLane(job: JobRow, graceMs = 0): void {
     if (job.state === "blocked") return;
-    for (const next of listNextInLane(this.#sql, this.getGroup(job.name), job)) {
-      if (graceMs > 0) this.#updateJob({ ...next, state: "retrying", at: this.#computeDeadline(graceMs) });
-      else this.#updateJob({ ...next, state: "waiting" });
+    const group = this.getGroup(job.name);
+    for (const next of listNextInLane(this.#sql, group, job, this.#now, this.#computeDeadline(graceMs))) {
+      this.#updateJob(next);
     }
   }
 
@@ -558,7 +570,7 @@ export class JobStore {
     if (!(isEnded || job.state === "retrying") || hasPassed(job.expires)) return false;
     if (job.state === "cancelled" && !compileSelector(this.getGroup(job.name))(decodeTopic(job.topic))) return false;
     const queueState = isEnded
-      ? chooseQueueState(this.#sql, this.getGroup(job.name), decodeTopic(job.topic))
+      ? chooseQueueState(this.#sql, this.getGroup(job.name), decodeTopic(job.topic), job.priority)
       : { state: "waiting" as const };
     this.#updateJob({ ...job, ...queueState, at: toQueueRank(job.priority), failures: 0, reason: "" });
     return true;

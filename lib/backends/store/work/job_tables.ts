@@ -85,6 +85,8 @@ const LIST_NUMBERED_JOBS = `${SELECT_JOB_JSON} WHERE number IN (SELECT value FRO
 export interface Group extends GroupCursor {
   readonly order: WorkOrder;
   readonly settings: GroupSettings;
+  /** Whether each topic has its own queue under a limit per id. `lanes.ts` explains that. */
+  readonly hasTopicQueues?: boolean;
   readonly paused: boolean;
   /** Number of the done jobs that the group has forgotten. */
   readonly done: number;
@@ -181,8 +183,8 @@ export function toMember({ number, options }: WorkerRow): GroupMember {
 }
 
 function toGroup({ definition, paused, ...columns }: GroupRow): Group {
-  const { filters, starts, order, settings } = JSON.parse(definition);
-  return { ...columns, filters, starts, order, settings, paused: paused > 0 };
+  const { filters, starts, order, settings, hasTopicQueues } = JSON.parse(definition);
+  return { ...columns, filters, starts, order, settings, hasTopicQueues, paused: paused > 0 };
 }
 
 /** Returns the state that an operator sees. */

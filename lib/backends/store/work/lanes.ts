@@ -4,44 +4,34 @@
  * | the group has | a job is in its lane | it is blocked |
  * | --- | --- | --- |
  * | an order | until it ends | from the start, if the lane has another job |
- * | a limit per id | while it may be running | when a worker would take it, if the lane is full |
+ * | a limit per id | while it may be running | unless it is the first of its queue, and the lane has a free slot |
  *
- * Under a limit, a blocked job waits in a queue beside its lane. Its column `lane` has the lane, the number of its
- * filter and the rank of its priority. So the index `by_lane` both counts a lane and finds its next jobs. Each filter
- * has its own queue, since it may lack a worker.
+ * Under a limit, a job waits in a queue beside its lane. Its column `lane` has the lane and the rank of its priority,
+ * so the index `by_lane` both counts a lane and finds its next job. When a job begins, the next one of its queue
+ * becomes a retry that is due now. That puts it behind the first jobs of the other ids, and so the ids take turns.
+ *
+ * Once a worker takes only some of the group's jobs, the first job of a queue may lack a worker. From then on, each
+ * topic has its own queue.
  *
  * @module
  */
 import { MAX_PRIORITY } from "../../../core/event/headers.ts";
 import { decodeTopic, encodeTopic, topicToTypeAndId } from "../../../core/event/topic.ts";
-import { filterCovers } from "../../../core/filter/filter.ts";
-import type { GroupSettings, WorkOrder } from "../../../core/work/work.ts";
+import type { WorkOrder } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import { type Group, type JobRow, listJobs, SELECT_JOB_JSON } from "./job_tables.ts";
 
 /** The prefix of the lane of an id. No encoded topic has a slash, so an id never shares the lane of a topic. */
 export const ID_LANE_PREFIX = "/";
 
-/** Separates the parts of a place in a queue. No encoded topic has a control character. */
-const SEPARATOR = "\t";
+/** Whether a job is in a queue, whose column `lane` is `LANE\tTOPIC\tRANK`. No encoded topic has a tab. */
+const IS_QUEUED = "instr(lane, '\t')";
 
-/** Maximum number of jobs that leave a queue at once, after a limit was raised or removed. */
-const MAX_UNBLOCKED_JOBS = 16;
+const FIND_NEXT_IN_LANE = `${SELECT_JOB_JSON} WHERE name = ? AND lane = ? ORDER BY number LIMIT 1`;
+const FIND_NEXT_IN_QUEUES = `${SELECT_JOB_JSON} WHERE name = ? AND lane > ? AND lane < ? ORDER BY lane, number LIMIT 1`;
 
 /** The members of a group that decide its lanes. */
-interface LaneRules {
-  readonly name: string;
-  readonly filters: readonly string[];
-  readonly order: WorkOrder;
-  readonly settings: GroupSettings;
-}
-
-/** The columns of a job that decide its place in a lane. */
-interface LaneJob {
-  readonly number: number;
-  readonly topic: string;
-  readonly priority: number;
-  readonly lane: string | null;
-}
+export type LaneRules = Pick<Group, "name" | "order" | "settings" | "hasTopicQueues">;
 
 /** Returns the lane of a topic, by its id or as a whole; `null` for `"none"`. */
 export function toLane(order: WorkOrder, decodedTopic: string): string | null {
@@ -51,72 +41,91 @@ export function toLane(order: WorkOrder, decodedTopic: string): string | null {
   return parts?.id ? ID_LANE_PREFIX + topic.slice(parts.type.length) : topic;
 }
 
-/** Returns the state and the lane with which the job of a topic enters the queue. */
-export function chooseQueueState(sql: Sqlite, { name, order }: Pick<LaneRules, "name" | "order">, topic: string) {
-  const lane = toLane(order, topic);
+/** Returns the column `lane` of a job that waits under a limit per id. */
+function toQueue({ hasTopicQueues }: LaneRules, decodedTopic: string, priority: number): string {
+  const rank = `${MAX_PRIORITY - priority}`.padStart(3, "0");
+  return `${toLane("id", decodedTopic)}\t${hasTopicQueues ? encodeTopic(decodedTopic) : ""}\t${rank}`;
+}
+
+/** Returns the column `at` of a waiting job. So the index `by_state` has the highest priority first. */
+export function toQueueRank(priority: number): number {
+  return 0 - priority;
+}
+
+/** Returns the state and the lane with which a job begins to wait. */
+export function chooseQueueState(sql: Sqlite, group: LaneRules, decodedTopic: string, priority: number) {
+  const { name, order, settings } = group;
+  const lane = settings.limitPerId ? toQueue(group, decodedTopic, priority) : toLane(order, decodedTopic);
   const isBusy = lane !== null && sql.get("SELECT 1 FROM jobs WHERE name = ? AND lane = ?", name, lane);
   return { state: isBusy ? "blocked" : "waiting", lane } as const;
 }
 
-/** Takes a slot in the lane of a job's id, or blocks the job if the lane is full. Returns whether the job may run. */
-export function tryEnterLane(sql: Sqlite, group: LaneRules, job: LaneJob): boolean {
-  const topic = decodeTopic(job.topic);
-  if (countFreeSlots(sql, group, job) > 0) {
-    enterLane(sql, job);
-    return true;
-  }
-  const filterNumber = group.filters.findIndex((filter) => filterCovers(filter, topic));
-  const place = [toLane("id", topic), filterNumber, `${MAX_PRIORITY - job.priority}`.padStart(3, "0")].join(SEPARATOR);
-  const block = "UPDATE jobs SET state = 'blocked', lane = ?, at = ? WHERE number = ?";
-  sql.run(block, place, toQueueRank(job.priority), job.number);
-  return false;
+/**
+ * Returns when the lane of a job's id has a free slot; `undefined` if that takes the end of a running job. A lost
+ * attempt may still run, so it keeps its slot until its retry is due.
+ */
+function findFreeSlotTime(sql: Sqlite, { name, settings }: LaneRules, job: JobRow, now: number): number | undefined {
+  const [[taken, running, firstDue]] = sql.allArrays<[number, number, number]>(
+    "SELECT count(*), count(worker), min(at) FROM jobs WHERE name = ? AND lane = ? AND (worker NOT NULL OR at > ?)",
+    name,
+    toLane("id", decodeTopic(job.topic)),
+    now,
+  );
+  if (taken < (settings.limitPerId ?? Infinity)) return now;
+  return running === 0 ? firstDue : undefined;
+}
+
+/** Returns a job as it waits for a slot under a limit per id; `undefined` if its lane has a free one. */
+export function deferIfLaneIsFull(sql: Sqlite, group: LaneRules, job: JobRow, now: number): JobRow | undefined {
+  const at = findFreeSlotTime(sql, group, job, now);
+  if (at === now) return undefined;
+  const queued = { ...job, lane: toQueue(group, decodeTopic(job.topic), job.priority) };
+  if (at === undefined) return { ...queued, state: "blocked", at: toQueueRank(job.priority) };
+  return { ...queued, state: "retrying", at };
 }
 
 /** Takes a slot in the lane of a job's id, even if it is full. */
-export function enterLane(sql: Sqlite, { number, topic }: LaneJob): void {
+export function enterLane(sql: Sqlite, { number, topic }: JobRow): void {
   sql.run("UPDATE jobs SET lane = ? WHERE number = ?", toLane("id", decodeTopic(topic)), number);
 }
 
-/** Counts the slots in the lane of a job's id that no other job has. */
-function countFreeSlots(sql: Sqlite, { name, settings }: LaneRules, { number, topic }: LaneJob): number {
-  const countOthers = "SELECT count(*) AS number FROM jobs WHERE name = ? AND lane = ? AND number != ?";
-  const others = sql.getNumber(countOthers, name, toLane("id", decodeTopic(topic)), number) ?? 0;
-  return (settings.limitPerId ?? Infinity) - others;
-}
-
 /**
- * Lists the blocked jobs that may follow one which has left its lane, each with the `lane` with which it waits. Under
- * a limit, they may be more than fit: a claim blocks the rest again.
+ * Lists the blocked jobs that may follow one which has left its lane or its queue, each in its new state. Under a
+ * limit, they may be more than fit: a claim blocks the rest again.
+ *
+ * @param stoppedAt when the job that has left will have stopped; `now` if it has
  */
-export function listNextInLane<Row extends LaneJob>(sql: Sqlite, group: LaneRules, left: Row): Row[] {
+export function listNextInLane(sql: Sqlite, group: LaneRules, left: JobRow, now: number, stoppedAt: number): JobRow[] {
   const { name, order, settings } = group;
   if (order !== "none") {
-    return sql.all("SELECT * FROM jobs WHERE name = ? AND lane = ? ORDER BY number LIMIT 1", name, left.lane);
+    return listJobs(sql, FIND_NEXT_IN_LANE, name, left.lane)
+      .map((job) => stoppedAt > now ? { ...job, state: "retrying", at: stoppedAt } : { ...job, state: "waiting" });
   }
   // A limit that was removed is `null`, and its queues may still have jobs.
-  if (settings.limitPerId === undefined) return [];
-  const count = Math.min(countFreeSlots(sql, group, left), MAX_UNBLOCKED_JOBS);
-  const select = "SELECT * FROM jobs WHERE name = ? AND lane BETWEEN ? AND ? ORDER BY lane, number LIMIT ? + 0";
-  const prefix = toLane("id", decodeTopic(left.topic)) + SEPARATOR;
-  const next: Row[] = [];
-  for (let after = prefix; count > 0;) {
-    const jobs = sql.all<Row & { lane: string }>(select, name, after, `${prefix}~`, count);
-    const last = jobs.at(-1);
-    if (last === undefined) break;
-    next.push(...jobs.map((job) => ({ ...job, lane: null })));
-    // Continue with the queue of the next filter.
-    after = last.lane.replace(/\d+$/, "~");
+  const freeAt = settings.limitPerId === undefined ? undefined : findFreeSlotTime(sql, group, left, now);
+  if (freeAt === undefined) return [];
+  const lane = toLane("id", decodeTopic(left.topic));
+  const next: JobRow[] = [];
+  for (let after = `${lane}\t`;;) {
+    // A line feed is the character after a tab.
+    const first = listJobs(sql, FIND_NEXT_IN_QUEUES, name, after, `${lane}\n`).at(0);
+    if (!first?.lane) return next;
+    if (first.state === "blocked") next.push({ ...first, state: "retrying", at: Math.max(freeAt, stoppedAt) });
+    // Skip the lower priorities of the same topics.
+    after = first.lane.replace(/\d+$/, "~");
   }
-  return next;
+}
+
+/** Gives each topic its own queue, and unblocks the first job of each. */
+export function splitQueuesByTopic(sql: Sqlite, name: string): void {
+  const queued = `name = ? AND lane NOT NULL AND ${IS_QUEUED}`;
+  sql.run(`UPDATE jobs SET lane = substr(lane, 1, ${IS_QUEUED}) || topic || substr(lane, -4) WHERE ${queued}`, name);
+  const firstJobs = `SELECT min(number) FROM jobs WHERE ${queued} GROUP BY lane`;
+  sql.run(`UPDATE jobs SET state = 'waiting' WHERE state = 'blocked' AND number IN (${firstJobs})`, name);
 }
 
 /** Ends the order of a group's jobs. */
 export function clearLanes(sql: Sqlite, name: string): void {
   const unblock = "state = iif(state = 'blocked', 'waiting', state)";
   sql.run(`UPDATE jobs SET lane = NULL, ${unblock} WHERE name = ? AND lane NOT NULL`, name);
-}
-
-/** Returns the column `at` of a waiting job. So the index `by_state` has the highest priority first. */
-export function toQueueRank(priority: number): number {
-  return 0 - priority;
 }

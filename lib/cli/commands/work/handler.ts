@@ -42,7 +42,7 @@ export const HANDLER_OPTIONS = {
   limit: { value: "N", help: "set a concurrency limit: run at most N jobs at a time on all workers; none removes it" },
   "limit-per-id": {
     value: "N",
-    help: "run at most N jobs at a time for each ID in topics like TYPE:ID, such as a customer; none removes the limit",
+    help: "run at most N jobs at a time for each ID in TYPE:ID, such as a customer, and take turns; none removes it",
   },
   order: {
     value: "ORDER",

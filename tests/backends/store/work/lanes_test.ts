@@ -1,4 +1,4 @@
-/** The limit per id: with backlogs, retries and priorities, when it changes, and on each interface. */
+/** The limit per id: its turns, with backlogs, retries and priorities, when it changes, and on each interface. */
 import assert from "node:assert/strict";
 import { type Jobs, MemoryBus, type RawBus, wrapBus } from "../../../../lib/backends/mod.ts";
 import { awaitReady, takeJob } from "../../../../lib/conformance/support/reading.ts";
@@ -22,6 +22,11 @@ async function takeRunnable(bus: RawBus, jobs: Jobs): Promise<RawJob[]> {
   return taken;
 }
 
+/** Jobs that go to the back of the queue in the same millisecond keep the order of their events. */
+async function waitForNextMillisecond(): Promise<void> {
+  for (const start = Date.now(); Date.now() === start;) await new Promise(setImmediate);
+}
+
 const listTexts = (jobs: readonly RawJob[]) => jobs.map((job) => job.text());
 
 Deno.test("a second customer's job starts beside a backlog, and no customer has four running", async () => {
@@ -40,6 +45,51 @@ Deno.test("a second customer's job starts beside a backlog, and no customer has 
   await bus.publish("export:bob", "");
   await worker.drain();
   assert.deepEqual([peak, done], [3, 1000]);
+});
+
+for (const options of [{}, { rate: { jobs: 1, periodMs: 1 } }]) {
+  Deno.test(`customers take turns in one slot, with the options ${JSON.stringify(options)}`, async () => {
+    await using bus = new MemoryBus();
+    await using jobs = await awaitReady(bus.work("g", ">", { ...options, limitPerId: 3 }));
+    for (const topic of ["a:ann", "b:ann", "a:bob"]) await publishNumbers(bus, topic, 600);
+    await bus.publish("a:cy", "0");
+    const topics: string[] = [];
+    while (topics.length < 7) {
+      const job = await takeJob(jobs);
+      topics.push(job.topic);
+      await waitForNextMillisecond();
+      await job.ack();
+    }
+    assert.deepEqual(topics, ["a:ann", "a:bob", "a:cy", "a:ann", "a:bob", "a:ann", "a:bob"]);
+  });
+}
+
+Deno.test("a busy customer's second job waits for the first jobs of those that came before", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await awaitReady(bus.work("g", ">", { limitPerId: 3 }));
+  for (const id of ["ann", "ann", "bob", "cy", "dee"]) await bus.publish(`a:${id}`, id);
+  assert.deepEqual(listTexts(await takeRunnable(bus, jobs)), ["ann", "bob", "cy", "dee", "ann"]);
+});
+
+Deno.test("a worker with a narrower filter gets the jobs behind one that lacks a worker", async () => {
+  await using bus = new MemoryBus();
+  const wider = await awaitReady(bus.work("g", ">", { limitPerId: 1 }));
+  for (const topic of ["b:ann", "\u00e4:ann"]) await publishNumbers(bus, topic, 3);
+  await (await takeRunnable(bus, wider))[0].ack();
+  await wider.return();
+  await using jobs = bus.work("g", "\u00e4:*");
+  for (let count = 0; count < 3; count++) await (await takeJob(jobs)).ack();
+  assert.equal((await bus.groups.list())[0].jobs.waiting, 2);
+});
+
+Deno.test("a lost attempt that lacks a worker leaves its slot after the grace period", async () => {
+  await using bus = new MemoryBus();
+  const lost = await awaitReady(bus.work("g", ">", { limitPerId: 1, graceMs: 20, backoffMs: [1, 1] }));
+  for (const topic of ["b:ann", "a:ann"]) await bus.publish(topic, topic);
+  await takeRunnable(bus, lost);
+  await using jobs = await awaitReady(bus.work("g", "a:*"));
+  await lost.return();
+  assert.equal((await takeJob(jobs)).topic, "a:ann");
 });
 
 Deno.test("a job that waits for a retry leaves its slot, and needs one again", async () => {
