@@ -578,6 +578,20 @@ export function testOrderedWork(backend: Backend): void {
     assert.equal((await bus.groups.list())[0].limitPerId, 2);
   });
 
+  test(backend, "a group that coalesces runs the newest job of a topic in the turn of the oldest", async (bus) => {
+    await using jobs = await awaitReady(bus.work("g", ">", { coalesce: true }));
+    await bus.groups.pause("g");
+    const replaced = await bus.publish("a", "1");
+    await bus.publish("b", "2");
+    const newest = await bus.publish("a", "3");
+    await bus.groups.resume("g");
+    assert.deepEqual(await acknowledgeJobs(jobs, 2), ["a 3", "b 2"]);
+    const { state, reason } = await bus.groups.job("g", replaced.id) ?? {};
+    assert.deepEqual([state, reason], ["cancelled", `replaced by ${newest.id}`]);
+    const [{ coalesce, order }] = await bus.groups.list();
+    assert.deepEqual([coalesce, order], [true, "topic"]);
+  });
+
   test(backend, "an operator retries more than a hundred dead jobs in order, or drops them", async (bus) => {
     await using worker = await awaitReady(bus.work("g", "a", { order: "topic" }));
     for (let index = 0; index < 120; index++) await bus.publish("a", `${index}`);

@@ -38,6 +38,11 @@ export const MISSING_FEATURES = {
     usage: "work --limit-per-id",
     reason: "JetStream hands jobs out without regard to their ids",
   },
+  coalesce: {
+    name: "coalescing the jobs of a topic",
+    usage: "work --coalesce",
+    reason: "JetStream hands jobs out without regard to their topics",
+  },
   poisonJobs: {
     name: "isolating a job that kills its worker",
     reason: "JetStream redelivers the jobs of a lost worker together, so all of them may end as dead",

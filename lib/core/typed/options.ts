@@ -84,6 +84,7 @@ export const WORK_RULES: OptionRules<WorkOptions> = {
   }, acceptWords(null)),
   limit: acceptAny(acceptIntegers(1), acceptWords(null)),
   limitPerId: acceptAny(acceptIntegers(1), acceptWords(null)),
+  coalesce: BOOLEAN,
   announce: BOOLEAN,
   history: acceptIntegers(0),
   worker: TEXT,

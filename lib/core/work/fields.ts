@@ -120,6 +120,7 @@ export const OPTION_FIELDS: FieldTable<Required<Omit<RawWorkOptions, "signal" | 
   rate: ["rate", allowNone(RATE)],
   limit: ["limit", allowNone(createIntegerSyntax(1))],
   limitPerId: ["limit-per-id", allowNone(createIntegerSyntax(1))],
+  coalesce: ["coalesce", BOOLEAN],
   announce: ["announce", BOOLEAN],
   history: ["history", createIntegerSyntax(0)],
 };

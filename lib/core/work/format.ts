@@ -23,13 +23,13 @@ export function lacksAttempts({ attempts, failures, state }: JobDetails): boolea
 }
 
 /** Names the limits of a group, such as `paused, 10/m, 4 at once, no worker for "b"`. The text is empty without any. */
-export function formatGroupLimits({ paused, rate, limit, limitPerId, order, unserved }: GroupStatus): string {
+export function formatGroupLimits({ paused, rate, limit, limitPerId, coalesce, order, unserved }: GroupStatus): string {
   return [
     paused && "paused",
     rate && formatRate(rate),
     limit && `${limit} at once`,
     limitPerId && `${limitPerId} at once per id`,
-    order !== "none" && `in order per ${order}`,
+    coalesce ? "coalescing per topic" : order !== "none" && `in order per ${order}`,
     unserved && `no worker for ${quoteFilters(unserved)}`,
   ].filter(Boolean).join(", ");
 }

@@ -23,6 +23,7 @@ Deno.test("an option has the same value over WebSocket, HTTP and 9P", async () =
     rate: "10/m",
     limit: "none",
     "limit-per-id": "3",
+    coalesce: "no",
     sync: "no",
     worker: "w",
   };
@@ -46,6 +47,7 @@ Deno.test("an option has the same value over WebSocket, HTTP and 9P", async () =
     rate,
     limit: null,
     limitPerId: 3,
+    coalesce: false,
     sync: false,
     worker: "w",
     proxy: true,

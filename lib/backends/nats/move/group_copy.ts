@@ -94,7 +94,7 @@ export class GroupCopy {
       source.reportLoss(`the group ${name}: its filters are too long for the description of a consumer`);
       return undefined;
     }
-    for (const option of ["order", "rate", "limit", "limitPerId", "announce"] as const) {
+    for (const option of ["order", "rate", "limit", "limitPerId", "coalesce", "announce"] as const) {
       if (option === "order" ? order === "none" : !settings[option]) continue;
       const [flag] = OPTION_FIELDS[option];
       source.reportLoss(`the option --${flag} of the group ${name}: ${MISSING_FEATURES[option].reason}`);

@@ -169,7 +169,18 @@ export function addJobs(sql: Sqlite, group: OrderedGroup, events: readonly Backl
     const { state, lane } = chooseQueueState(sql, group, topic, priority);
     const rank = toQueueRank(priority);
     sql.run(insert, group.name, id, time, encodeTopic(topic), state, lane, bytes, expires, priority, rank);
+    if (group.settings.coalesce && state === "blocked") raiseNextTurn(sql, group.name, lane, priority);
   }
+}
+
+/** Gives a priority to the job in whose place a later one will run. The first job of the lane may be running. */
+function raiseNextTurn(sql: Sqlite, name: string, lane: string | null, priority: number): void {
+  const raise =
+    `UPDATE jobs SET priority = ?3, at = iif(state = 'retrying', at, ?4) WHERE priority < ?3 AND worker ISNULL
+    AND number IN (SELECT number FROM jobs WHERE name = ?1 AND lane = ?2 ORDER BY number LIMIT 2)`;
+  if (sql.run(raise, name, lane, priority, toQueueRank(priority)) === 0) return;
+  // A subset may have passed the job's new place.
+  sql.run(`DELETE FROM lanes WHERE name = ? AND ${IS_BOOKMARK} AND NOT ${IS_PROGRESS}`, name);
 }
 
 /** Keeps a group from making jobs of some events that it may still read. */

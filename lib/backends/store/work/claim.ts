@@ -4,9 +4,11 @@
  * 1. **Check the group:** its pause, its concurrency limit and its rate.
  * 2. **Choose a job** among the waiting ones and the due retries. If the backlog may have a better one, read it.
  * 3. **Defer the job** if it must wait for a running one, and choose again.
- * 4. **Begin the attempt.**
+ * 4. **Coalesce:** give the job's turn to the newest one of its topic.
+ * 5. **Begin the attempt.**
  *
- * Only a job can take its id's turn, so a group with a limit per id first makes jobs of its backlog.
+ * Only a job can replace another, or take its id's turn. So a group that coalesces, or has a limit per id, first makes
+ * jobs of its backlog.
  *
  * A claim blocks the event loop, so each step has a bound. At a bound, it asks to be repeated at once.
  *
@@ -28,6 +30,8 @@ const LIST_WAITING_JOBS = `${SELECT_JOB_JSON} WHERE name = ? AND state = ? || ''
 const RETRIES = "INDEXED BY retries WHERE name = ? AND state = 'retrying'";
 const LIST_DUE_RETRIES = `${SELECT_JOB_JSON} ${RETRIES} AND priority = ? AND at <= ? ORDER BY at, number LIMIT ? + 0`;
 const FIND_RETRY_PRIORITY = `SELECT max(priority) AS number FROM jobs ${RETRIES} AND priority < ?`;
+const FIND_NEWEST_IN_LANE = `${SELECT_JOB_JSON} WHERE name = ? AND lane = ? ORDER BY number DESC LIMIT 1`;
+const LIST_LATER_IN_LANE = `${SELECT_JOB_JSON} WHERE name = ? AND lane = ? AND number > ? ORDER BY number LIMIT ? + 0`;
 const COUNT_RUNNING_JOBS = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
 
 /** Lists the reasons of running jobs with `?2` failures or more, in the groups of the process of the worker `?1`. */
@@ -46,11 +50,14 @@ const MAX_PREFETCH_BYTES = 256 * 1024;
 /** Maximum steps of a search in one claim. Each takes a few milliseconds at most. */
 const MAX_SEARCH_STEPS = 8;
 
-/** Maximum number of pages that a group reads ahead in a row. Then a job begins, however fast events arrive. */
-const MAX_PAGES_IN_A_ROW = 32;
+/** Maximum number of pages that a group reads ahead for one job. So a job begins, however fast events arrive. */
+const MAX_PAGES_PER_JOB = 32;
 
-/** Maximum number of jobs that one claim blocks or postpones. */
+/** Maximum number of jobs that one claim blocks, postpones or replaces. */
 const MAX_DEFERRED_JOBS = 256;
+
+/** A claim reads the event of each job that it replaces. That many bytes take about as long as one more job. */
+const BYTES_PER_DEFERRED_JOB = 32 * 1024;
 
 /** Maximum delay of a suspected poison job while another runs, in milliseconds. With jitter, one is due soon. */
 const SUSPECT_DELAY_MS = 1000;
@@ -89,7 +96,7 @@ export interface Claim {
 export interface ClaimMemory {
   /** Whether the next job is a retry, if one is due. */
   prefersRetry: boolean;
-  /** Number of pages that the group has read ahead since it last looked for a job. */
+  /** Number of pages that the group has read ahead for its next job. */
   pagesRead: number;
 }
 
@@ -111,6 +118,10 @@ export interface ClaimContext {
   updateJob(job: JobRow): void;
   /** Lets the jobs begin that have waited behind one. */
   unblockLane(job: JobRow): void;
+  /** Cancels a job in favour of a later one, without unblocking its lane. */
+  replaceJob(job: JobRow, replacement: JobRow): void;
+  /** Whether the event of a job asks for an answer. */
+  isRequest(job: JobRow): boolean;
 }
 
 /** Begins attempts of the next jobs of a group. */
@@ -125,9 +136,11 @@ export function claimJobs(context: ClaimContext, demands: readonly Demand[]): Cl
   for (const subsetDemands of Map.groupBy(demands, formatSubsetKey).values()) {
     claims.push(new SubsetClaim(context, subsetDemands, ahead.page).run());
   }
+  const jobs = claims.flatMap(({ jobs }) => jobs);
   const untils = claims.flatMap(({ until }) => until ?? []);
+  if (jobs.length > 0 || !untils.includes(context.now)) context.memory.pagesRead = 0;
   return {
-    jobs: claims.flatMap(({ jobs }) => jobs),
+    jobs,
     until: untils.length === 0 ? undefined : Math.min(...untils),
     page: claims.findLast(({ page }) => page)?.page,
     missedId: claims.findLast(({ missedId }) => missedId)?.missedId,
@@ -138,13 +151,11 @@ export function claimJobs(context: ClaimContext, demands: readonly Demand[]): Cl
 function readAhead(context: ClaimContext): Claim {
   const { memory, database, now } = context;
   const { paused, settings } = context.getGroup();
-  if (!settings.limitPerId || paused || database.isLowOnSpace) return { jobs: [] };
+  if (!(settings.coalesce || settings.limitPerId) || paused || database.isLowOnSpace) return { jobs: [] };
+  if (memory.pagesRead++ >= MAX_PAGES_PER_JOB) return { jobs: [] };
   const page = context.advance();
-  const claim = { jobs: [], ...describePage(page) };
-  if (page !== undefined && !context.tryExpireAll()) return { ...claim, until: now };
-  if (claim.page === "more" && ++memory.pagesRead < MAX_PAGES_IN_A_ROW) return { ...claim, until: now };
-  memory.pagesRead = 0;
-  return claim;
+  const isComplete = page === undefined || (context.tryExpireAll() && page.isLast);
+  return { jobs: [], ...describePage(page), until: isComplete ? undefined : now };
 }
 
 function describePage(page: EventPage | undefined): Pick<Claim, "page" | "missedId"> {
@@ -326,7 +337,7 @@ class SubsetClaim {
       const state = job.state === "waiting" ? "waiting" : "retrying";
       this.#lists[state] = this.#lists[state]?.length === 1 ? undefined : this.#lists[state]?.slice(1);
       const deferred = this.#defer(job, demand);
-      if (deferred === undefined) return job;
+      if (deferred === undefined) return this.#group.settings.coalesce ? this.#coalesce(job) : job;
       this.#context.updateJob(deferred);
     }
     return this.#now;
@@ -351,7 +362,34 @@ class SubsetClaim {
     return this.#sql.allArrays<[string]>(LIST_RUNNING_FAILURES, worker, minFailures).flat().some(isWorkerLoss);
   }
 
-  // 4. Begin the attempt.
+  // 4. Coalesce.
+
+  /**
+   * Replaces a job, and those behind it, with the newest one of its topic or with the first request. The job itself is
+   * replaced last, so that it keeps the turn if the claim reaches its bound.
+   */
+  #coalesce(job: JobRow): JobRow | Until {
+    const { name, lane, number } = job;
+    const newest = listJobs(this.#sql, FIND_NEWEST_IN_LANE, name, lane).at(0) ?? job;
+    // An operator may have retried a job whose number is not in the order of the events.
+    const isReplaceable = (older: JobRow) =>
+      older.number < newest.number && older.time <= newest.time && !this.#context.isRequest(older);
+    if (!isReplaceable(job)) return job;
+    const replaced: JobRow[] = [];
+    for (const later of listJobs(this.#sql, LIST_LATER_IN_LANE, name, lane, number, MAX_DEFERRED_JOBS)) {
+      if (!isReplaceable(later)) {
+        for (const older of [job, ...replaced]) this.#context.replaceJob(older, later);
+        return later;
+      }
+      replaced.push(later);
+      this.#deferredJobs += 1 + (later.bytes ?? 0) / BYTES_PER_DEFERRED_JOB;
+      if (this.#deferredJobs >= MAX_DEFERRED_JOBS) break;
+    }
+    for (const older of replaced) this.#context.replaceJob(older, newest);
+    return this.#now;
+  }
+
+  // 5. Begin the attempt.
 
   #beginAttempt(job: JobRow, worker: number): JobRow {
     const { rate, limitPerId } = this.#group.settings;

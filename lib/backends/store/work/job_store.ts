@@ -16,6 +16,7 @@
  *
  * @module
  */
+import { REPLY_TO } from "../../../core/bus/request.ts";
 import { hasPassed } from "../../../core/event/headers.ts";
 import { decodeTopic } from "../../../core/event/topic.ts";
 import { compileSelector, createAnnouncement } from "../../../core/work/announcements.ts";
@@ -405,7 +406,18 @@ export class JobStore {
       tryExpireAll: () => this.expireJobs(name) < EXPIRY_BATCH_SIZE,
       updateJob: (job) => this.#updateJob(job),
       unblockLane: (job) => this.#unblockLane(job),
+      replaceJob: (job, { id }) => this.#endJob({ ...job, state: "blocked", reason: `replaced by ${id}` }, "cancelled"),
+      isRequest: (job) => this.#isRequest(job),
     }, demands);
+  }
+
+  #isRequest({ name, id }: JobRow): boolean {
+    try {
+      return this.#host.read(name, id)?.headers?.[REPLY_TO] !== undefined;
+    } catch {
+      // The job must run, so that its attempt reports the error.
+      return true;
+    }
   }
 
   #getClaimMemory(name: string): ClaimMemory {

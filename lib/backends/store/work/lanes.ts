@@ -102,17 +102,22 @@ export function listNextInLane(sql: Sqlite, group: LaneRules, left: JobRow, now:
       .map((job) => stoppedAt > now ? { ...job, state: "retrying", at: stoppedAt } : { ...job, state: "waiting" });
   }
   // A limit that was removed is `null`, and its queues may still have jobs.
-  const freeAt = settings.limitPerId === undefined ? undefined : findFreeSlotTime(sql, group, left, now);
+  const blocked = settings.limitPerId === undefined ? [] : listBlockedHeads(sql, name, left);
+  const freeAt = blocked.length === 0 ? undefined : findFreeSlotTime(sql, group, left, now);
   if (freeAt === undefined) return [];
-  const lane = toLane("id", decodeTopic(left.topic));
-  const next: JobRow[] = [];
+  return blocked.map((job) => ({ ...job, state: "retrying", at: Math.max(freeAt, stoppedAt) }));
+}
+
+/** Lists the first jobs of the queues of a job's id, if they are blocked. A higher priority hides the lower ones. */
+function listBlockedHeads(sql: Sqlite, name: string, { topic }: JobRow): JobRow[] {
+  const lane = toLane("id", decodeTopic(topic));
+  const blocked: JobRow[] = [];
   for (let after = `${lane}\t`;;) {
     // A line feed is the character after a tab.
-    const first = listJobs(sql, FIND_NEXT_IN_QUEUES, name, after, `${lane}\n`).at(0);
-    if (!first?.lane) return next;
-    if (first.state === "blocked") next.push({ ...first, state: "retrying", at: Math.max(freeAt, stoppedAt) });
-    // Skip the lower priorities of the same topics.
-    after = first.lane.replace(/\d+$/, "~");
+    const head = listJobs(sql, FIND_NEXT_IN_QUEUES, name, after, `${lane}\n`).at(0);
+    if (!head?.lane) return blocked;
+    if (head.state === "blocked") blocked.push(head);
+    after = head.lane.replace(/\d+$/, "~");
   }
 }
 

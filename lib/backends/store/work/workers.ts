@@ -458,11 +458,11 @@ function isLargeJob({ row }: ClaimedJob): boolean {
 
 /** Separates the options of a worker from those of its group. */
 function splitOptions(options: RawWorkOptions): Pick<JoinRequest, "order" | "settings" | "options"> {
-  const { order, rate, limit, limitPerId, announce, history } = options;
+  const { order, rate, limit, limitPerId, coalesce, announce, history } = options;
   const { retries, backoffMs, graceMs, worker, sync, proxy, address } = options;
   return {
     order,
-    settings: { rate, limit, limitPerId, announce, history },
+    settings: { rate, limit, limitPerId, coalesce, announce, history },
     options: { retries, backoffMs, graceMs, worker, sync, proxy, address },
   };
 }

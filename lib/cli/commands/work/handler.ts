@@ -49,6 +49,8 @@ export const HANDLER_OPTIONS = {
     suggestions: ["none", "topic", "id"],
     help: "run jobs one at a time and in order, per topic (topic), or per ID in topics like TYPE:ID (id)",
   },
+  coalesce: { help: "run only the newest waiting job of each topic, in place of the earlier ones; sets --order topic" },
+  "no-coalesce": { help: "turn --coalesce off again" },
   announce: { help: "publish an event to ollie.job.GROUP.STATE when a job ends" },
   "no-announce": { help: "turn --announce off again" },
   history: { value: "N", help: `remember the last N finished jobs (default: ${DEFAULT_JOB_HISTORY})` },
@@ -88,9 +90,8 @@ export interface Handler {
  * @throws {FilterError} If one of the filters is invalid.
  */
 export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, command: readonly string[]): Handler {
-  const { group, event, jobs, timeout, retries, backoff, order, rate, limit, announce, history, reply } = values;
+  const { group, event, jobs, timeout, retries, backoff, order, rate, limit, history, reply } = values;
   if (group === undefined) throw new UsageError("name the work group: -g GROUP");
-  if (announce && values["no-announce"]) throw new UsageError("use either --announce or --no-announce");
   try {
     checkGroupName(group);
   } catch (error) {
@@ -105,7 +106,8 @@ export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, comma
     "limit-per-id": values["limit-per-id"],
     history,
     from: values.new ? "now" : undefined,
-    announce: announce ? "yes" : values["no-announce"] ? "no" : undefined,
+    coalesce: readSwitch(values, "coalesce"),
+    announce: readSwitch(values, "announce"),
     sync: values["no-sync"] ? "no" : undefined,
   };
   return {
@@ -121,6 +123,13 @@ export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, comma
       refuse: (name, problem) => new UsageError(`--${name} ${problem}`),
     }),
   };
+}
+
+/** Returns the field of an option that `--no-NAME` turns off; `undefined` if the group's setting stays. */
+function readSwitch(values: OptionValues<typeof HANDLER_OPTIONS>, name: "coalesce" | "announce"): string | undefined {
+  const [isOn, isOff] = [values[name], values[`no-${name}`]];
+  if (isOn && isOff) throw new UsageError(`use either --${name} or --no-${name}`);
+  return isOn ? "yes" : isOff ? "no" : undefined;
 }
 
 function parseStatus(text: string): number {

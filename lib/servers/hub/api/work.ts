@@ -79,6 +79,7 @@ export const GROUP = defineModel(
     ),
     limit: describeOptional(v.nullable(COUNT), "Maximum number of jobs that run at once."),
     limitPerId: describeOptional(v.nullable(COUNT), "Maximum number of jobs of one id that run at once."),
+    coalesce: describeOptional(v.boolean(), "Whether the newest waiting job of a topic replaces the earlier ones."),
     announce: describeOptional(v.boolean(), "Whether the end of each job is an event."),
     history: describeOptional(COUNT, "Number of done jobs, and of cancelled ones, that it remembers."),
   } satisfies Members<GroupStatus>,
@@ -186,6 +187,11 @@ const TAKE_QUERY = v.strictObject({
   rate: describeWorkOption("rate", "Maximum attempts in a duration, or `none`.", "10/s", "5/30s"),
   limit: describeWorkOption("limit", "Maximum jobs that run at once, or `none`.", "4"),
   "limit-per-id": describeWorkOption("limitPerId", "Maximum jobs of one id that run at once, or `none`.", "3"),
+  coalesce: describeWorkOption(
+    "coalesce",
+    "With `yes`, the newest waiting job of a topic replaces the earlier ones.",
+    "no",
+  ),
   announce: describeWorkOption(
     "announce",
     "With `yes`, the end of each job is an event of `ollie.job.GROUP.STATE`.",
@@ -224,8 +230,8 @@ export const TAKE_JOB = {
   summary: "Wait for a job, and lease it",
   description: "Creates the group if it is missing. If the client has not answered when the lease ends, the attempt " +
     "has failed. The bus stores the lease, so it outlives a restart, and each hub of the bus accepts its token.\n\n" +
-    "`order`, `rate`, `limit`, `limit-per-id`, `announce` and `history` change the whole group, and stay until a " +
-    "worker changes them again.",
+    "`order`, `rate`, `limit`, `limit-per-id`, `coalesce`, `announce` and `history` change the whole group, and " +
+    "stay until a worker changes them again.",
   query: TAKE_QUERY,
   responses: {
     200: {

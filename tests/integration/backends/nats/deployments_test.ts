@@ -26,4 +26,5 @@ Deno.test("NATS refuses a limit per id", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = openStream(server);
   assert.throws(() => bus.work("g", "a:*", { limitPerId: 3 }), { code: "unsupported" });
+  assert.throws(() => bus.work("g", "a:*", { coalesce: true }), { code: "unsupported" });
 });
