@@ -106,18 +106,17 @@ export async function listMatchingJobs(
 }
 
 /**
- * Whether no job that a worker may take is waiting, running or retrying.
+ * Counts the waiting, running and retrying jobs that a worker may take.
  *
  * @param group the group's status, as `groups` has just listed it
  * @param filters the worker's filters; `undefined` stands for those of the group
  */
-export async function isDrained(
+export async function countUnfinishedJobs(
   groups: WorkGroups,
   group: GroupStatus,
   filters: readonly string[] | undefined,
-): Promise<boolean> {
-  const { waiting, running, retrying } = group.jobs;
-  if (waiting + running + retrying === 0) return true;
-  if (filters === undefined || selectUncovered(group.filters, filters).length === 0) return false;
-  return (await listMatchingJobs(groups, group.name, filters, ["waiting", "running", "retrying"])).length === 0;
+): Promise<number> {
+  const count = group.jobs.waiting + group.jobs.running + group.jobs.retrying;
+  if (count === 0 || filters === undefined || selectUncovered(group.filters, filters).length === 0) return count;
+  return (await listMatchingJobs(groups, group.name, filters, ["waiting", "running", "retrying"])).length;
 }

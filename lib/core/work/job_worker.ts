@@ -7,6 +7,7 @@ import { sleep, waitForAbort } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { captureAsyncContext } from "../../platform/runtime/node.ts";
+import { realTime } from "../../platform/time/clock.ts";
 import { REPLY_TO } from "../bus/request.ts";
 import { isExpired } from "../event/headers.ts";
 import { runHandlerInTurn } from "./handler_turns.ts";
@@ -15,6 +16,9 @@ import { computeJobBackoffMs, type Jobs, type WorkerSettings } from "./work.ts";
 
 /** First and longest time between two checks whether a group is drained, in milliseconds. */
 const DRAIN_POLL_RANGE_MS = [5, 500] as const;
+
+/** Minimum time between two such checks, as a multiple of the time that one takes. Each counts the whole backlog. */
+const DRAIN_PAUSE_FACTOR = 10;
 
 const RELEASE = { type: "release" } as const;
 
@@ -26,6 +30,9 @@ export interface JobResult {
   /** The reason for a requester, if it must not read the one in `answer`. */
   readonly publicReason?: string;
 }
+
+/** The result of a check whether a group is drained: the number of a worker's jobs that are left, or that are dead. */
+export type DrainStatus = { readonly unfinished: number } | { readonly dead: number };
 
 /** Options of a {@linkcode JobWorker}. */
 export interface JobWorkerOptions extends Pick<WorkerSettings, "retries"> {
@@ -90,21 +97,32 @@ export class JobWorker {
   /**
    * Waits until the group is drained. Asks only while the worker is idle, since counting jobs is slow.
    *
-   * @param check returns `undefined` while the group has work
-   * @returns the result of `check`; `undefined` if the worker closes first
+   * @param check returns `undefined` if it cannot count now
+   * @returns the number of dead jobs; `undefined` if the worker closes first
    */
-  async drain<Result>(check: () => Promise<Result | undefined>): Promise<Result | undefined> {
+  async drain(check: () => Promise<DrainStatus | undefined>): Promise<number | undefined> {
     await this.ready;
     const { signal } = this.#closing;
     const [minDelayMs, maxDelayMs] = DRAIN_POLL_RANGE_MS;
+    // The next check is due at a time, or once this worker has taken as many jobs as were left.
+    let due = { at: 0, takenCount: 0 };
+    let lastDurationMs = 0;
     for (let delayMs: number = minDelayMs; !signal.aborted;) {
       await Promise.all(this.#running);
       const countBefore = this.#takenCount;
       const isIdle = () => this.#takenCount === countBefore && this.#running.size === 0 && !signal.aborted;
       await sleep(delayMs, signal);
-      const result = isIdle() ? await check().catch(ignoreRetryable) : undefined;
-      // A job that has arrived meanwhile is not a part of the result.
-      if (result !== undefined && isIdle()) return result;
+      const startedAt = realTime.now();
+      if (isIdle() && (startedAt >= due.at || countBefore >= due.takenCount)) {
+        const status = await check().catch(ignoreRetryable);
+        // A job that has arrived meanwhile is not a part of the result.
+        if (status && "dead" in status && isIdle()) return status.dead;
+        const durationMs = realTime.now() - startedAt;
+        // A single slow check may have waited for the end of an outage.
+        const at = realTime.now() + DRAIN_PAUSE_FACTOR * Math.min(durationMs, lastDurationMs);
+        due = { at, takenCount: countBefore + (status && "unfinished" in status ? status.unfinished : 0) };
+        lastDurationMs = durationMs;
+      }
       delayMs = isIdle() ? Math.min(2 * delayMs, maxDelayMs) : minDelayMs;
     }
   }

@@ -8,9 +8,9 @@ import type { RawBus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
 import { reply } from "../../../core/bus/request.ts";
 import type { EventParts } from "../../../core/event/event.ts";
-import { isDrained, listMatchingJobs } from "../../../core/work/group_filters.ts";
+import { countUnfinishedJobs, listMatchingJobs } from "../../../core/work/group_filters.ts";
 import { isAnswer, type JobAction, type RawJob } from "../../../core/work/job.ts";
-import { type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
+import { type DrainStatus, type JobResult, JobWorker } from "../../../core/work/job_worker.ts";
 import { NO_WORK_GROUPS } from "../../../core/work/rules.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../../platform/runtime/throttle_log.ts";
@@ -65,7 +65,7 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
   const { group, filters, options, concurrency, drains, sendsReplies } = settings;
   // Each job needs the identity. Fail early only for a bus in files, since a server's failure may be transient.
   if (bus.catalog !== undefined) await bus.identity();
-  const countDeadJobs = drains ? await beginDrain(bus, group, filters) : undefined;
+  const checkDrain = drains ? await beginDrain(bus, group, filters) : undefined;
   const stopping = new AbortController();
   /** The jobs that the main thread has, by name. */
   const pending = new Map<string, { readonly job: RawJob; resolve(result: JobResult): void }>();
@@ -110,23 +110,23 @@ async function relayJobs(bus: RawBus, { settings, port }: StartWorkerMessage): P
   });
   // A failure reaches `closed`, too.
   worker.ready.then(() => postReport(port, { type: "ready" }), () => {});
-  const drained = countDeadJobs && worker.drain(countDeadJobs).finally(() => stopping.abort());
+  const drained = checkDrain && worker.drain(checkDrain).finally(() => stopping.abort());
   const [died] = await Promise.all([drained, worker.closed.finally(() => stopping.abort())]);
   return died;
 }
 
 /**
- * Returns the number of jobs that have died in this run, with any worker. Returns `undefined` while a job is waiting,
- * running or retrying, or the bus is unreachable. Only the jobs of the worker's filters count.
+ * Counts the unfinished jobs of the worker's filters, or else those that have died in this run, with any worker.
+ * Returns `undefined` while the bus is unreachable.
  */
-type CountDeadJobs = () => Promise<number | undefined>;
+type CheckDrain = () => Promise<DrainStatus | undefined>;
 
 /**
  * Begins `--drain`. Call it before the worker joins, since a job may die at that moment. The group need not exist.
  *
  * @throws {BusError} If the bus does not list its groups.
  */
-async function beginDrain({ groups }: RawBus, group: string, filters: Handler["filters"]): Promise<CountDeadJobs> {
+async function beginDrain({ groups }: RawBus, group: string, filters: Handler["filters"]): Promise<CheckDrain> {
   if (groups === undefined) throw new BusError("unsupported", `cannot use --drain: ${NO_WORK_GROUPS}`);
   const readStatus = async () => (await groups.list()).find(({ name }) => name === group);
   // The key includes the time, since an operator may retry a job, which then dies again.
@@ -136,8 +136,10 @@ async function beginDrain({ groups }: RawBus, group: string, filters: Handler["f
   return async () => {
     try {
       const status = await readStatus();
-      if (status === undefined || !await isDrained(groups, status, filters)) return undefined;
-      return status.jobs.dead && (await listDeadJobs()).filter((key) => !alreadyDead.has(key)).length;
+      if (status === undefined) return undefined;
+      const unfinished = await countUnfinishedJobs(groups, status, filters);
+      if (unfinished > 0) return { unfinished };
+      return { dead: status.jobs.dead && (await listDeadJobs()).filter((key) => !alreadyDead.has(key)).length };
     } catch (error) {
       if (!(error instanceof BusError)) throw error;
     }
