@@ -82,6 +82,13 @@ export function writeNamedExamples(page: string, home: string, numbers: Readonly
   }
 }
 
+/** Creates a directory for the programs of a guide. They keep their databases in its parent, which is new, too. */
+export function createProjectDirectory(within: string): string {
+  const project = `${Deno.makeTempDirSync({ dir: within })}/project`;
+  Deno.mkdirSync(project);
+  return project;
+}
+
 /** Options of {@linkcode runPage}. */
 export interface PageOptions {
   /** The ports of running servers that the examples use, by the ports in the page. */
@@ -115,6 +122,7 @@ export async function runPage(page: string, options: PageOptions = {}): Promise<
   const adapted = (code: string) =>
     definition + code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")
       .replace(/^python3(?= .*\.py$)/gm, PYTHON)
+      .replaceAll("sqlite:../", "sqlite:")
       // Another $HOME would be without Deno's cache.
       .replaceAll("/tmp/", `${homeInShell}/tmp/`).replaceAll("~/", `${homeInShell}/`).replace(PORTS, (port) =>
         `${free[port]}`);

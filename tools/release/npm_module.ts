@@ -90,8 +90,11 @@ export async function buildModules(
     types ? emitDeclarations(Object.values(source.exports)) : new Map<string, string>(),
   ]);
   const exports: Record<string, unknown> = {};
+  const typesBySubpath: Record<string, string[]> = {};
   for (const [subpath, path] of Object.entries(source.exports)) {
-    exports[subpath] = { types: path.replace(/\.ts$/, ".d.ts"), default: path.replace(/\.ts$/, ".js") };
+    const types = path.replace(/\.ts$/, ".d.ts");
+    exports[subpath] = { types, default: path.replace(/\.ts$/, ".js") };
+    typesBySubpath[posix.normalize(subpath)] = [types];
   }
   for (const subpath of denoExports) {
     const path = `deno/${posix.basename(subpath)}.js`;
@@ -115,6 +118,9 @@ export async function buildModules(
       repository,
       type: "module",
       engines: { node: source.node },
+      // TypeScript 5 ignores `exports` in a project with "module": "commonjs".
+      types: typesBySubpath["."][0],
+      typesVersions: { "*": typesBySubpath },
       exports: { ...exports, "./package.json": "./package.json" },
       dependencies,
       ...peers,

@@ -1,5 +1,6 @@
 /** The service of docs/guides/node.md runs from the npm package in Node and Bun, with its page in a browser. */
 import assert from "node:assert/strict";
+import { dirname } from "node:path";
 import { openBus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
@@ -8,7 +9,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "../browser/browser.ts";
 import { installLibrary } from "../packages/npm_project.ts";
 import { RUNTIMES } from "../runtimes.ts";
-import { writeNamedExamples } from "../../support/page.ts";
+import { createProjectDirectory, writeNamedExamples } from "../../support/page.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -19,7 +20,7 @@ Deno.test("the service of the guide to Node runs", async (t) => {
 
   for (const [runtime, executable] of Object.entries(RUNTIMES)) {
     await t.step(`in ${runtime}, it invoices orders, and reminds only of one that is not paid`, async () => {
-      const home = Deno.makeTempDirSync({ dir: directory.path });
+      const home = createProjectDirectory(directory.path);
       const port = await freePort();
       async function startService(remindAfterMs: number): Promise<Running> {
         writeNamedExamples("docs/guides/node.md", home, { 3000: port, "10_000": remindAfterMs });
@@ -29,7 +30,7 @@ Deno.test("the service of the guide to Node runs", async (t) => {
       }
 
       await using first = await startService(HOUR_MS);
-      await using bus = await openBus(`sqlite:${home}/bus.db`);
+      await using bus = await openBus(`sqlite:${dirname(home)}/shop.db`);
       await using tab = await browser.newPage();
       await tab.goto(`http://127.0.0.1:${port}/`);
       await tab.getByRole("button", { name: "Order" }).click();

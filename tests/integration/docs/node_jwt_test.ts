@@ -5,14 +5,20 @@ import { Spoke } from "../../../lib/spoke/mod.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
-import { writeNamedExamples } from "../../support/page.ts";
+import { createProjectDirectory, writeNamedExamples } from "../../support/page.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { installLibrary, JOSE } from "../packages/npm_project.ts";
 import { node } from "../runtimes.ts";
 
 const SECRET = "s".repeat(64);
-const CLAIMS = { sub: "ann", aud: "shop", exp: Date.now() / 1000 + 3600 };
+const CLAIMS = { sub: "ann", sid: "1", aud: "shop", exp: Date.now() / 1000 + 3600 };
+
+/** Lets the service run each line of its standard input. */
+const EVALUATE_INPUT = `for await (const line of (await import("node:readline")).createInterface(process.stdin)) {
+  await eval(line);
+  console.log("done");
+}`;
 
 function signToken(claims: object = {}, secret = SECRET): Promise<string> {
   return new SignJWT({ ...CLAIMS, ...claims }).setProtectedHeader({ alg: "HS256" })
@@ -31,6 +37,7 @@ const REFUSED_TOKENS = {
   "is for another audience": await signToken({ aud: "bank" }),
   "is not a JWT": "guess",
   "is missing": undefined,
+  "names no session": await signToken({ sid: undefined }),
   "names no user": await signToken({ sub: undefined }),
   "names the user *": await signToken({ sub: "*" }),
   "names the user bob.>": await signToken({ sub: "bob.>" }),
@@ -38,12 +45,15 @@ const REFUSED_TOKENS = {
 
 Deno.test("the mounted hub of the guide to Node checks JWTs", async (t) => {
   using directory = temporaryDirectory();
-  const home = directory.path;
+  const home = createProjectDirectory(directory.path);
   await installLibrary(home, { packages: [JOSE] });
   const port = await freePort();
   writeNamedExamples("docs/guides/node.md", home, { 3000: port });
   const source = Deno.readTextFileSync(`${home}/server.ts`).replace("anonymous: true", "tokens");
-  Deno.writeTextFileSync(`${home}/server.ts`, `import { tokens } from "./tokens.ts";\n${source}`);
+  Deno.writeTextFileSync(
+    `${home}/server.ts`,
+    `import { logOut, setRooms, tokens } from "./tokens.ts";\n${source}${EVALUATE_INPUT}`,
+  );
   const startService = (secret: string) => new Running(["env", "-C", home, `JWT_SECRET=${secret}`, node, "server.ts"]);
   await using service = startService(SECRET);
   assert.equal(await service.stdout.next() ?? await service.stderr.rest(), `open http://127.0.0.1:${port}/`);
@@ -104,6 +114,28 @@ Deno.test("the mounted hub of the guide to Node checks JWTs", async (t) => {
       }
     },
   );
+
+  async function runInService(line: string): Promise<void> {
+    await service.write(`${line}\n`);
+    assert.equal(await service.stdout.next() ?? await service.stderr.rest(), "done");
+  }
+
+  await t.step("a room is granted and taken away on an open connection, and a logout closes it", async () => {
+    const token = await signToken({ sid: "2" });
+    await using spoke = new Spoke(`ws://${hub}`, { token: () => token });
+    await assert.rejects(spoke.subscribe("chat:garden").next(), { code: "forbidden" });
+    await runInService('setRooms(hub, "ann", ["chat:garden"])');
+    await using room = spoke.subscribe("chat:garden");
+    await spoke.publish("chat:garden", "hello");
+    assert.equal((await room.next()).value?.detail, "hello");
+    await runInService('setRooms(hub, "ann", [])');
+    await assert.rejects(room.next(), { code: "forbidden" });
+
+    using socket = await openSocket(token);
+    await runInService('logOut(hub, "2")');
+    assert.equal((await socket.ending())?.code, 4401);
+    assert.deepEqual(await fetchStatuses("cart:ann", token), [401, 401]);
+  });
 
   await t.step("the service does not start without a secret", async () => {
     await using unsafe = startService("");

@@ -1,12 +1,20 @@
 /** The recipes of docs/guides/node.md run from the npm package, each with its real tool. */
 import assert from "node:assert/strict";
+import { dirname } from "node:path";
 import { type JobState, openBus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { end, Running } from "../../support/ollie.ts";
-import { writeNamedExamples } from "../../support/page.ts";
+import { createProjectDirectory, writeNamedExamples } from "../../support/page.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { installLibrary, NEXT_PACKAGES, PATH_WITH_NODE, RECIPE_PACKAGES, succeed } from "../packages/npm_project.ts";
+import {
+  COMMONJS_PACKAGES,
+  installLibrary,
+  NEXT_PACKAGES,
+  PATH_WITH_NODE,
+  RECIPE_PACKAGES,
+  succeed,
+} from "../packages/npm_project.ts";
 
 const PAGE = "docs/guides/node.md";
 
@@ -34,11 +42,14 @@ const LONG_JOB =
 /** The guide's `closeTimeoutMs`, and a shorter one. That still exceeds the default of PM2's `kill_timeout`. */
 const CLOSE_TIMEOUT_MS = { 5000: 2000 };
 
+/** Keeps the guide's timeouts from ending a job or a request on a slow machine. */
+const NO_TIMEOUTS = { 5000: 3_600_000 };
+
 /** Writes the files of the guide into a new directory of the project. Also opens the bus that they use. */
-async function createShop() {
-  const home = Deno.makeTempDirSync({ dir: directory.path });
+async function createShop(timeouts: Record<number, number> = CLOSE_TIMEOUT_MS) {
+  const home = createProjectDirectory(directory.path);
   const port = await freePort();
-  writeNamedExamples(PAGE, home, { 3000: port, ...CLOSE_TIMEOUT_MS });
+  writeNamedExamples(PAGE, home, { 3000: port, ...timeouts });
   Deno.copyFileSync(`${directory.path}/package.json`, `${home}/package.json`);
   const compilerOptions = {
     strict: true,
@@ -48,7 +59,7 @@ async function createShop() {
   };
   Deno.writeTextFileSync(`${home}/tsconfig.json`, JSON.stringify({ compilerOptions }));
   const source = Deno.readTextFileSync(`${home}/shop.ts`);
-  const bus = await openBus(`sqlite:${home}/bus.db`);
+  const bus = await openBus(`sqlite:${dirname(home)}/shop.db`);
   return {
     home,
     port,
@@ -82,6 +93,11 @@ async function placeOrder({ bus, port }: Shop): Promise<void> {
   const response = await fetch(`http://127.0.0.1:${port}/orders`, request);
   assert.equal(response.status, 200, await response.text());
   assert.deepEqual((await within(invoices.next(), "the invoice")).value?.detail, { cents: 990 });
+}
+
+/** Waits until the service has begun to close its bus. Its idle worker leaves first. */
+function waitUntilStopping({ bus }: Shop): Promise<void> {
+  return until("no idle worker", async () => (await bus.jobs.workers("payments")).length === 0);
 }
 
 /** Waits until the job of an order is in a state. Returns the results of its attempts. */
@@ -132,6 +148,83 @@ Deno.test("Fastify serves the hub beside its own routes, and closes it with its 
 
   await end(service);
   assert.match(await stream.text(), /"red":1/);
+});
+
+for (const program of ["server.ts", "fastify.ts"]) {
+  Deno.test(`${program} finishes its running job if one Ctrl-C arrives twice`, async () => {
+    await using shop = await createShop(NO_TIMEOUTS);
+    shop.editHandler(LONG_JOB);
+    await using service = shop.start("node", program);
+    await waitForLine(service, "http://");
+    const { id } = await shop.bus.publish("order.placed:7", { cents: 990 });
+    await waitForJob(shop, id, "running");
+    await until("the idle worker", async () => (await shop.bus.jobs.workers("payments")).length === 1);
+    service.signal("SIGINT");
+    await waitUntilStopping(shop);
+    service.signal("SIGINT");
+    Deno.writeTextFileSync(`${shop.home}/finish`, "");
+    assert.equal((await within(service.status, "the end of the service")).code, 0);
+    assert.equal(await waitForJob(shop, id, "done"), "done");
+  });
+}
+
+Deno.test("server.ts answers a request that is open at SIGTERM", async () => {
+  await using shop = await createShop(NO_TIMEOUTS);
+  const route = `server.removeAllListeners("request").on("request", async (request, response) => {
+    process.kill(process.pid, "SIGTERM");
+    while (server.listening) await new Promise((resolve) => setTimeout(resolve, 10));
+    await bus.publish("order.paid:7", { cents: 990 });
+    response.setHeader("connection", "close").end("stored");
+  });`;
+  Deno.writeTextFileSync(`${shop.home}/server.ts`, route, { append: true });
+  await using service = shop.start("node", "server.ts");
+  await waitForLine(service, "http://");
+  assert.equal(await (await fetch(`http://127.0.0.1:${shop.port}/`)).text(), "stored");
+  assert.equal((await within(service.status, "the end of the service")).code, 0);
+});
+
+Deno.test("a running job keeps its worker when a dev server in that process reads each file of the project", async () => {
+  await using shop = await createShop();
+  shop.editHandler(`const fs = await import("node:fs");
+    for (const file of fs.readdirSync(".", { recursive: true })) if (fs.statSync(file).isFile()) fs.readFileSync(file);
+    console.log("scanned");
+    ${LONG_JOB}`);
+  await using worker = shop.start("node", "worker.ts");
+  const { id } = await shop.bus.publish("order.placed:7", { cents: 990 });
+  await waitForLine(worker, "scanned");
+  // This removes each worker whose process has lost its lock.
+  assert.equal((await shop.bus.jobs.workers("invoices")).length, 1);
+  Deno.writeTextFileSync(`${shop.home}/finish`, "");
+  assert.equal(await waitForJob(shop, id, "done"), "done");
+});
+
+Deno.test("a CommonJS project compiles with TypeScript 5, and runs in Node and in Jest", async () => {
+  using project = temporaryDirectory();
+  writeNamedExamples(PAGE, project.path);
+  const compilerOptions = { module: "commonjs", target: "ES2021", strict: true, skipLibCheck: true, outDir: "dist" };
+  const files = {
+    "package.json": "{}",
+    "tsconfig.json": JSON.stringify({ compilerOptions, files: ["main.ts"] }),
+    "main.ts": `import { openBus } from "@ollie/ollie";
+      import { createHubHandler } from "@ollie/ollie/hub";
+      export async function main() {
+        const bus = await openBus<{ n: [number] }>("sqlite:" + process.pid + ".db");
+        const hub = await createHubHandler(bus, { anonymous: true });
+        await bus.work("g", "n", ({ detail }) => 2 * detail, { reply: true }).ready;
+        const { detail } = await bus.request<number>("n", 21);
+        await hub.close();
+        await bus.close();
+        return detail;
+      }`,
+    "main.spec.ts": `import { expect, test } from "@jest/globals";
+      import { main } from "./main";
+      test("main", async () => expect(await main()).toBe(42), 100_000);`,
+  };
+  for (const [name, text] of Object.entries(files)) Deno.writeTextFileSync(`${project.path}/${name}`, text);
+  await succeed(project.path, `npm install '${directory.path}/ollie.tgz' ${COMMONJS_PACKAGES.join(" ")}`);
+  const runMain = `node --no-warnings -e 'require("./dist/main").main().then(console.log)'`;
+  assert.equal(await succeed(project.path, `npx tsc; ${runMain}`), "42\n");
+  assert.match(await succeed(project.path, "npx jest main.spec.ts"), /Tests: +1 passed/);
 });
 
 Deno.test("a long job outlasts two reloads by PM2 without a failure", async () => {

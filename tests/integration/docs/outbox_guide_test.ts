@@ -1,5 +1,6 @@
 /** The service and the relay of docs/guides/outbox.md publish each order once, despite kills and failures. */
 import assert from "node:assert/strict";
+import { dirname } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { fileURLToPath } from "node:url";
 import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
@@ -10,7 +11,7 @@ import { fillRest, smallDisk } from "../../support/small_disk.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { installLibrary } from "../packages/npm_project.ts";
 import { bun, node } from "../runtimes.ts";
-import { parseExamples } from "../../support/page.ts";
+import { createProjectDirectory, parseExamples } from "../../support/page.ts";
 
 const CONFIG = fileURLToPath(new URL("../../../deno.json", import.meta.url));
 const [{ code: SHOP }, { code: RELAY }, { code: PUBLISH_FOR_DAYS }] = parseExamples("docs/guides/outbox.md");
@@ -39,13 +40,13 @@ for (const [runtime, command] of Object.entries(COMMANDS)) {
 
 async function testOutbox(t: Deno.TestContext, command: readonly string[]): Promise<void> {
   using directory = temporaryDirectory();
-  const home = directory.path;
+  const home = createProjectDirectory(directory.path);
   if (command !== COMMANDS.Deno) await installLibrary(home);
   Deno.writeTextFileSync(`${home}/orders.ts`, SHOP);
-  using db = new DatabaseSync(`${home}/shop.db`);
+  using db = new DatabaseSync(`${dirname(home)}/shop.db`);
   db.exec("PRAGMA busy_timeout = 60000");
   const countPending = () => db.prepare("SELECT seq FROM outbox WHERE error IS NULL").all().length;
-  const readEvents = (format: string) => succeed("events", "-f", format, `sqlite:${home}/bus.db`);
+  const readEvents = (format: string) => succeed("events", "-f", format, `sqlite:${dirname(home)}/bus.db`);
 
   function start(program: string, wrapper: string[] = []): Running {
     const file = `${crypto.randomUUID()}.ts`;
@@ -110,7 +111,7 @@ async function testOutbox(t: Deno.TestContext, command: readonly string[]): Prom
     await run(`${SHOP}placeOrder("shelf");`);
     using disk = smallDisk("size=1m");
     fillRest(disk.path);
-    await using served = await openBus(`sqlite:${home}/bus.db`);
+    await using served = await openBus(`sqlite:${dirname(home)}/bus.db`);
     await using hub = await serveHub(served, { port: 0, tokens: await Tokens.parse("reader ann sub=>\nwriter bob") });
     const { host } = new URL(hub.url);
     const outages = [
@@ -119,7 +120,7 @@ async function testOutbox(t: Deno.TestContext, command: readonly string[]): Prom
       [RELAY_FOR_DAYS, `ws://:writer@${host}`, /window of days/],
     ] as const;
     for (const [program, address, error] of outages) {
-      await using relay = start(program.replace("sqlite:bus.db", address));
+      await using relay = start(program.replace("sqlite:../bus.db", address));
       assert.match((await relay.stderr.rest()).join("\n"), error);
       assert.equal(countPending(), 1);
     }

@@ -1,9 +1,10 @@
 /** The relay for PostgreSQL of docs/guides/outbox.md publishes each committed order once, despite kills and crashes. */
 import assert from "node:assert/strict";
+import { dirname } from "node:path";
 import { openBus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
-import { parseExamples, writeNamedExamples } from "../../support/page.ts";
+import { createProjectDirectory, parseExamples, writeNamedExamples } from "../../support/page.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { installLibrary, PG } from "../packages/npm_project.ts";
 import { bun, node } from "../runtimes.ts";
@@ -35,12 +36,12 @@ function insertBefore(text: string, code: string): string {
 
 Deno.test("the outbox for PostgreSQL publishes each committed order once", async (t) => {
   using directory = temporaryDirectory();
-  const home = directory.path;
+  const home = createProjectDirectory(directory.path);
   await installLibrary(home, { packages: [PG] });
   writeNamedExamples(PAGE, home);
   await using postgres = await TestPostgres.create();
   await postgres.query(TABLES);
-  await using bus = await openBus<{ "order.new": [{ item: string }]; end: [] }>(`sqlite:${home}/bus.db`);
+  await using bus = await openBus<{ "order.new": [{ item: string }]; end: [] }>(`sqlite:${dirname(home)}/bus.db`);
   await using events = bus.subscribe(">", { from: "start" });
   await using service = start(SERVICE);
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
-import { parseExamples, writeNamedExamples } from "../../support/page.ts";
+import { createProjectDirectory, parseExamples, writeNamedExamples } from "../../support/page.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { installLibrary } from "../packages/npm_project.ts";
 import { bun, node } from "../runtimes.ts";
@@ -45,10 +45,10 @@ Deno.test("the shop of the guide to programs prints what the page says", async (
   using project = temporaryDirectory();
   await installLibrary(project.path);
   for (const [name, runtime] of Object.entries(RUNTIMES)) {
-    await t.step(`in ${name}, on a database`, () => runShop(Deno.makeTempDirSync({ dir: project.path }), runtime));
+    await t.step(`in ${name}, on a database`, () => runShop(createProjectDirectory(project.path), runtime));
 
     await t.step(`in ${name}, at a hub`, async () => {
-      const home = Deno.makeTempDirSync({ dir: project.path });
+      const home = createProjectDirectory(project.path);
       Deno.writeTextFileSync(`${home}/tokens`, `${TOKEN} shop\n`, { mode: 0o600 });
       await using hub = await startHub(`sqlite:${home}/hub.db`, { args: ["--tokens", `${home}/tokens`] });
       await runShop(home, runtime, [`SHOP_BUS=${hub.url}`, `SHOP_TOKEN=${TOKEN}`]);

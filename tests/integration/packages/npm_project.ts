@@ -38,6 +38,19 @@ export const PG = "pg@8.23.1";
 export const RECIPE_PACKAGES = ["@types/node@26.6.12", "fastify@5.12.10", JOSE, "pm2@7.0.4", "vitest@4.1.12"];
 export const NEXT_PACKAGES = [TYPESCRIPT, "@types/react@19.3.4", "next@16.5.3", "react@19.3.1", "react-dom@19.3.1"];
 
+/** The tools of a project on NestJS, and of the guide's recipe for Jest. */
+export const COMMONJS_PACKAGES = [
+  "typescript@5.9.3",
+  "@types/node@26.6.12",
+  "jest@30.5.2",
+  "ts-jest@29.4.16",
+  "@swc/core@1.16.32",
+  "@swc/jest@0.2.39",
+];
+
+/** The libraries with which docs/guides/migrating.md compares Ollie. */
+export const MIGRATION_PACKAGES = ["bullmq@6.9.0", "ioredis@5.6.0", "socket.io@4.8.4", "socket.io-client@4.8.4"];
+
 /** A `PATH` that begins with a supported Node. */
 export const PATH_WITH_NODE = `${dirname(node)}:${Deno.env.get("PATH")}`;
 
@@ -103,9 +116,11 @@ export async function installLibrary(
 
 if (import.meta.main) {
   using recipes = temporaryDirectory();
-  for (const packages of [RECIPE_PACKAGES, NEXT_PACKAGES, [PG]]) {
+  for (const packages of [RECIPE_PACKAGES, NEXT_PACKAGES, [PG], MIGRATION_PACKAGES]) {
     await succeed(recipes.path, `npm install --prefix . ${packages.join(" ")}`);
   }
+  using commonJs = temporaryDirectory();
+  await succeed(commonJs.path, `npm install --prefix . ${COMMONJS_PACKAGES.join(" ")}`);
   using directory = temporaryDirectory();
   await createViteProject(directory.path, "react-ts");
   await succeed(directory.path, `npm install ${USER_TOOLS.join(" ")}`);
