@@ -124,7 +124,9 @@ Deno.test("the mounted hub of the guide to Node checks JWTs", async (t) => {
     const token = await signToken({ sid: "2" });
     await using spoke = new Spoke(`ws://${hub}`, { token: () => token });
     await assert.rejects(spoke.subscribe("chat:garden").next(), { code: "forbidden" });
-    await runInService('setRooms(hub, "ann", ["chat:garden"])');
+    await runInService('setRooms(hub, "ann", ["garden"])');
+    await runInService('setRooms(hub, "ann", ["*"]).catch(() => {})');
+    assert.deepEqual(await fetchStatuses("chat:hall", token), [403, 403]);
     await using room = spoke.subscribe("chat:garden");
     await spoke.publish("chat:garden", "hello");
     assert.equal((await room.next()).value?.detail, "hello");

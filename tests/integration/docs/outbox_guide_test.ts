@@ -43,10 +43,10 @@ async function testOutbox(t: Deno.TestContext, command: readonly string[]): Prom
   const home = createProjectDirectory(directory.path);
   if (command !== COMMANDS.Deno) await installLibrary(home);
   Deno.writeTextFileSync(`${home}/orders.ts`, SHOP);
-  using db = new DatabaseSync(`${dirname(home)}/shop.db`);
+  using db = new DatabaseSync(`${dirname(home)}/orders.db`);
   db.exec("PRAGMA busy_timeout = 60000");
   const countPending = () => db.prepare("SELECT seq FROM outbox WHERE error IS NULL").all().length;
-  const readEvents = (format: string) => succeed("events", "-f", format, `sqlite:${dirname(home)}/bus.db`);
+  const readEvents = (format: string) => succeed("events", "-f", format, `sqlite:${dirname(home)}/shop.db`);
 
   function start(program: string, wrapper: string[] = []): Running {
     const file = `${crypto.randomUUID()}.ts`;
@@ -111,7 +111,7 @@ async function testOutbox(t: Deno.TestContext, command: readonly string[]): Prom
     await run(`${SHOP}placeOrder("shelf");`);
     using disk = smallDisk("size=1m");
     fillRest(disk.path);
-    await using served = await openBus(`sqlite:${dirname(home)}/bus.db`);
+    await using served = await openBus(`sqlite:${dirname(home)}/shop.db`);
     await using hub = await serveHub(served, { port: 0, tokens: await Tokens.parse("reader ann sub=>\nwriter bob") });
     const { host } = new URL(hub.url);
     const outages = [
@@ -120,7 +120,7 @@ async function testOutbox(t: Deno.TestContext, command: readonly string[]): Prom
       [RELAY_FOR_DAYS, `ws://:writer@${host}`, /window of days/],
     ] as const;
     for (const [program, address, error] of outages) {
-      await using relay = start(program.replace("sqlite:../bus.db", address));
+      await using relay = start(program.replace("sqlite:../shop.db", address));
       assert.match((await relay.stderr.rest()).join("\n"), error);
       assert.equal(countPending(), 1);
     }

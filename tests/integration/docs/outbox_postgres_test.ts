@@ -41,7 +41,7 @@ Deno.test("the outbox for PostgreSQL publishes each committed order once", async
   writeNamedExamples(PAGE, home);
   await using postgres = await TestPostgres.create();
   await postgres.query(TABLES);
-  await using bus = await openBus<{ "order.new": [{ item: string }]; end: [] }>(`sqlite:${dirname(home)}/bus.db`);
+  await using bus = await openBus<{ "order.new": [{ item: string }]; end: [] }>(`sqlite:${dirname(home)}/shop.db`);
   await using events = bus.subscribe(">", { from: "start" });
   await using service = start(SERVICE);
 

@@ -18,7 +18,7 @@ import { compileSelector } from "../../../core/work/announcements.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_host.ts";
 import { chooseQueueState, ID_LANE_PREFIX, type LaneRules, toLane, toQueueRank } from "./lanes.ts";
-import { type Bookmarks, IS_BOOKMARK, IS_PROGRESS, type Subset } from "./subsets.ts";
+import { type Bookmarks, clearQueueBookmarks, IS_BOOKMARK, IS_PROGRESS, type Subset } from "./subsets.ts";
 
 /** A group, with its rules for lanes. */
 type OrderedGroup = GroupCursor & LaneRules;
@@ -178,9 +178,7 @@ function raiseNextTurn(sql: Sqlite, name: string, lane: string | null, priority:
   const raise =
     `UPDATE jobs SET priority = ?3, at = iif(state = 'retrying', at, ?4) WHERE priority < ?3 AND worker ISNULL
     AND number IN (SELECT number FROM jobs WHERE name = ?1 AND lane = ?2 ORDER BY number LIMIT 2)`;
-  if (sql.run(raise, name, lane, priority, toQueueRank(priority)) === 0) return;
-  // A subset may have passed the job's new place.
-  sql.run(`DELETE FROM lanes WHERE name = ? AND ${IS_BOOKMARK} AND NOT ${IS_PROGRESS}`, name);
+  if (sql.run(raise, name, lane, priority, toQueueRank(priority)) > 0) clearQueueBookmarks(sql, name, priority);
 }
 
 /** Keeps a group from making jobs of some events that it may still read. */

@@ -7,7 +7,7 @@
  * 4. **Coalesce:** give the job's turn to the newest one of its topic.
  * 5. **Begin the attempt.**
  *
- * Only a job can replace another, or take its id's turn. So a group that coalesces, or has a limit per id, first makes
+ * Coalescing and the turns of a limit per id work on the rows of jobs. So such a group first reads ahead, and makes
  * jobs of its backlog.
  *
  * A claim blocks the event loop, so each step has a bound. At a bound, it asks to be repeated at once.
@@ -23,7 +23,7 @@ import { parseEpochMs } from "../../../platform/time/clock.ts";
 import type { JobBacklog } from "./backlog.ts";
 import type { EventPage, GroupDatabase } from "./group_host.ts";
 import { type Group, hasJobs, type JobRow, listJobs, listNumberedJobs, SELECT_JOB_JSON } from "./job_tables.ts";
-import { deferIfLaneIsFull, enterLane } from "./lanes.ts";
+import { deferUnderLimit, enterLane } from "./lanes.ts";
 import { type Bookmarks, type QueueState, type Subset, toSubset } from "./subsets.ts";
 
 const LIST_WAITING_JOBS = `${SELECT_JOB_JSON} WHERE name = ? AND state = ? || '' ORDER BY at, number LIMIT ? + 0`;
@@ -53,11 +53,11 @@ const MAX_SEARCH_STEPS = 8;
 /** Maximum number of pages that a group reads ahead for one job. So a job begins, however fast events arrive. */
 const MAX_PAGES_PER_JOB = 32;
 
-/** Maximum number of jobs that one claim blocks, postpones or replaces. */
-const MAX_DEFERRED_JOBS = 256;
+/** Maximum number of jobs that one claim skips: it blocks, postpones or replaces them. */
+const MAX_SKIP_COST = 256;
 
-/** A claim reads the event of each job that it replaces. That many bytes take about as long as one more job. */
-const BYTES_PER_DEFERRED_JOB = 32 * 1024;
+/** A claim reads the event of each job that it replaces. That many bytes cost about as much as one more job. */
+const BYTES_PER_SKIP = 32 * 1024;
 
 /** Maximum delay of a suspected poison job while another runs, in milliseconds. With jitter, one is due soon. */
 const SUSPECT_DELAY_MS = 1000;
@@ -184,7 +184,7 @@ class SubsetClaim {
   /** The lowest floor for which the claim has completed a search. */
   #searchedFloor = Infinity;
   #searchSteps = 0;
-  #deferredJobs = 0;
+  #skipCost = 0;
 
   /** @param page the end of the page that the claim has read ahead */
   constructor(context: ClaimContext, demands: readonly Demand[], page: PageEnd | undefined) {
@@ -284,7 +284,7 @@ class SubsetClaim {
     return !(this.#context.database.isLowOnSpace && hasJobs(this.#sql, this.#group.name, "blocked"));
   }
 
-  /** The position stays while jobs of other filters wait, since any number of their events may follow. */
+  /** A subset leaves the position while jobs of other filters wait, since any number of their events may follow. */
   #mayAdvance(): boolean {
     return this.#page === undefined && !(this.#searchedSubset && hasJobs(this.#sql, this.#group.name, "waiting"));
   }
@@ -327,18 +327,25 @@ class SubsetClaim {
     return [];
   }
 
+  /** Lists the retries again if one that has just become due may be the first. Doing so for each would be slow. */
+  #expectRetry(priority: number): void {
+    if (priority > (this.#lists.retrying?.at(0)?.priority ?? -Infinity)) this.#lists.retrying = undefined;
+  }
+
   // 3. Defer the job.
 
   /** Takes the next job off its list, and defers those before it that must wait for a running one. */
   #takeRunnableJob(demand: Demand): JobRow | Until {
-    for (; this.#deferredJobs < MAX_DEFERRED_JOBS; this.#deferredJobs++) {
+    const { order, settings } = this.#group;
+    for (; this.#skipCost < MAX_SKIP_COST; this.#skipCost++) {
       const job = this.#chooseJob();
       if (typeof job !== "object") return job;
       const state = job.state === "waiting" ? "waiting" : "retrying";
       this.#lists[state] = this.#lists[state]?.length === 1 ? undefined : this.#lists[state]?.slice(1);
       const deferred = this.#defer(job, demand);
-      if (deferred === undefined) return this.#group.settings.coalesce ? this.#coalesce(job) : job;
+      if (deferred === undefined) return order === "topic" && settings.coalesce ? this.#coalesce(job) : job;
       this.#context.updateJob(deferred);
+      if (deferred.at === this.#now) this.#expectRetry(job.priority);
     }
     return this.#now;
   }
@@ -348,7 +355,7 @@ class SubsetClaim {
     if (this.#isSecondSuspect(job, demand)) {
       return { ...job, state: "retrying", at: this.#now + Math.ceil(Math.random() * SUSPECT_DELAY_MS) };
     }
-    return this.#group.settings.limitPerId ? deferIfLaneIsFull(this.#sql, this.#group, job, this.#now) : undefined;
+    return this.#group.settings.limitPerId ? deferUnderLimit(this.#sql, this.#group, job, this.#now) : undefined;
   }
 
   /**
@@ -365,28 +372,30 @@ class SubsetClaim {
   // 4. Coalesce.
 
   /**
-   * Replaces a job, and those behind it, with the newest one of its topic or with the first request. The job itself is
-   * replaced last, so that it keeps the turn if the claim reaches its bound.
+   * Gives a job's turn to the newest one of its topic, or to the last one before a request. The job itself is replaced
+   * last, so that it keeps the turn if the claim reaches its bound.
    */
   #coalesce(job: JobRow): JobRow | Until {
     const { name, lane, number } = job;
+    const { isRequest, replaceJob } = this.#context;
     const newest = listJobs(this.#sql, FIND_NEWEST_IN_LANE, name, lane).at(0) ?? job;
     // An operator may have retried a job whose number is not in the order of the events.
-    const isReplaceable = (older: JobRow) =>
-      older.number < newest.number && older.time <= newest.time && !this.#context.isRequest(older);
-    if (!isReplaceable(job)) return job;
+    const isLatest = (other: JobRow) => other.number === newest.number || other.time > newest.time;
+    if (isLatest(job) || isRequest(job)) return job;
     const replaced: JobRow[] = [];
-    for (const later of listJobs(this.#sql, LIST_LATER_IN_LANE, name, lane, number, MAX_DEFERRED_JOBS)) {
-      if (!isReplaceable(later)) {
-        for (const older of [job, ...replaced]) this.#context.replaceJob(older, later);
-        return later;
+    let replacement = job;
+    for (const later of listJobs(this.#sql, LIST_LATER_IN_LANE, name, lane, number, MAX_SKIP_COST + 1)) {
+      if (isLatest(replacement) || isRequest(later)) break;
+      if (this.#skipCost >= MAX_SKIP_COST && replaced.length > 1) {
+        for (const older of replaced.slice(1)) replaceJob(older, newest);
+        return this.#now;
       }
-      replaced.push(later);
-      this.#deferredJobs += 1 + (later.bytes ?? 0) / BYTES_PER_DEFERRED_JOB;
-      if (this.#deferredJobs >= MAX_DEFERRED_JOBS) break;
+      this.#skipCost += 1 + (later.bytes ?? 0) / BYTES_PER_SKIP;
+      replaced.push(replacement);
+      replacement = later;
     }
-    for (const older of replaced) this.#context.replaceJob(older, newest);
-    return this.#now;
+    for (const older of replaced) replaceJob(older, replacement);
+    return replacement;
   }
 
   // 5. Begin the attempt.
@@ -408,8 +417,7 @@ class SubsetClaim {
   #leaveQueue(job: JobRow): void {
     enterLane(this.#sql, job);
     this.#context.unblockLane(job);
-    // Listing the retries for each job would be slow. The new one matters now only if it may be the first.
-    if (job.priority > (this.#lists.retrying?.at(0)?.priority ?? -Infinity)) this.#lists.retrying = undefined;
+    this.#expectRetry(job.priority);
   }
 
   #recordStart(rate: Rate): void {

@@ -60,6 +60,14 @@ const STORED_STATES: Readonly<Record<JobState, readonly StoredState[]>> = {
 const SELECT_JOBS =
   `SELECT *, (SELECT options ->> 'worker' FROM workers WHERE number = worker) AS workerName FROM jobs`;
 
+/** Counts the jobs of the group `?1` at the time `?2`. A whole backlog may wait, so only an index counts those jobs. */
+const COUNT_JOBS = `SELECT state, 0 AS failures, at, jobs, (SELECT time FROM jobs WHERE number = first) AS oldest FROM (
+    SELECT state, at, count(*) AS jobs, min(number) AS first FROM jobs
+    WHERE name = ?1 AND state IN ('blocked', 'waiting') GROUP BY state, at)
+  UNION ALL SELECT state, failures, at, count(*), min(time) FROM jobs
+    WHERE name = ?1 AND state IN ('running', 'cancelling', 'retrying', 'dead', 'done')
+    GROUP BY state, failures = 0 AND at <= ?2`;
+
 type ListedRow = JobRow & { readonly workerName: string | null };
 
 type WorkerRow =
@@ -313,8 +321,7 @@ function countJobs(client: JobClient, name: string) {
     newest: sql.get<{ seq: number }>("SELECT seq FROM sqlite_sequence WHERE name = 'jobs'")?.seq ?? 0,
     workers: listWorkerFilters(sql, name),
     counts: sql.all<Pick<JobRow, "state" | "failures" | "at"> & { jobs: number; oldest: string }>(
-      `SELECT state, failures, at, count(*) AS jobs, min(time) AS oldest FROM jobs
-       WHERE name = ? GROUP BY state, failures = 0 AND at <= ?`,
+      COUNT_JOBS,
       name,
       Date.now(),
     ),
@@ -360,7 +367,9 @@ function toBacklogJob({ id, time, topic, priority, expires }: BacklogEvent): Job
 }
 
 async function* readPages(client: JobClient, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
-  const sql = `${SELECT_JOBS} WHERE name = ? AND state = ? || '' AND (at, number) > (?, ?)
+  const select = `${SELECT_JOBS} WHERE name = ?1 AND state = ?2 || ''`;
+  // With a row value, SQLite would search by `at` alone, which all waiting jobs of a priority share.
+  const sql = `${select} AND at = ?3 AND number > ?4 UNION ALL ${select} AND at > ?3
     ORDER BY at, number LIMIT ${PAGE_SIZE}`;
   for (let last = { at: Number.MIN_SAFE_INTEGER, number: 0 }; last !== undefined;) {
     const rows = client.sql.all<ListedRow>(sql, name, state, last.at, last.number);

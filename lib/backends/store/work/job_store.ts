@@ -1,9 +1,8 @@
 /**
  * The rules of jobs, as changes of the tables that all processes of a bus share. `claim.ts` chooses the next job.
  *
- * The bus is the queue. When no job of a group is waiting, a worker makes jobs of the next page of events, and moves
- * the group's position in the same transaction. So no process leads the others, and any of them may be killed at any
- * time.
+ * The bus is the queue. When a group needs more jobs, a worker makes them of the next page of events, and moves the
+ * group's position in the same transaction. So no process leads the others, and any of them may be killed at any time.
  *
  * ```
  * event → (blocked ⇄) waiting → running → done ─────────────────→ forgotten
@@ -12,7 +11,8 @@
  *                                └──┴──→ retrying
  * ```
  *
- * A job that is blocked, waiting or retrying when its event expires ends as expired, and is then forgotten, too.
+ * A job that is blocked, waiting or retrying when its event expires ends as expired, and is then forgotten, too. One
+ * that an operator cancels, or a later job replaces, ends as cancelled.
  *
  * @module
  */
@@ -406,6 +406,7 @@ export class JobStore {
       tryExpireAll: () => this.expireJobs(name) < EXPIRY_BATCH_SIZE,
       updateJob: (job) => this.#updateJob(job),
       unblockLane: (job) => this.#unblockLane(job),
+      // The end of a blocked job unblocks no other.
       replaceJob: (job, { id }) => this.#endJob({ ...job, state: "blocked", reason: `replaced by ${id}` }, "cancelled"),
       isRequest: (job) => this.#isRequest(job),
     }, demands);
@@ -585,6 +586,8 @@ export class JobStore {
       ? chooseQueueState(this.#sql, this.getGroup(job.name), decodeTopic(job.topic), job.priority)
       : { state: "waiting" as const };
     this.#updateJob({ ...job, ...queueState, at: toQueueRank(job.priority), failures: 0, reason: "" });
+    // A lost attempt leaves its slot.
+    if (this.getGroup(job.name).settings.limitPerId) this.#unblockLane(job);
     return true;
   }
 

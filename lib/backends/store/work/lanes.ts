@@ -4,7 +4,7 @@
  * | the group has | a job is in its lane | it is blocked |
  * | --- | --- | --- |
  * | an order | until it ends | from the start, if the lane has another job |
- * | a limit per id | while it may be running | unless it is the first of its queue, and the lane has a free slot |
+ * | a limit per id | while it may be running | behind the first job of its queue, or if the lane is full |
  *
  * Under a limit, a job waits in a queue beside its lane. Its column `lane` has the lane and the rank of its priority,
  * so the index `by_lane` both counts a lane and finds its next job. When a job begins, the next one of its queue
@@ -75,13 +75,17 @@ function findFreeSlotTime(sql: Sqlite, { name, settings }: LaneRules, job: JobRo
   return running === 0 ? firstDue : undefined;
 }
 
-/** Returns a job as it waits for a slot under a limit per id; `undefined` if its lane has a free one. */
-export function deferIfLaneIsFull(sql: Sqlite, group: LaneRules, job: JobRow, now: number): JobRow | undefined {
+/** Returns a job as it waits under a limit per id; `undefined` if it has its id's turn, and a free slot. */
+export function deferUnderLimit(sql: Sqlite, group: LaneRules, job: JobRow, now: number): JobRow | undefined {
+  const [topic, rank] = [decodeTopic(job.topic), toQueueRank(job.priority)];
+  // A retry that is due joins its queue. Otherwise the retries of one id would all come before the next turn.
+  if (job.lane !== toQueue(group, topic, job.priority)) {
+    const { state, lane } = chooseQueueState(sql, group, topic, job.priority);
+    return state === "blocked" ? { ...job, lane, state, at: rank } : { ...job, lane, state: "retrying", at: now };
+  }
   const at = findFreeSlotTime(sql, group, job, now);
-  if (at === now) return undefined;
-  const queued = { ...job, lane: toQueue(group, decodeTopic(job.topic), job.priority) };
-  if (at === undefined) return { ...queued, state: "blocked", at: toQueueRank(job.priority) };
-  return { ...queued, state: "retrying", at };
+  if (at === undefined) return { ...job, state: "blocked", at: rank };
+  return at > now ? { ...job, state: "retrying", at } : undefined;
 }
 
 /** Takes a slot in the lane of a job's id, even if it is full. */
@@ -102,21 +106,21 @@ export function listNextInLane(sql: Sqlite, group: LaneRules, left: JobRow, now:
       .map((job) => stoppedAt > now ? { ...job, state: "retrying", at: stoppedAt } : { ...job, state: "waiting" });
   }
   // A limit that was removed is `null`, and its queues may still have jobs.
-  const blocked = settings.limitPerId === undefined ? [] : listBlockedHeads(sql, name, left);
+  const blocked = settings.limitPerId === undefined ? [] : listBlockedHeads(sql, name, left, now);
   const freeAt = blocked.length === 0 ? undefined : findFreeSlotTime(sql, group, left, now);
   if (freeAt === undefined) return [];
   return blocked.map((job) => ({ ...job, state: "retrying", at: Math.max(freeAt, stoppedAt) }));
 }
 
-/** Lists the first jobs of the queues of a job's id, if they are blocked. A higher priority hides the lower ones. */
-function listBlockedHeads(sql: Sqlite, name: string, { topic }: JobRow): JobRow[] {
+/** Lists the first jobs of the queues of a job's id, if they wait for a slot. A priority hides the lower ones. */
+function listBlockedHeads(sql: Sqlite, name: string, { topic }: JobRow, now: number): JobRow[] {
   const lane = toLane("id", decodeTopic(topic));
   const blocked: JobRow[] = [];
   for (let after = `${lane}\t`;;) {
     // A line feed is the character after a tab.
     const head = listJobs(sql, FIND_NEXT_IN_QUEUES, name, after, `${lane}\n`).at(0);
     if (!head?.lane) return blocked;
-    if (head.state === "blocked") blocked.push(head);
+    if (head.state === "blocked" || head.at > now) blocked.push(head);
     after = head.lane.replace(/\d+$/, "~");
   }
 }

@@ -164,6 +164,13 @@ export class Bookmarks {
   }
 }
 
+/** Makes the subsets scan the queues of a priority again, since they may have passed the place of a new job there. */
+export function clearQueueBookmarks(sql: Sqlite, name: string, priority: number): void {
+  for (const state of ["waiting", "retrying"] as const) {
+    sql.run("DELETE FROM lanes WHERE name = ?1 AND lane BETWEEN ?2 AND ?2 || '~'", name, formatPrefix(state, priority));
+  }
+}
+
 function formatPrefix(source: QueueState | "log", priority: number): string {
   return `//${source} ${priority} `;
 }

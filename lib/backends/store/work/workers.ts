@@ -369,10 +369,10 @@ export class Workers {
       }));
       const claim = store.claim(name, demands);
       if (claim.page === "last") group.mayHaveEvents = false;
-      const { rate, limit } = store.getGroup(name).settings;
+      const { rate, limit, limitPerId } = store.getGroup(name).settings;
       group.mayHaveRate = Boolean(rate);
       // The workers take turns, so that the jobs of one filter cannot use up the whole limit.
-      const served = rate || limit
+      const served = rate || limit || limitPerId
         ? takers.find(({ member }) => member.number === claim.jobs.at(0)?.worker)
         : undefined;
       if (served && workers.delete(served.worker)) workers.add(served.worker);

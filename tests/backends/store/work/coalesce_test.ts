@@ -105,14 +105,24 @@ for (const priorities of [[5, -5], [0, 5]]) {
   });
 }
 
-Deno.test("each request runs, also without a time to live", async () => {
+Deno.test("each request runs and replaces no job, also without a time to live", async () => {
   await using bus = new MemoryBus();
   await using jobs = await startCoalescing(bus);
-  for (const text of ["1", "request 2", "request 3", "4", "5"]) {
+  for (const text of ["0", "1", "request 2", "request 3", "4", "5"]) {
     await bus.publish("doc:a", text, text.startsWith("request") ? { headers: { "reply-to": "reply.x" } } : {});
   }
-  assert.deepEqual(await runJobs(bus, jobs), ["request 2", "request 3", "5"]);
+  assert.deepEqual(await runJobs(bus, jobs), ["1", "request 2", "request 3", "5"]);
 });
+
+for (const length of [255, 256, 257, 258, 259]) {
+  Deno.test(`the last of ${length} edits before a request runs, wherever a claim stops`, async () => {
+    await using bus = new MemoryBus();
+    await using jobs = await startCoalescing(bus);
+    await publishNumbers(bus, length, () => "doc:a");
+    await bus.publish("doc:a", "request", { headers: { "reply-to": "reply.x" } });
+    assert.deepEqual(await runJobs(bus, jobs), [`${length - 1}`, "request"]);
+  });
+}
 
 Deno.test("coalescing is refused with a limit per id, another order, or unordered jobs", async () => {
   await using bus = new MemoryBus();

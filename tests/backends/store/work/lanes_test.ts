@@ -92,6 +92,43 @@ Deno.test("a lost attempt that lacks a worker leaves its slot after the grace pe
   assert.equal((await takeJob(jobs)).topic, "a:ann");
 });
 
+Deno.test("the retries of one customer take turns with the jobs of another", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await awaitReady(bus.work("g", ">", { limitPerId: 9 }));
+  await publishNumbers(bus, "a:ann", 9);
+  for (const job of await takeRunnable(bus, jobs)) await job.retry({ delayMs: 0 });
+  await publishNumbers(bus, "a:bob", 3);
+  const topics: string[] = [];
+  while (topics.length < 7) {
+    await waitForNextMillisecond();
+    const job = await takeJob(jobs);
+    topics.push(job.topic);
+    await job.ack();
+  }
+  assert.equal(topics.filter((topic) => topic === "a:bob").length, 3);
+});
+
+Deno.test("a job that is released again and again lets the next one of its id run", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = await awaitReady(bus.work("g", ">", { limitPerId: 1 }));
+  await publishNumbers(bus, "a:ann", 2);
+  await (await takeJob(jobs)).release();
+  assert.equal((await takeJob(jobs)).text(), "1");
+});
+
+for (const action of ["cancel", "drop", "retry"] as const) {
+  Deno.test(`a ${action} of a lost attempt frees its slot at once`, async () => {
+    await using bus = new MemoryBus();
+    const lost = await awaitReady(bus.work("g", ">", { limitPerId: 1, graceMs: HOUR_MS }));
+    const [{ id }] = await publishNumbers(bus, "a:ann", 2);
+    await takeJob(lost);
+    await lost.return();
+    await using jobs = await awaitReady(bus.work("g"));
+    await bus.groups[action]("g", [id]);
+    assert.equal((await takeRunnable(bus, jobs)).length, 1);
+  });
+}
+
 Deno.test("a job that waits for a retry leaves its slot, and needs one again", async () => {
   await using bus = new MemoryBus();
   await using jobs = await awaitReady(bus.work("g", ">", { limitPerId: 1 }));

@@ -5,8 +5,10 @@ import process from "node:process";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { openBus } from "@ollie/ollie";
-import { DelayedError, Queue, QueueEvents, UnrecoverableError, Worker } from "bullmq";
-import { dropDeadJobs, throttle } from "./queue.ts";
+
+// Only the test's project has these modules.
+const { DelayedError, Queue, QueueEvents, UnrecoverableError, Worker } = await import("bullmq");
+const { dropDeadJobs, throttle } = await import("./queue.ts");
 
 const HOUR_MS = 3_600_000;
 const connection = { host: "127.0.0.1", port: Number(process.env.REDIS_PORT) };
@@ -118,7 +120,6 @@ testRow("throttling runs one job in a period", async (row) => {
   for (const value of [4, 5]) {
     await throttle(row.bus, "mail", value, 20);
     assert.deepEqual(await drainBus(row), [value]);
-    await setTimeout(2);
   }
 });
 

@@ -4,10 +4,12 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
 import { Spoke } from "@ollie/ollie/spoke";
-import { Server } from "socket.io";
-import { io as connect } from "socket.io-client";
 import { bus, sessions } from "./app.mjs";
-import { hub, logOut, setRooms } from "./login.mjs";
+
+// Only the test's project has these modules.
+const { Server } = await import("socket.io");
+const { io: connect } = await import("socket.io-client");
+const { hub, logOut, setRooms } = await import("./login.mjs");
 
 const server = createServer(hub.handleRequest).on("upgrade", hub.handleUpgrade).listen(0, "127.0.0.1");
 const io = new Server(server);
@@ -15,10 +17,10 @@ await once(server, "listening");
 const url = `http://127.0.0.1:${server.address().port}`;
 
 /** Connects a user with both libraries. `served` is the server's end of `socket`. */
-async function logIn(t, user, topics, hasTokenFunction = true) {
+async function logIn(t, user, rooms = [], hasTokenFunction = true) {
   const token = crypto.randomUUID();
   sessions.set(token, user);
-  await setRooms(user, topics);
+  await setRooms(user, rooms);
   const spoke = new Spoke(`${url}/bus/`, { token: hasTokenFunction ? () => token : token });
   const socket = connect(url, { forceNew: true });
   t.after(() => (socket.close(), spoke.close()));
@@ -35,7 +37,7 @@ async function subscribe(source, filter) {
 const readNext = async (events) => (await events.next()).value.detail;
 
 test("an event reaches a page, and one of a page names its user", async (t) => {
-  const { spoke, socket, served } = await logIn(t, "ann", ["news", "order"]);
+  const { spoke, socket, served } = await logIn(t, "ann", ["order"]);
   const received = Promise.all([once(socket, "news"), once(spoke, "news")]);
   await spoke.ready;
   io.emit("news", 1);
@@ -43,16 +45,16 @@ test("an event reaches a page, and one of a page names its user", async (t) => {
   const [[data], [{ detail }]] = await received;
   assert.deepEqual([data, detail], [1, 1]);
 
-  const orders = await subscribe(bus, "order");
+  const orders = await subscribe(bus, "chat:order");
   socket.emit("order", 2);
   assert.deepEqual(await once(served, "order"), [2]);
-  await spoke.publish("order", 2);
+  await spoke.publish("chat:order", 2);
   const { value } = await orders.next();
   assert.deepEqual([value.detail, value.publisher], [2, "ann"]);
 });
 
 test("a room is granted and taken away, and the other subscriptions go on", async (t) => {
-  const { spoke, socket, served } = await logIn(t, "ann", ["news"]);
+  const { spoke, socket, served } = await logIn(t, "ann");
   served.join("garden");
   io.to("garden").emit("chat", 1);
   served.leave("garden");
@@ -61,19 +63,19 @@ test("a room is granted and taken away, and the other subscriptions go on", asyn
 
   const news = await subscribe(spoke, "news");
   await assert.rejects(subscribe(spoke, "chat:garden"), { code: "forbidden" });
-  await setRooms("ann", ["news", "chat:garden"]);
+  await setRooms("ann", ["garden"]);
   const room = await subscribe(spoke, "chat:garden");
   // The sender receives its own event.
   await spoke.publish("chat:garden", 1);
   assert.equal(await readNext(room), 1);
-  await setRooms("ann", ["news"]);
+  await setRooms("ann", ["*"]);
   for (const topic of ["chat:garden", "news"]) await bus.publish(topic, 2);
   await assert.rejects(room.next(), { code: "forbidden" });
   assert.equal(await readNext(news), 2);
 });
 
 test("a client without a token function is disconnected if it loses a room that it is in", async (t) => {
-  const { spoke } = await logIn(t, "ann", ["chat:garden"], false);
+  const { spoke } = await logIn(t, "ann", ["garden"], false);
   const room = await subscribe(spoke, "chat:garden");
   await Promise.all([once(spoke, "__disconnected"), setRooms("ann", [])]);
   await assert.rejects(room.next(), { code: "forbidden" });
@@ -81,7 +83,7 @@ test("a client without a token function is disconnected if it loses a room that 
 
 test("a logout ends the connection, and the hub reports both ends", async (t) => {
   const log = t.mock.method(console, "log");
-  const { token, spoke, socket, served } = await logIn(t, "cy", ["news"], false);
+  const { token, spoke, socket, served } = await logIn(t, "cy", [], false);
   await Promise.all([once(socket, "disconnect"), served.disconnect()]);
   const news = await subscribe(spoke, "news");
   await logOut(token);
@@ -94,14 +96,14 @@ test("a logout ends the connection, and the hub reports both ends", async (t) =>
 test("emitWithAck and request return an answer", async (t) => {
   const { spoke, socket, served } = await logIn(t, "ann", ["quote"]);
   served.on("quote", (cents, answer) => answer(2 * cents));
-  await bus.work("quotes", "quote", ({ detail }) => 2 * detail, { reply: true }).ready;
-  assert.deepEqual([await socket.emitWithAck("quote", 21), (await spoke.request("quote", 21)).detail], [42, 42]);
+  await bus.work("quotes", "chat:quote", ({ detail }) => 2 * detail, { reply: true }).ready;
+  assert.deepEqual([await socket.emitWithAck("quote", 21), (await spoke.request("chat:quote", 21)).detail], [42, 42]);
 });
 
 test("fetchSockets and presence list the members of a room", async (t) => {
   let room;
   for (const user of ["ann", "bob"]) {
-    const { spoke, served } = await logIn(t, user, ["chat:hall"]);
+    const { spoke, served } = await logIn(t, user, ["hall"]);
     served.join("hall");
     room = spoke.presence("chat:hall");
     await room.ready;
@@ -111,17 +113,18 @@ test("fetchSockets and presence list the members of a room", async (t) => {
 });
 
 test("a direct message reaches only its user", async (t) => {
-  const [ann, bob] = [await logIn(t, "ann", ["direct:*"]), await logIn(t, "bob", ["direct:*"])];
-  const [annEvents, bobEvents] = [await subscribe(ann.spoke, "direct:ann"), await subscribe(bob.spoke, "direct:*")];
-  for (const user of ["ann", "bob"]) await bus.publish(`direct:${user}`, `for ${user}`);
-  assert.deepEqual([await readNext(annEvents), await readNext(bobEvents)], ["for ann", "for bob"]);
+  const [ann, bob] = [await logIn(t, "ann"), await logIn(t, "bob")];
+  await assert.rejects(subscribe(bob.spoke, "direct:ann"), { code: "forbidden" });
+  const messages = await subscribe(ann.spoke, "direct:ann");
+  await bob.spoke.publish("direct:ann", "hello");
+  assert.equal(await readNext(messages), "hello");
 });
 
 test("a client receives the events that it has missed without a connection", async (t) => {
   const upgraded = new Promise((resolve) => {
     server.on("upgrade", (request, socket) => request.url.startsWith("/bus") && resolve(socket));
   });
-  const { spoke } = await logIn(t, "ann", ["news"]);
+  const { spoke } = await logIn(t, "ann");
   const news = await subscribe(spoke, "news");
   (await upgraded).destroy();
   await bus.publish("news", "missed");
