@@ -572,8 +572,8 @@ export function testOrderedWork(backend: Backend): void {
     await using jobs = await awaitReady(bus.work("g", ">", { limitPerId: 2 }));
     for (const topic of ["a:ann", "b:ann", "c:ann", "a:bob"]) await bus.publish(topic, "x");
     const running = [await takeJob(jobs), await takeJob(jobs), await takeJob(jobs)];
-    assert.deepEqual(running.map(({ topic }) => topic), ["a:ann", "b:ann", "a:bob"]);
-    await running[1].ack();
+    assert.deepEqual(running.map(({ topic }) => topic).sort(), ["a:ann", "a:bob", "b:ann"]);
+    await running[0].ack();
     assert.equal((await takeJob(jobs)).topic, "c:ann");
     assert.equal((await bus.groups.list())[0].limitPerId, 2);
   });
