@@ -85,11 +85,8 @@ Deno.test("a subcommand on a directory takes SQLite without the global process",
 Deno.test("a stack trace of the bundle names the function, the file and the line of the source", async () => {
   const fault = `Deno.permissions.revokeSync = ({ name }) => name === "run" || null.fault`;
   using directory = temporaryDirectory();
-  // `ollie events` runs on the copy of `ollie sub`.
-  for (const subcommand of ["stat", "events"]) {
-    await using running = startWithPreload(fault, subcommand, directory.path);
-    const trace = (await running.stderr.rest()).join("\n");
-    const [, path, line] = /at dropPermissionsExcept \(.*\/(lib\/.*\.ts):(\d+):/.exec(trace) ?? assert.fail(trace);
-    assert.match(Deno.readTextFileSync(new URL(path, ROOT)).split("\n")[Number(line) - 1], /revokeSync/);
-  }
+  await using running = startWithPreload(fault, "events", directory.path);
+  const trace = (await running.stderr.rest()).join("\n");
+  const [, path, line] = /at dropPermissionsExcept \(.*\/(lib\/.*\.ts):(\d+):/.exec(trace) ?? assert.fail(trace);
+  assert.match(Deno.readTextFileSync(new URL(path, ROOT)).split("\n")[Number(line) - 1], /revokeSync/);
 });

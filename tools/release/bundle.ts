@@ -8,11 +8,7 @@
  * stack trace back to `lib/`.
  *
  * Each file costs `deno run` 0.3 ms, and esbuild puts modules into one chunk only if the same entry points reach them.
- * That would give `ollie pub` 20 files, and `ollie sub` 100. So each of the two has one chunk:
- *
- * - Every entry point imports all modules of `ollie pub`.
- * - Other subcommands need only parts of `ollie sub`, and must not load the rest. So it has its own copy of its
- *   modules, and of all that it can load later. Every entry point of the copy imports `ollie sub`.
+ * That would give `ollie pub` 20 files. So every entry point imports all its modules, which then form one chunk.
  *
  * @module
  */
@@ -28,27 +24,11 @@ const root = fileURLToPath(ROOT);
 
 const MAIN_MODULE = join(root, ENTRY);
 
-/** The subcommands that run on the copy: `ollie sub`, and those that need most of its modules. */
-const COPIED_COMMANDS = ["sub", "events", "topics"].map((name) => join(root, `lib/cli/commands/${name}.ts`));
-const [SUB_COMMAND] = COPIED_COMMANDS;
-
-/** Ends the path of a module of the copy. esbuild takes it for another module. */
-const COPY_SUFFIX = "?copy";
-
-/** The modules that Deno reads for `ollie pub`, and those that it reads for `ollie sub`. */
+/** The modules that Deno reads for `ollie pub`. */
 const PUB_MODULES = findReachedModules([MAIN_MODULE], "static", "dynamic").difference(new Set([MAIN_MODULE]));
-const SUB_MODULES = findReachedModules([SUB_COMMAND], "static", "dynamic");
 
 /** The modules that import all others of `ollie pub`. */
 const PUB_ROOTS = [...findReferencedPaths(MAIN_MODULE, "static"), ...findReferencedPaths(MAIN_MODULE, "dynamic")];
-
-/**
- * The modules of `ollie pub` that the copy uses as they are, such as the errors that `cli.ts` catches. None of them
- * loads a module by URL, which would bring a second instance of a copied module into the process.
- */
-const SHARED_MODULES = new Set(
-  [...PUB_MODULES].filter((module) => findReachedModules([module], "static", "dynamic", "url").isSubsetOf(PUB_MODULES)),
-);
 
 /** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
 const NATIVE_PACKAGE = "npm:@number0/iroh";
@@ -67,12 +47,11 @@ const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@
  */
 export async function writeBundle(directory: string): Promise<void> {
   const modules = [...findReachedModules([MAIN_MODULE], "static", "dynamic", "url")];
-  const copies = [...findReachedModules(COPIED_COMMANDS, "static", "dynamic", "url")];
   const referenced = [MAIN_MODULE, ...findAllReferencedPaths(modules, "url")];
-  const entryPoints = [
-    ...referenced.filter(isModule).map((path) => toEntryPoint(path, false)),
-    ...findAllReferencedPaths(copies, "url").filter(isModule).map((path) => toEntryPoint(path, true)),
-  ];
+  const entryPoints = referenced.filter(isModule).map((path) => ({
+    in: path,
+    out: toBundledName(path).slice(0, -".js".length),
+  }));
   const entries = new Set([...referenced, ...findAllReferencedPaths(modules, "dynamic")]);
   rmSync(directory, { recursive: true, force: true });
   const { outputFiles } = await build({
@@ -107,7 +86,7 @@ function writeOutputFiles(directory: string, files: readonly OutputFile[]): void
     const { sources }: { sources: string[] } = JSON.parse(map);
     const isOwn = sources.some((source) => /^(lib\/|cli\.ts)/.test(source));
     Deno.writeTextFileSync(path, isOwn ? code : code.replace(/^\/\/# sourceMappingURL=.*\n$/m, ""));
-    if (isOwn) Deno.writeTextFileSync(`${path}.map`, map.replaceAll(`.ts${COPY_SUFFIX}"`, '.ts"'));
+    if (isOwn) Deno.writeTextFileSync(`${path}.map`, map);
   }
 }
 
@@ -127,44 +106,32 @@ function findAllReferencedPaths(modules: readonly string[], reference: Reference
   return [...new Set(modules.flatMap((module) => findReferencedPaths(module, reference)))].sort();
 }
 
-function toEntryPoint(path: string, isInCopy: boolean): { in: string; out: string } {
-  const suffix = isInCopy || COPIED_COMMANDS.includes(path) ? COPY_SUFFIX : "";
-  return { in: path + suffix, out: toBundledName(path, isInCopy).slice(0, -".js".length) };
-}
-
 /** The bundle is flat, so a relative URL is right in whichever chunk it stands. */
-function toBundledName(path: string, isInCopy = false): string {
-  const name = relative(root, path).replace(/[\\/]/g, "-").replace(/\.ts$/, ".js");
-  return isInCopy && isModule(path) ? `copy-${name}` : name;
+function toBundledName(path: string): string {
+  return relative(root, path).replace(/[\\/]/g, "-").replace(/\.ts$/, ".js");
 }
 
-/** Loads the modules of the project, and keeps the imports of the copy within it. */
+/** Loads the modules of the project. */
 function createSourcesPlugin(entries: ReadonlySet<string>): Plugin {
   return {
     name: "sources",
-    setup({ onResolve, onLoad }) {
-      onResolve({ filter: /\.ts$/ }, ({ path, resolveDir, pluginData }) => {
-        const module = resolve(resolveDir, path);
-        return pluginData?.isInCopy && !SHARED_MODULES.has(module) ? { path: module, suffix: COPY_SUFFIX } : undefined;
-      });
-      onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path, suffix }) => {
-        const isInCopy = suffix === COPY_SUFFIX;
-        return { loader: "ts", contents: rewriteModule(path, isInCopy, entries.has(path)), pluginData: { isInCopy } };
-      });
+    setup({ onLoad }) {
+      onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => ({
+        loader: "ts",
+        contents: rewriteModule(path, entries.has(path)),
+      }));
     },
   };
 }
 
 /** Returns a module with the names that other files have in the bundle, and with the imports that form one chunk. */
-function rewriteModule(module: string, isInCopy: boolean, isEntry: boolean): string {
-  const chunk = isInCopy ? SUB_MODULES : PUB_MODULES;
-  const roots = isInCopy ? [SUB_COMMAND] : PUB_ROOTS;
-  const imports = isEntry && !chunk.has(module) ? roots.map((path) => `import ${JSON.stringify(path)};`) : [];
+function rewriteModule(module: string, isEntry: boolean): string {
+  const imports = isEntry && !PUB_MODULES.has(module) ? PUB_ROOTS.map((path) => `import ${JSON.stringify(path)};`) : [];
   const source = Deno.readTextFileSync(module).replace(REFERENCES.url, (path) => {
-    return `./${toBundledName(resolve(dirname(module), path), isInCopy)}${path.endsWith("/") ? "/" : ""}`;
+    return `./${toBundledName(resolve(dirname(module), path))}${path.endsWith("/") ? "/" : ""}`;
   }).replace(REFERENCES.dynamic, (call, path) => {
     // esbuild would make the module an entry point, and split the chunk.
-    if (!chunk.has(resolve(dirname(module), path))) return call;
+    if (!PUB_MODULES.has(resolve(dirname(module), path))) return call;
     const name = `loadedModule${imports.length}`;
     imports.push(`import * as ${name} from "${path}";`);
     return `Promise.resolve(${name})`;
