@@ -117,3 +117,9 @@ Deno.test("no module of the library has a top-level await, which CommonJS lacks"
   for (const module of reached) IMPORTS.get(module)?.forEach((next) => reached.add(next));
   assert.deepEqual([...reached].filter((path) => awaits.test(readCode(path))), []);
 });
+
+Deno.test("deno.json names each package of lib and tools in the same version, since deno update changes only that", () => {
+  const modules = [...IMPORTS.keys(), ...globSync("tools/**/*.ts", { cwd: fileURLToPath(ROOT) })];
+  const imported = new Set(modules.flatMap((path) => readCode(path).match(/(?<=")npm:@?[^@"]+@[^"/]+/g) ?? []));
+  assert.deepEqual([...imported.difference(new Set(Object.values(project.imports)))], []);
+});

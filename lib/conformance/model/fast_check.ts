@@ -1,2 +1,2 @@
 /** The library fast-check, by a specifier that resolves without Ollie's import map. */
-export * from "npm:fast-check@^4.3.0";
+export * from "npm:fast-check@^5.0.1";

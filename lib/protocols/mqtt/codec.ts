@@ -11,7 +11,7 @@
  * @module
  */
 import { Buffer, isUtf8 } from "node:buffer";
-import type * as Mqtt from "npm:mqtt-packet@9.0.2";
+import type * as Mqtt from "npm:mqtt-packet@10.0.0";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { importWithVariables } from "../../platform/runtime/node.ts";
@@ -69,7 +69,7 @@ let codec:
 export async function loadCodec(): Promise<void> {
   if (codec !== undefined) return;
   const variables = { DEBUG: "", READABLE_STREAM: "" };
-  const { default: library } = await importWithVariables(variables, () => import("npm:mqtt-packet@9.0.2"));
+  const { default: library } = await importWithVariables(variables, () => import("npm:mqtt-packet@10.0.0"));
   // Otherwise the library keeps a buffer for each of 65,536 numbers.
   library.writeToStream.cacheNumbers = false;
   codec = { library, parser: createStrictParser(library) };

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseEventLine } from "../../../lib/core/bus/publish/json_line.ts";
 import { RawEvent } from "../../../lib/core/event/event.ts";
 import { encodeEventJson } from "../../../lib/core/event/json.ts";
@@ -47,7 +47,7 @@ Deno.test("property: an event line keeps the payload's value and bytes, and has 
       fc.oneof(
         fc.uint8Array(),
         fc.string({ unit: "binary" }),
-        fc.json({ noUnicodeString: false }),
+        fc.json({ stringUnit: "binary" }),
         fc.tuple(fc.constantFrom(" ", "\n", "\t", ""), fc.json(), fc.constantFrom(" ", "\r\n", "")).map((parts) =>
           parts.join("")
         ),

@@ -1,7 +1,7 @@
 /** Ollie finds out whether a payload is text or JSON without an exception, which costs more than the whole event. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { looksLikeJson, readPayload, readText } from "../../../lib/core/event/event.ts";
 import { decodeValue } from "../../../lib/core/typed/values.ts";
 import { tryOrUndefined } from "../../../lib/platform/runtime/errors.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkTopic, eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../../lib/core/event/topic.ts";
 import { isLiteral } from "../../../lib/core/filter/filter.ts";
 

@@ -12,7 +12,7 @@ import { installLibrary } from "./npm_project.ts";
 const directory = temporaryDirectory();
 addEventListener("unload", () => directory[Symbol.dispose]());
 const project = directory.path;
-await installLibrary(project, { packages: ["fast-check@4.3.0", "better-sqlite3@13.2.0"] });
+await installLibrary(project, { packages: ["fast-check@5.0.1", "better-sqlite3@13.2.0"] });
 Deno.copyFileSync(new URL("sqlite_process.js", import.meta.url), `${project}/process.js`);
 Deno.copyFileSync(new URL("conformance_suite.js", import.meta.url), `${project}/conformance.test.js`);
 

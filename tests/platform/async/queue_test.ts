@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Queue } from "../../../lib/platform/async/queue.ts";
 
 Deno.test("property: a queue returns its items in order", () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { extractRawMember } from "../../../lib/platform/encoding/json.ts";
 
 Deno.test("extractRawMember returns the text of a member unchanged", () => {

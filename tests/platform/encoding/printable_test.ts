@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { concatBytes } from "../../../lib/platform/encoding/bytes.ts";
 import { createChunkEscaper, toPrintable, toPrintableBytes } from "../../../lib/platform/encoding/printable.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createIncreasingClock, formatTime, systemClock } from "../../../lib/platform/time/clock.ts";
 
 Deno.test("property: a time is formatted as Date formats it, with nanoseconds", () => {

@@ -1,6 +1,6 @@
 /** The checks that the server adds to those of `mqtt-packet`. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { loadCodec, parsePacket, parsePacketSize } from "../../../lib/protocols/mqtt/codec.ts";
 import { MqttError } from "../../../lib/protocols/mqtt/reason.ts";
 

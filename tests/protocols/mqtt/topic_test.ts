@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkTopic } from "../../../lib/backends/mod.ts";
 import { compileFilters } from "../../../lib/core/filter/filter.ts";
 import { MqttError } from "../../../lib/protocols/mqtt/reason.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeMessage, decodeStats, encodeStat } from "../../../lib/protocols/ninep/codec.ts";
 import { formatMessage } from "../../../lib/protocols/ninep/format.ts";
 import { type Dialect, FrameError, MESSAGES } from "../../../lib/protocols/ninep/message.ts";

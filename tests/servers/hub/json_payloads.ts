@@ -1,6 +1,6 @@
 /** Checks that each JSON payload crosses a bus unchanged, from a client of one hub to the clients of another. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isPortableJson } from "../../../lib/platform/encoding/json.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";

@@ -1,7 +1,7 @@
 /** An MQTT client that sends only the packets of a test, and returns each packet of the server. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import mqtt from "mqtt-packet";
+import * as mqtt from "mqtt-packet";
 import { within } from "../../support/deadline.ts";
 import { open } from "./raw_client.ts";
 

@@ -1,6 +1,6 @@
 /** Messages for property tests, generated from the table that also encodes them. */
 import { FILE_NAMES } from "../../../lib/servers/ninep/tree/file_names.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type Dialect,
   getLayout,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { NameSet } from "../../../../lib/backends/directory/index/name_set.ts";
 import { formatName } from "../../../../lib/backends/store/event_name.ts";
 

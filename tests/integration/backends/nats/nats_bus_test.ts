@@ -9,7 +9,7 @@ import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../../suppor
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const STREAM = { stream: "EVENTS" } as const;
 

@@ -13,7 +13,7 @@ import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, take } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /** Starts Redis with Yoga's event target, and a hub on its channels with one client. */
 async function start() {

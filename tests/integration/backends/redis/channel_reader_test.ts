@@ -1,6 +1,6 @@
 /** Redis sends a bus only the channels that its subscriptions want, and each event is delivered once. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseRedisAddress } from "../../../../lib/backends/redis/address.ts";
 import { ChannelReader } from "../../../../lib/backends/redis/channels/reader.ts";
 import { RedisBus } from "../../../../lib/backends/redis/redis_bus.ts";

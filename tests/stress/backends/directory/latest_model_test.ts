@@ -3,7 +3,7 @@
  * events are pruned, and one of the processes is killed.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { parseNameTime, parseNameTopic } from "../../../../lib/backends/store/event_name.ts";
 import type { RawSubscribeOptions } from "../../../../lib/core/bus/bus.ts";

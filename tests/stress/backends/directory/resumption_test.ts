@@ -1,6 +1,6 @@
 /** Subscriptions resume after generated arrivals, reads and restarts. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { Arriving, Client } from "../../../backends/directory/arrivals.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

@@ -1,6 +1,6 @@
 /** Each JSON value and each byte string is the same on every interface, whichever one published it. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DirectoryBus } from "../../../../lib/backends/mod.ts";
 import { jsonToPayload } from "../../../../lib/core/event/event.ts";
 import { decodeEnvelopePayload, parseEnvelope } from "../../../../lib/protocols/hub/envelope.ts";

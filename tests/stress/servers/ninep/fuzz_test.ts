@@ -3,7 +3,7 @@
  * or a subscription behind.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ByteStream } from "../../../../lib/platform/network/byte_stream.ts";
 import { decodeMessage } from "../../../../lib/protocols/ninep/codec.ts";
 import { type Dialect, FrameError, type Message, negotiateDialect } from "../../../../lib/protocols/ninep/message.ts";

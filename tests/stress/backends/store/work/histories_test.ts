@@ -1,6 +1,6 @@
 /** Random histories of groups that coalesce or have a limit per id, with lost workers, retries and priorities. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Jobs, openRawBus, type RawBus } from "../../../../../lib/backends/mod.ts";
 import { awaitReady, takeJob } from "../../../../../lib/conformance/support/reading.ts";
 import type { RawJob } from "../../../../../lib/core/work/job.ts";
