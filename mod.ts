@@ -28,7 +28,7 @@
  * | `@ollie/ollie/unstable/backend` | `RawBus`, the backends, and the parts of a backend of your own | servers |
  * | `@ollie/ollie/unstable/conformance` | `testBackend`: the tests that a backend must pass | servers |
  *
- * The last two modules, `bus.raw`, Iroh, ntfy and presence are outside semantic versioning.
+ * The last two modules, `bus.raw`, Redis streams, Iroh, ntfy and presence are outside semantic versioning.
  *
  * Servers are Deno 2.9, Node 22.20 and 24.7, Bun 1.4 and later releases; Node and Bun install the package from npm.
  * Anywhere adds browsers. In Deno, a directory needs the permission to read and to write it, and a database needs both

@@ -1,13 +1,14 @@
 /**
  * Runs tests in several processes, for `deno task test [PATH...]`. Without a path, it runs the quick tests and the
- * README's examples. It prints a line for each process, the output of those that fail, and the totals.
+ * README's examples. It prints a line for each process, the output of those that fail, and the totals. With
+ * `--coverage` first, as `deno task coverage` has it, it also reports the coverage of lib.
  *
  * `deno test --parallel` would make the files threads of one process. They would share its descriptors, its locks, its
  * working directory and its umask, and so fail each other.
  *
  * @module
  */
-import { existsSync, globSync } from "node:fs";
+import { existsSync, globSync, rmSync } from "node:fs";
 import { relative } from "node:path";
 import project from "../deno.json" with { type: "json" };
 
@@ -22,6 +23,11 @@ const BATCH_NAME = /^tests\/(backends\/directory|servers\/hub|[^/]+)/;
 
 /** A file that changes a clock cannot join a batch, since modules of lib remember the latest time. */
 const CHANGES_CLOCK = /\b(Date|performance|realTime)\.(now|dateNow) = |\b(secondsLater|steppedClock|skipTime)\(/;
+
+const WITHOUT_SANITIZERS = "--preload=./tests/support/without_sanitizers.ts";
+
+const COVERAGE_DIRECTORY = "dist/coverage";
+const collectsCoverage = Deno.args[0] === "--coverage";
 
 const PASSED_LINE = /^.* \.\.\. ok \(\S+\)\n/gm;
 const IGNORED_LINE = /^.* \.\.\. ignored \(\S+\)$/gm;
@@ -53,9 +59,9 @@ function planSuites(paths: readonly string[]): Suite[] {
   const files = [...new Set(tests.flatMap(listTestFiles))].sort();
   const slowFiles = SLOW_FOLDERS.flatMap((folder) => files.filter((file) => file.startsWith(folder)));
   return [
-    ...slowFiles.map((file) => ({ name: file, args: [file] })),
+    ...slowFiles.map((file) => ({ name: file, args: [WITHOUT_SANITIZERS, file] })),
     ...planQuickSuites(files.filter(isQuick)),
-    ...examples.map((path) => ({ name: `the examples in ${path}`, args: ["--doc", path] })),
+    ...examples.map((path) => ({ name: `the examples in ${path}`, args: [WITHOUT_SANITIZERS, "--doc", path] })),
   ];
 }
 
@@ -79,6 +85,7 @@ async function runSuite({ name, args }: Suite, signal: AbortSignal): Promise<Cou
       "--no-check",
       "--preload=./tests/support/watchdog.ts",
       "--preload=./tests/support/memory.ts",
+      ...collectsCoverage ? [`--coverage=${COVERAGE_DIRECTORY}`, "--coverage-raw-data-only"] : [],
       ...args,
     ],
     env: { NO_COLOR: "1" },
@@ -119,11 +126,11 @@ async function runSuites(suites: readonly Suite[], signal: AbortSignal): Promise
   return totals;
 }
 
-const paths = Deno.args.map((path) => relative(".", path));
+const paths = Deno.args.slice(collectsCoverage ? 1 : 0).map((path) => relative(".", path));
 const missing = paths.findIndex((path) => !existsSync(path) || planSuites([path]).length === 0);
 if (missing >= 0) {
   console.error(
-    `cannot find tests in ${Deno.args[missing]}; name a path within the project, such as tests/cli; ` +
+    `cannot find tests in ${paths[missing]}; name a path within the project, such as tests/cli; ` +
       "for options such as --filter, run deno test -A",
   );
   Deno.exit(2);
@@ -138,7 +145,12 @@ const suites = planSuites(paths.length > 0 ? paths : [...listTestFiles("tests").
 console.log(`running the tests in up to ${CONCURRENCY} processes at a time`);
 // The first build downloads the packages, which each process would otherwise do.
 await import("../tests/support/bundle.ts");
+if (collectsCoverage) rmSync(COVERAGE_DIRECTORY, { recursive: true, force: true });
 const { passed, failed } = await runSuites(suites, interrupt.signal);
+for (const format of collectsCoverage ? [[], ["--html"]] : []) {
+  const args = ["coverage", "--include=/lib/", "--exclude=/(tests|dist)/", ...format, COVERAGE_DIRECTORY];
+  if (!(await new Deno.Command(Deno.execPath(), { args }).spawn().status).success) Deno.exit(1);
+}
 const hasPassed = failed === 0 && !interrupt.signal.aborted;
 console.log(
   `${formatVerdict(hasPassed, interrupt.signal)} | ${passed} passed | ${failed} failed (${formatElapsed(startedAt)})`,

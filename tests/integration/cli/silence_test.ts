@@ -36,12 +36,7 @@ function silenceServer(port: number, from: RegExp): { readonly port: number } & 
   return { port: listener.addr.port, [Symbol.dispose]: () => listener.close() };
 }
 
-Deno.test({
-  name: "each one-shot subcommand fails with the address and a remedy when its server is silent",
-  // The connections close when their clients exit.
-  sanitizeOps: false,
-  sanitizeResources: false,
-}, async () => {
+Deno.test("each one-shot subcommand fails with the address and a remedy when its server is silent", async () => {
   using directory = temporaryDirectory();
   await using servers = await startServers(directory.path);
   await using nats = await NatsServer.start({ jetStream: true });
@@ -76,11 +71,7 @@ Deno.test({
   }));
 });
 
-Deno.test({
-  name: "ollie events waits for an event that takes longer than the timeout to arrive",
-  sanitizeOps: false,
-  sanitizeResources: false,
-}, async () => {
+Deno.test("ollie events waits for an event that takes longer than the timeout to arrive", async () => {
   using directory = temporaryDirectory();
   const payload = "x".repeat(100_000);
   await succeed("pub", "-d", payload, directory.path, "large");

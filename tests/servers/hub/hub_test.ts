@@ -263,7 +263,7 @@ Deno.test("publishers get an error for each event that the bus refuses, and stay
   await hub.close();
 });
 
-Deno.test("a hub that closes while it cannot reach its bus leaves no timer behind", { sanitizeOps: true }, async () => {
+Deno.test("a hub that closes while it cannot reach its bus leaves no timer behind", async () => {
   await using bus = new FailingBus();
   const logged: string[] = [];
   const hub = new Hub(bus, { log: (line) => logged.push(line) });
