@@ -85,6 +85,7 @@ async function runSuite({ name, args }: Suite, signal: AbortSignal): Promise<Cou
       "--no-check",
       "--preload=./tests/support/watchdog.ts",
       "--preload=./tests/support/memory.ts",
+      "--preload=./tests/support/after_each.ts",
       ...collectsCoverage ? [`--coverage=${COVERAGE_DIRECTORY}`, "--coverage-raw-data-only"] : [],
       ...args,
     ],

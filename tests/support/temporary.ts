@@ -1,4 +1,6 @@
 /** Temporary directories. Most of the code is in lib, since the package exports the conformance suite. */
+import "./after_each.ts";
+
 export * from "../../lib/conformance/support/temporary.ts";
 
 // Ollie refuses root a directory that a group can write to, so the tests must not create one by accident.

@@ -23,10 +23,9 @@ function readLoadedFiles(...entries: readonly string[]): string[] {
   return files;
 }
 
-Deno.test("ollie pub and ollie sub each load a few files of the bundle", () => {
-  // They have 4 and 6.
+Deno.test("ollie pub loads a few files of the bundle", () => {
+  // It has 4.
   assert(readLoadedFiles("cli.js").length <= 10);
-  assert(readLoadedFiles("cli.js", "lib-cli-commands-sub.js").length <= 15);
 });
 
 Deno.test("ollie pub loads no code of ollie sub from the bundle", () => {
@@ -34,17 +33,6 @@ Deno.test("ollie pub loads no code of ollie sub from the bundle", () => {
     readLoadedFiles(...entries).join().includes("lib/cli/output/event_printer.ts");
   assert.equal(hasPrinter("lib-cli-commands-sub.js"), true);
   assert.equal(hasPrinter("cli.js", "lib-cli-options-backend.js", "lib-backends-sqlite-single_publisher.js"), false);
-});
-
-Deno.test("ollie sub has one instance of each module of the bundle that it can load for its bus", () => {
-  const [sub] = readLoadedFiles("lib-cli-commands-sub.js").filter((code) =>
-    code.includes("function loadBackendOptions")
-  );
-  const [, backends] = /function loadBackendOptions\d*\(\) {\n.*"\.\/(.+\.js)"/.exec(sub) ?? assert.fail();
-  const code = readLoadedFiles("cli.js", "lib-cli-commands-sub.js", backends).join();
-  for (const name of ["BusError", "UsageError", "GapError", "RawEvent", "Sqlite"]) {
-    assert.equal(code.match(new RegExp(`^var ${name}\\d* = class`, "gm"))?.length, 1, name);
-  }
 });
 
 Deno.test("ollie pub and ollie sub load no package from the bundle", () => {

@@ -88,8 +88,7 @@ export class StampChecker {
     this.#path = path;
     this.#inodes = identifyFiles(path);
     this.#descriptorKey = `${this.#inodes.file} ${path}`;
-    // A file that a recovery has replaced would keep its disk space.
-    for (const [key, file] of descriptors) if (tryOrUndefined(() => file.statSync().nlink) === 0) closeDescriptor(key);
+    closeRemovedDescriptors();
   }
 
   /** Whether the file belongs to its WAL. It reads the WAL only if the file has changed. */
@@ -160,6 +159,11 @@ export class StampChecker {
   closeFile(): void {
     closeDescriptor(this.#descriptorKey);
   }
+}
+
+/** Closes the descriptors of removed files. A file that a recovery has replaced would keep its disk space. */
+export function closeRemovedDescriptors(): void {
+  for (const [key, file] of descriptors) if (tryOrUndefined(() => file.statSync().nlink) === 0) closeDescriptor(key);
 }
 
 function closeDescriptor(key: string): void {

@@ -3,5 +3,5 @@
  *
  * @module
  */
-export type { Context } from "npm:hono@^5.0.7";
-export { Hono } from "npm:hono@^5.0.7/tiny";
+export type { Context } from "npm:hono@^4.13.0";
+export { Hono } from "npm:hono@^4.13.0/tiny";

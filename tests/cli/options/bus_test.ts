@@ -15,22 +15,27 @@ import { resolveBus } from "../../../lib/cli/options/resolve_bus.ts";
 import { listWrittenFiles } from "../../../lib/cli/sandbox/written_files.ts";
 import { BusError } from "../../../mod.ts";
 
-Deno.test("a directory and a database are opened as buses, with their locations", async () => {
-  for (
-    const [address, type, path] of [
-      ["/tmp/a", DirectoryBus, "/tmp/a"],
-      ["dir:/tmp/a", DirectoryBus, "/tmp/a"],
-      ["./ab:c", DirectoryBus, "./ab:c"],
-      ["sqlite:/tmp/a.db", SqliteBus, "/tmp/a.db"],
-    ] as const
-  ) {
-    const found = await resolveBus(address, {}, { isOneShot: true });
-    await using bus = found.bus;
-    assert(bus instanceof type, address);
-    assert.deepEqual([found.location?.path, found.permissions], [path, ["read", "write"]]);
-  }
-  await assert.rejects(resolveBus("ab:c", {}), BusError);
-});
+// A command keeps the C library, with which `lock_holders.ts` names a process after the permissions are dropped.
+Deno.test(
+  "a directory and a database are opened as buses, with their locations",
+  { sanitizeResources: false },
+  async () => {
+    for (
+      const [address, type, path] of [
+        ["/tmp/a", DirectoryBus, "/tmp/a"],
+        ["dir:/tmp/a", DirectoryBus, "/tmp/a"],
+        ["./ab:c", DirectoryBus, "./ab:c"],
+        ["sqlite:/tmp/a.db", SqliteBus, "/tmp/a.db"],
+      ] as const
+    ) {
+      const found = await resolveBus(address, {}, { isOneShot: true });
+      await using bus = found.bus;
+      assert(bus instanceof type, address);
+      assert.deepEqual([found.location?.path, found.permissions], [path, ["read", "write"]]);
+    }
+    await assert.rejects(resolveBus("ab:c", {}), BusError);
+  },
+);
 
 Deno.test("another address is opened by its backend, with the permissions that it needs", async () => {
   for (

@@ -282,9 +282,10 @@ for (const store of ["mem:", "sqlite:"]) {
     await using a = await openRawBus(store === "mem:" ? store : `${store}${directory.path}/bus.db`);
     await using hub = await serveHub(a, { port: 0 });
     let latencyMs = 0;
+    using timers = new DisposableStack();
     using proxy = await startTcpProxy(Number(new URL(hub.url).port), (client, server) => {
       client.pipe(server);
-      server.on("data", (chunk) => setTimeout(() => client.write(chunk), latencyMs));
+      server.on("data", (chunk) => timers.adopt(setTimeout(() => client.write(chunk), latencyMs), clearTimeout));
     });
     await using distant = await openRawBus(`ws://127.0.0.1:${proxy.port}`);
     await using b = new MemoryBus();

@@ -1,6 +1,5 @@
 /** createHubHandler, with which a program mounts a hub in a server of its own. */
 import assert from "node:assert/strict";
-import { mount } from "hono/mount";
 import { fileURLToPath } from "node:url";
 import { Hono } from "../../../lib/servers/http/hono.ts";
 import { createHubHandler, Tokens } from "../../../lib/servers/hub/mod.ts";
@@ -71,7 +70,7 @@ Deno.test("a hub in a Hono app checks tokens and origins, also of WebSockets", a
 Deno.test("a hub reports that it cannot open a WebSocket for the copy of a request", async () => {
   await using bus = new MemoryBus();
   await using hub = await createHubHandler(bus, { anonymous: true });
-  await using server = listen(new Hono().all("/bus/*", mount(hub)).fetch);
+  await using server = listen(new Hono().mount("/bus", hub).fetch);
   await assert.rejects(RawWebSocket.connect(server.port, { path: "/bus/" }), /500 .*replaceRequest: false/);
 });
 

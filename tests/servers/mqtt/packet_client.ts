@@ -34,8 +34,11 @@ export class PacketClient implements Disposable {
   static async connect(url: string, fields: Connect = {}): Promise<PacketClient> {
     const connect = { cmd: "connect", clientId: "", clean: true, protocolVersion: 5, ...fields } as const;
     const client = new PacketClient(await open(url, mqtt.generate(connect)), connect.protocolVersion);
+    using onFailure = new DisposableStack();
+    onFailure.use(client);
     const { reasonCode, returnCode, sessionPresent } = await client.next("connack");
     assert.equal(reasonCode ?? returnCode, 0);
+    onFailure.move();
     client.isSessionPresent = sessionPresent;
     return client;
   }

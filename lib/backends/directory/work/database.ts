@@ -335,6 +335,8 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
       try {
         return await retryWhileLocked(() => {
           if (this.#resources.disposed) {
+            // Another part of the bus closes the database once it finds the files removed.
+            this.#files?.check();
             throw this.sql.isStopped ? new FailedSyncError() : new Error("the bus was closed");
           }
           // Otherwise the WAL would consume the whole reserve.

@@ -45,6 +45,17 @@ Deno.test("workers fail if their groups or their bus are removed", async () => {
   }
 });
 
+Deno.test("a claim reports the removal of its bus, also if another call has closed the database first", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(`${directory.path}/bus`);
+  await using jobs = bus.work("g");
+  await jobs.ready;
+  Deno.removeSync(`${directory.path}/bus/work`, { recursive: true });
+  const failure = assert.rejects(within(jobs.next(), "the error"), /the work groups of .* were removed/);
+  assert.deepEqual(await bus.groups.list(), []);
+  await failure;
+});
+
 Deno.test("an operator can delete a group whose workers were killed, but not one with workers", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;

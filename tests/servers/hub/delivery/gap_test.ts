@@ -297,7 +297,8 @@ Deno.test("a cursor whose first run found no event gets no gap for events that h
   const path = `${directory.path}/bus`;
   await pruned(path);
   await using hub = await LocalHub.start(path);
-  await using server = await serveNinep(new DirectoryBus(path), { listen: `unix:${directory.path}/s` });
+  await using served = new DirectoryBus(path);
+  await using server = await serveNinep(served, { listen: `unix:${directory.path}/s` });
   const buses = { hub: new HubBus(hub.url.replace("http", "ws")), ninep: new NinepBus(server.addresses[0]) };
   for (const [name, bus] of Object.entries(buses)) {
     const gaps: string[] = [];
