@@ -23,7 +23,8 @@ function isLockedByThisProcess(path: string): boolean {
 /** Publishes an event from a new thread, which then ends. */
 async function publishInThread(path: string): Promise<void> {
   const source = `import { SqliteBus } from "${import.meta.resolve("../../../lib/backends/mod.ts")}";
-    const bus = new SqliteBus("${path}"); await bus.publish("a", "thread"); await bus.close();`;
+    const bus = new SqliteBus("${path}"); await bus.publish("a", "thread"); await bus.close(); process.exit();`;
+  // While Deno collects coverage, a thread does not exit by itself.
   await once(new Worker(new URL(`data:text/javascript,${encodeURIComponent(source)}`)), "exit");
 }
 
