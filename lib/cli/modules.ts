@@ -1,6 +1,7 @@
 /**
- * Loads the modules of the command line by URL. Before Deno starts, it reads each module that a literal `import()`
- * names, which would delay `ollie pub`. The library must not do this: only Ollie's own bundler follows such a URL.
+ * Loads the modules of the command line by URL. WORKAROUND(Deno 2.9.6): Before Deno starts, it reads each module that a
+ * literal `import()` names, which would delay `ollie pub`. The library must not do this: only Ollie's own bundler
+ * follows such a URL.
  *
  * @module
  */

@@ -93,7 +93,8 @@ const SIG_IGN = 1n;
 
 /**
  * Keeps SIGHUP from ending a process that was started to ignore it, as by `nohup`. Call it before any signal has a
- * listener. Deno handles SIGHUP from the first listener on, and `deno run` adds one of its own after half a second.
+ * listener. WORKAROUND(Deno 2.9.6): Deno handles SIGHUP from the first listener on, and `deno run` adds one of its own
+ * after half a second.
  */
 export function keepIgnoringSighup(): void {
   if (Deno.build.os === "windows") return;
@@ -115,8 +116,9 @@ function getSighupHandler(): bigint | undefined {
 const SIGUSR1 = Deno.build.os === "linux" ? 10 : 30;
 
 /**
- * Lets SIGUSR1 end this process, as it ends the executable. Half a second after its start, `deno run` begins to answer
- * that signal with a debugger, in which each local user can run code. Deno has no option against that.
+ * Lets SIGUSR1 end this process, as it ends the executable. WORKAROUND(Deno 2.9.6): Half a second after its start,
+ * `deno run` begins to answer that signal with a debugger, in which each local user can run code. Deno has no option
+ * against that.
  *
  * @see https://docs.deno.com/runtime/fundamentals/debugging/
  */

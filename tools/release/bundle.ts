@@ -93,8 +93,9 @@ function writeOutputFiles(directory: string, files: readonly OutputFile[]): void
 /**
  * Restricts imports to the modules that a bundle has now.
  *
- * Otherwise `import()` in an executable reads any file of the disk, whatever the permissions. It does not suffice to
- * allow the bundle's directory: an executable looks for a missing module in `/tmp`, where any user can put one.
+ * WORKAROUND(Deno 2.9.6): Otherwise `import()` in an executable reads any file of the disk, whatever the permissions.
+ * It does not suffice to allow the bundle's directory: an executable looks for a missing module in `/tmp`, where any
+ * user can put one.
  */
 export function writeImportMap(directory: string): void {
   const bundleEntries = globSync("*.js", { cwd: directory }).sort().map((name) => [`./${name}`, `./${name}`]);

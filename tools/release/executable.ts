@@ -31,7 +31,7 @@ export async function compileBundle(directory: string, output: string, ...flags:
   // With these modules, Deno would embed the native library of Iroh.
   for (const name of globSync(IROH_MODULES, { cwd: directory })) Deno.removeSync(`${directory}/${name}`);
   writeImportMap(directory);
-  // Deno embeds the dates, and the same source must produce the same executable.
+  // WORKAROUND(Deno 2.9.6): Deno embeds the dates, and the same source must produce the same executable.
   for (const path of globSync("**/*", { cwd: directory })) Deno.utimeSync(`${directory}/${path}`, 0, 0);
   const included = globSync("*", { cwd: directory }).sort();
   const command = new Deno.Command(Deno.execPath(), {

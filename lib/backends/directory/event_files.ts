@@ -106,7 +106,7 @@ export class EventFiles {
       return new RawEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
     } catch (error) {
       if (error instanceof FileTooLargeError) throw new OversizedEventError(this.#bus.name, head, error.bytes);
-      // Deno replaces invalid UTF-8 in a name, and then cannot find the file by it.
+      // WORKAROUND(Deno 2.9.6): Deno replaces invalid UTF-8 in a name, and then cannot find the file by it.
       if (error instanceof Deno.errors.NotFound) return name.includes("\ufffd") ? "none" : "gone";
       if (error instanceof NotRegularFileError && error.isDirectory) return "none";
       const reason = errorReason(error, this.#bus.path);

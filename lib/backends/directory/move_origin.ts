@@ -74,7 +74,7 @@ export class DirectoryOrigin implements MoveOrigin {
       listProducers: () => new Producers(sql).list(),
       listForeignFiles: () =>
         Deno.readDirSync(`${this.#bus.path}/events`)
-          // Deno replaces invalid UTF-8 in a name.
+          // WORKAROUND(Deno 2.9.6): Deno replaces invalid UTF-8 in a name.
           .filter(({ name, isDirectory }) =>
             isDirectory || !isEventName(name) || (name.includes("\ufffd") && !index.has(name))
           )

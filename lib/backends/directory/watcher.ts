@@ -5,7 +5,8 @@
  * three signs:
  *
  * - Deno sets a flag when its own queue has dropped watch events.
- * - The process was suspended. The kernel's queue of 16,384 may have overflowed meanwhile, which Deno does not report.
+ * - The process was suspended. WORKAROUND(Deno 2.9.6): The kernel's queue of 16,384 may have overflowed meanwhile,
+ *   which Deno does not report.
  * - A barrier does not pass: the watcher creates a marker file, and the watch event for that file does not come.
  *
  * The kernel's queue can also overflow without these signs. So the watcher asks for a listing after many watch events,
@@ -76,7 +77,10 @@ export class DirectoryWatcher {
   readonly barrierNeeded = new Wakeup();
   /** Is notified when watch events may have been dropped without notice, and when the watcher closes. */
   readonly dropSuspected = new Wakeup();
-  /** Resolves when the watcher is closed and Deno has released the watch. An earlier new watch may receive nothing. */
+  /**
+   * Resolves when the watcher is closed and Deno has released the watch. WORKAROUND(Deno 2.9.6): An earlier new watch
+   * may receive nothing.
+   */
   readonly released: Promise<unknown>;
   readonly #stop = new AbortController();
   /** The next batch, and the bytes of this process's events in it. */
@@ -88,7 +92,10 @@ export class DirectoryWatcher {
   readonly #ownNames = new Map<string, number>();
   /** Files that were created in place or linked, and have not been closed. */
   readonly #unclosedNames = new Set<string>();
-  /** The directory of the barriers. It has no watch of its own, since Deno opens a changed file once for each watch. */
+  /**
+   * The directory of the barriers. WORKAROUND(Deno 2.9.6): It has no watch of its own, since Deno opens a changed file
+   * once for each watch.
+   */
   readonly #barrierPath: string | undefined;
   #barrier: { readonly name: string; hasPassed: boolean; readonly ended: Wakeup } | undefined;
   #heartbeatAt = realTime.now();
@@ -129,7 +136,8 @@ export class DirectoryWatcher {
 
   /** Whether a directory is the watched one, rather than a new one with its name. */
   isWatching(directory: FileInfo): boolean {
-    // Deno drops the removal of a directory that is created again at once, and the new one may get the same inode.
+    // WORKAROUND(Deno 2.9.6): Deno drops the removal of a directory that is created again at once, and the new one may
+    // get the same inode.
     return isSameInode(directory, this.#directory) && Number(directory.birthtime) === Number(this.#directory.birthtime);
   }
 
@@ -234,7 +242,7 @@ export class DirectoryWatcher {
       // Deno reports "access" when a writer closes a file. A file that was copied in place is complete only then.
       if ((kind === "rename" || kind === "access") && !this.#ownNames.delete(name)) this.#addFile({ name });
       if (kind === "remove") {
-        // Deno reports the arrival of a file as a removal, too, if the file is gone by then.
+        // WORKAROUND(Deno 2.9.6): Deno reports the arrival of a file as a removal, too, if the file is gone by then.
         this.#ownNames.delete(name);
         this.removedNames.push(name);
       }
@@ -283,7 +291,8 @@ function createMarker(directory: string | undefined, name: string): Disposable |
 
 /** Returns the directory for the barriers, which is in that of the index; `undefined` if another file has its name. */
 function createBarrierDirectory(indexPath: string): string | undefined {
-  // Deno opens each file that changes in a watched directory. That would release the locks on the database.
+  // WORKAROUND(Deno 2.9.6): Deno opens each file that changes in a watched directory. That would release the locks on
+  // the database.
   const path = `${indexPath}/barriers`;
   createDirectory(path, inheritPermissions(Deno.statSync(indexPath), "directory"));
   return Deno.lstatSync(path).isDirectory ? path : undefined;

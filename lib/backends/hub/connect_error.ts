@@ -62,8 +62,9 @@ export async function explainConnectFailure(
     const needsProbe = status === undefined || proxy !== undefined || isDenial(status);
     probe = needsProbe ? await fetchAccessStatus(address) : { status, isHubError: false };
   } catch (error) {
-    // Deno's `WebSocket` tries a second time by HTTP/2, and `reason` is only about that attempt. A server without
-    // HTTP/2 refuses it before it shows its certificate. So look for a wrong certificate in the error of this request.
+    // WORKAROUND(Deno 2.9.6): Deno's `WebSocket` tries a second time by HTTP/2, and `reason` is only about that
+    // attempt. A server without HTTP/2 refuses it before it shows its certificate. So look for a wrong certificate in
+    // the error of this request.
     return await explainRequestFailure(address, error, reason);
   }
   // Web servers respond with 400 to plain HTTP on a TLS port.

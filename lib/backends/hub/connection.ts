@@ -145,7 +145,7 @@ export class ClientConnection {
 
   /** From now on, collects messages until a microtask sends them together. The server must be a hub. */
   useBatches(): void {
-    // Deno's own client delays a frame over 1 KB by 40 ms.
+    // WORKAROUND(Deno 2.9.6): Deno's own client delays a frame over 1 KB by 40 ms.
     this.#usesBatches = !(denoNetwork && this.#socket instanceof WebSocket);
   }
 

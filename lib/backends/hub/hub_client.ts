@@ -350,7 +350,8 @@ export class HubClient {
     this.#inbox = undefined;
     const { tokens } = this.transport;
     if (this.#isHub && tokens !== undefined) {
-      // The hub closes the connection of another user. Deno would drop that close frame if more messages followed.
+      // The hub closes the connection of another user. WORKAROUND(Deno 2.9.6): Deno would drop that close frame if more
+      // messages followed.
       this.#runRenewalLoop(tokens, connection, await this.#authenticate(tokens, connection));
       if (!connection.isOpen) return;
     }

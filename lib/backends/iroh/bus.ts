@@ -30,8 +30,8 @@ async function openIrohBus(address: string, options: IrohBusOptions): Promise<Ra
 
 class IrohBus extends HubBus {
   /**
-   * Closes the bus, and waits for pending calls to the library. Deno aborts the process if the thread of a test ends
-   * during one.
+   * Closes the bus, and waits for pending calls to the library. WORKAROUND(Deno 2.9.6): Deno aborts the process if the
+   * thread of a test ends during one.
    */
   override async close(): Promise<void> {
     await super.close();

@@ -2,7 +2,8 @@
  * Loads the native library of Iroh. A program has it from npm. The executable, which would be a quarter larger with it,
  * loads it from a file beside itself.
  *
- * A worker must not load it: Deno aborts the whole process if a worker ends during a call to the library.
+ * WORKAROUND(Deno 2.9.6): A worker must not load it: Deno aborts the whole process if a worker ends during a call to
+ * the library.
  *
  * @module
  */

@@ -14,8 +14,8 @@ export type {
   ServerInfo,
   Subscription,
 } from "npm:@nats-io/nats-core@3.4.0";
-// For the transport, its connection, and the bytes of a message. These are internal, so only releases that are known to
-// have them are accepted.
+// For the transport, its connection, and the bytes of a message. WORKAROUND(@nats-io/nats-core 3.4.0): These are
+// internal, so only releases that are known to have them are accepted.
 export {
   checkOptions,
   deferred,

@@ -178,8 +178,9 @@ export class TcpTransport implements Transport {
  * @throws {Error} If no server can be reached.
  */
 export async function connect(options: ConnectionOptions, createTransport: () => Transport): Promise<NatsConnection> {
-  // The constructor is private, since the client chooses the transport itself. With `resolve: false`, the transport
-  // looks up host names. The process may have set a function for that, which is not for this connection.
+  // WORKAROUND(@nats-io/nats-core 3.4.0): The constructor is private, since the client chooses the transport itself.
+  // With `resolve: false`, the transport looks up host names. The process may have set a function for that, which is
+  // not for this connection.
   const connection: NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [{ ...options, resolve: false }]);
   const handler = new ProtocolHandler(connection.options, connection);
   Object.defineProperty(handler, "prepare", { value: () => prepare(handler, createTransport()) });

@@ -1,6 +1,6 @@
 /**
  * Wakes the subscribers of other connections after a commit. A publisher changes a file in a directory that they watch.
- * Deno opens each file that changes, so it must not watch those of SQLite.
+ * WORKAROUND(Deno 2.9.6): Deno opens each file that changes, so it must not watch those of SQLite.
  *
  * A hub would spend a seventh of its time on its own signals. So one connection that both publishes and subscribes
  * becomes the leader: it signals in `followers/`, which it does not watch. The others signal in `all/`.
@@ -13,7 +13,10 @@ import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { OpenFile } from "../../platform/runtime/system.ts";
 import { FileLock } from "../../platform/sqlite/file_lock.ts";
 
-/** Time before a watch begins, in milliseconds. It would receive nothing while Deno releases a previous one. */
+/**
+ * Time before a watch begins, in milliseconds. WORKAROUND(Deno 2.9.6): It would receive nothing while Deno releases a
+ * previous one.
+ */
 const WATCH_DELAY_MS = 20;
 
 /** Number of signals between two attempts to become the leader. */

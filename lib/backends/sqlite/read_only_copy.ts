@@ -31,8 +31,9 @@ export function isReadOnlyCopy(path: string): boolean {
 }
 
 /**
- * Opens a copy. SQLite reads one by `VACUUM INTO` in place. One by `cp` or `.backup` is in WAL mode, and would need
- * side files or the URI parameter `immutable`, which Deno takes only with all permissions. So that is read into memory.
+ * Opens a copy. SQLite reads one by `VACUUM INTO` in place. WORKAROUND(Deno 2.9.6): One by `cp` or `.backup` is in WAL
+ * mode, and would need side files or the URI parameter `immutable`, which Deno takes only with all permissions. So that
+ * is read into memory.
  */
 export function openReadOnlyCopy(path: string): Sqlite {
   const { offset, bytes, rollback } = JOURNAL_MODE;

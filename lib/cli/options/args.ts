@@ -239,8 +239,9 @@ function quote(text: string): string {
 }
 
 /**
- * Refuses arguments that may have lost bytes. Deno replaces invalid UTF-8 by U+FFFD. So does Node in the launcher of
- * the npm package, and then not even the system's copy of the command line shows whether the user typed that character.
+ * Refuses arguments that may have lost bytes. WORKAROUND(Deno 2.9.6): Deno replaces invalid UTF-8 by U+FFFD. So does
+ * Node in the launcher of the npm package, and then not even the system's copy of the command line shows whether the
+ * user typed that character.
  *
  * @throws {UsageError} If an argument has U+FFFD. The message omits the argument, which may hold a secret.
  */

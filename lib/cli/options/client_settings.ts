@@ -15,7 +15,7 @@ const CA_FILE_VARIABLE = "SSL_CERT_FILE";
 /** Trusts the system's certificates, or those in `$SSL_CERT_FILE`, beside Mozilla's. A user's own choice stays. */
 export function trustSystemCertificates(): void {
   if (isUnset(CA_STORE_VARIABLE)) Deno.env.set(CA_STORE_VARIABLE, "mozilla,system");
-  // Deno would take an empty value for the name of a file.
+  // WORKAROUND(Deno 2.9.6): Deno would take an empty value for the name of a file.
   if (isUnset(CA_FILE_VARIABLE)) Deno.env.delete(CA_FILE_VARIABLE);
 }
 
@@ -26,7 +26,8 @@ function isUnset(variable: string): boolean {
 /** Prepares the connections to a URL of HTTP or WebSocket. */
 export function prepareHttpClient(url: URL): void {
   freezeProxySettings(url);
-  // Deno would read the certificates for a connection without TLS, too, and fail if their file is missing.
+  // WORKAROUND(Deno 2.9.6): Deno would read the certificates for a connection without TLS, too, and fail if their file
+  // is missing.
   if ([url, selectProxy(url)?.url].some((hop) => /^(?:wss|https):/.test(hop?.protocol ?? ""))) {
     trustSystemCertificates();
   }

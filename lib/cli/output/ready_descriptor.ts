@@ -2,8 +2,8 @@
  * Reports on a file descriptor that a subcommand is ready, as service supervisors and shell scripts expect: writes a
  * line, then closes the descriptor.
  *
- * Deno opens `/dev/fd/N` only for programs with all permissions. So this calls the C library, as `stdout_close.ts`
- * does.
+ * WORKAROUND(Deno 2.9.6): Deno opens `/dev/fd/N` only for programs with all permissions. So this calls the C library,
+ * as `stdout_close.ts` does.
  *
  * @module
  */

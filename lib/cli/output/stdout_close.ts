@@ -10,9 +10,9 @@ const STDOUT = 1;
 const SYMBOLS = { poll: { parameters: ["buffer", "u64", "i32"], result: "i32", nonblocking: true } } as const;
 
 /**
- * Waits until the reader of standard output has closed it. Without a write, only poll(2) reports that, and Deno has no
- * function for it. So this calls the C library, which takes the permission to load a library. Call this function first,
- * and drop the permission right after that.
+ * Waits until the reader of standard output has closed it. WORKAROUND(Deno 2.9.6): Without a write, only poll(2)
+ * reports that, and Deno has no function for it. So this calls the C library, which takes the permission to load a
+ * library. Call this function first, and drop the permission right after that.
  *
  * @returns a promise that never resolves without the permission, or on systems other than Linux. The caller then
  *   detects the close only when the next write fails

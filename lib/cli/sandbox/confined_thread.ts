@@ -2,8 +2,9 @@
  * Starts the worker of a server under Landlock. The worker inherits the confinement of this thread. The main thread
  * stays free, and so do the commands that it starts.
  *
- * A server needs that on a bus that other users can change. In an executable, each server needs it for as long as Deno
- * checks no permission when it loads a module there, as in 2.9.6. `registerHooks` can name any file as a module.
+ * A server needs that on a bus that other users can change. WORKAROUND(Deno 2.9.6): In an executable, each server needs
+ * it for as long as Deno checks no permission when it loads a module there. `registerHooks` can name any file as a
+ * module.
  *
  * @module
  */

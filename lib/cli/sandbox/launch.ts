@@ -66,7 +66,8 @@ async function prepareBus(address: string, log: Log): Promise<string> {
   }
   checkFiles(listWrittenFiles(address));
   await prepareWork(path, log);
-  // Deno checks some calls against the path as it is written, and others against the path without links.
+  // WORKAROUND(Deno 2.9.6): Deno checks some calls against the path as it is written, and others against the path
+  // without links.
   return `dir:${resolvePath(path)}`;
 }
 

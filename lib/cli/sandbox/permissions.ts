@@ -7,7 +7,7 @@ import type { BusAccess } from "../../core/bus/backend.ts";
 import { identifyCaller } from "../../platform/files/trust.ts";
 import { hasPermission } from "../../platform/runtime/system.ts";
 
-/** A kind of permission. The types of Deno do not list the last one yet. */
+/** A kind of permission. WORKAROUND(Deno 2.9.6): The types of Deno do not list the last one yet. */
 export type PermissionKind = Deno.PermissionName | "import";
 
 /** All kinds of permissions. */

@@ -47,8 +47,8 @@ async function notify(managerSocket: string, message: string): Promise<void> {
 }
 
 /**
- * Makes a socket to send from. Deno sends only from a socket with a path. The manager never answers, so the path is
- * removed at once.
+ * Makes a socket to send from. WORKAROUND(Deno 2.9.6): Deno sends only from a socket with a path. The manager never
+ * answers, so the path is removed at once.
  */
 function createTemporarySocket(): Deno.DatagramConn {
   let directory;

@@ -218,7 +218,8 @@ function readFileVersions(paths: readonly string[]): string {
   return paths.map((path) => {
     try {
       const { ino, size, mode, mtime, ctime } = Deno.statSync(path);
-      // Deno returns `ctime` in whole seconds. Two changes in one second differ only in `mtime`.
+      // WORKAROUND(Deno 2.9.6): Deno returns `ctime` in whole seconds. Two changes in one second differ only in
+      // `mtime`.
       return `${ino} ${size} ${mode} ${mtime?.getTime()} ${ctime?.getTime()}`;
     } catch {
       return "missing";

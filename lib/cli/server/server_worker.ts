@@ -70,9 +70,9 @@ const PROBE_TOPIC = "ollie";
 const STOP_REPORT_INTERVAL_MS = 1000;
 
 /**
- * Keeps Deno's advice to pass `--unstable-no-legacy-abort` out of the log. Deno 2.9.6 prints it once a handler has read
- * `request.signal`, and an executable ignores the flag. The signal then also aborts after a response, where no handler
- * looks at it any more.
+ * Keeps Deno's advice to pass `--unstable-no-legacy-abort` out of the log. WORKAROUND(Deno 2.9.6): Deno prints it once
+ * a handler has read `request.signal`, and an executable ignores the flag. The signal then also aborts after a
+ * response, where no handler looks at it any more.
  */
 function dropLegacyAbortWarning(): void {
   const { warn } = console;

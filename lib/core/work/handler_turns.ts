@@ -47,7 +47,7 @@ class Turn {
     scheduleImmediate(() => {
       if (--this.#pendingCount > 0) return;
       this.started.resolve();
-      // Deno polls for I/O before a timer, but not before each macrotask.
+      // WORKAROUND(Deno 2.9.6): Deno polls for I/O before a timer, but not before each macrotask.
       if (this.isOver && this.isShared) realTime.setTimeout(() => this.#end());
       else this.#end();
     });

@@ -28,7 +28,8 @@ export function measureUtf8(text: string): number {
 
 /** Decodes UTF-8, and keeps a byte order mark. Returns `undefined` if the bytes are not UTF-8. */
 export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
-  // In Deno, the strict decoder takes three times as long for a short text, and its exception takes longer still.
+  // WORKAROUND(Deno 2.9.6): In Deno, the strict decoder takes three times as long for a short text, and its exception
+  // takes longer still.
   if (bytes.length <= SHORT_TEXT_BYTES) {
     const text = lenientUtf8.decode(bytes);
     if (!text.includes("\ufffd")) return text;

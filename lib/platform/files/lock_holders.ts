@@ -30,7 +30,9 @@ const SYMBOLS = {
 
 type Libc = Deno.DynamicLibrary<typeof SYMBOLS>;
 
-/** The C library, if the process keeps it. Deno itself reads `/proc` only with all permissions. */
+/**
+ * The C library, if the process keeps it. WORKAROUND(Deno 2.9.6): Deno itself reads `/proc` only with all permissions.
+ */
 let retainedLibc: Libc | undefined;
 
 /** Lets {@linkcode describeLockHolders} work after this thread has dropped the permission to load a library. */

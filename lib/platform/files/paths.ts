@@ -42,7 +42,8 @@ export function resolvePath(path: string): string {
 
 /** Returns the metadata of a file, without following a link; `undefined` if it is missing. */
 export function lstatIfExists(path: string): FileInfo | undefined {
-  // For the stack of the expected error, Deno would parse a source map. That takes the executable over a millisecond.
+  // WORKAROUND(Deno 2.9.6): For the stack of the expected error, Deno would parse a source map. That takes the
+  // executable over a millisecond.
   const limit = Error.stackTraceLimit;
   Error.stackTraceLimit = 0;
   try {

@@ -2,8 +2,8 @@
  * Opens files that other users may replace. A symbolic link could lead to a file that only this process may use, and
  * opening a named pipe would block.
  *
- * Deno cannot open a file with `O_NOFOLLOW`. So the file is checked before it is opened, and compared afterwards. If a
- * link has replaced it in between, the link's target is opened, but neither read nor written.
+ * WORKAROUND(Deno 2.9.6): Deno cannot open a file with `O_NOFOLLOW`. So the file is checked before it is opened, and
+ * compared afterwards. If a link has replaced it in between, the link's target is opened, but neither read nor written.
  *
  * @module
  */

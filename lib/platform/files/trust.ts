@@ -273,8 +273,8 @@ export async function readTrustedFile(path: string): Promise<string> {
 }
 
 /**
- * Resolves the links before each `..` of a path. For the system, `link/..` is the parent of the link's target. Deno
- * drops both names instead, unless the program holds every permission.
+ * Resolves the links before each `..` of a path. For the system, `link/..` is the parent of the link's target.
+ * WORKAROUND(Deno 2.9.6): Deno drops both names instead, unless the program holds every permission.
  *
  * @param path a path as a user has written it
  * @see https://man7.org/linux/man-pages/man7/path_resolution.7.html

@@ -14,11 +14,11 @@ const MAX_PATH_BYTES = 4095;
 /**
  * Watches some directories, but not those in them.
  *
- * After each change of a file, Deno opens the file. If it is a named pipe, the thread that watches waits for ever, and
- * so does the whole process when it next begins or ends a watch. As a protection where other users can create pipes,
- * this function begins the path of the directory with thousands of slashes. The paths in the watch events are then too
- * long to be opened. With such paths, a subscriber receives a third fewer events a second. Deno also drops
- * each watch event of a file that is gone, so such a watch reports no removals.
+ * WORKAROUND(Deno 2.9.6): After each change of a file, Deno opens the file. If it is a named pipe, the thread that
+ * watches waits for ever, and so does the whole process when it next begins or ends a watch. As a protection where
+ * other users can create pipes, this function begins the path of the directory with thousands of slashes. The paths in
+ * the watch events are then too long to be opened. With such paths, a subscriber receives a third fewer events a
+ * second. Deno also drops each watch event of a file that is gone, so such a watch reports no removals.
  *
  * @returns the watch, and the paths of the directories in its events
  * @throws {Deno.errors.NotFound} If a directory does not exist.

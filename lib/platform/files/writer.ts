@@ -301,8 +301,8 @@ function createDirectoryAtomically(path: string, mode: number, choosePermissions
 
 /**
  * Whether a directory is one that was just created. `mkdir` returns no descriptor, so another user can rename a private
- * directory into the place of a new one. That sets its change time, but leaves its other times. Deno rounds the change
- * time down to a second.
+ * directory into the place of a new one. That sets its change time, but leaves its other times. WORKAROUND(Deno 2.9.6):
+ * Deno rounds the change time down to a second.
  */
 function isNewDirectory({ isDirectory, birthtime, mtime, ctime }: FileInfo): boolean {
   return isDirectory && Number(ctime) - Math.min(Number(birthtime) || Infinity, Number(mtime)) <= MAX_MKDIR_MS;

@@ -61,8 +61,9 @@ const MINUTE_MS = 60_000;
  * Accepts connections until the listener closes. If there are too many, a new one replaces the one that has kept the
  * server waiting longest. If the server waits for none, the new one is refused.
  *
- * Deno does not report to a sandboxed program how many files it may open: `/proc/self/limits` requires all permissions.
- * So the limit is found when `accept` fails. For a minute after that, the server accepts fewer connections.
+ * WORKAROUND(Deno 2.9.6): Deno does not report to a sandboxed program how many files it may open: `/proc/self/limits`
+ * requires all permissions. So the limit is found when `accept` fails. For a minute after that, the server accepts
+ * fewer connections.
  */
 export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>): Promise<void> {
   const { maxConnections, connections, closing = () => 0, evict, refuse } = acceptor;

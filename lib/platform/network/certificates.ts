@@ -80,7 +80,7 @@ function stripNameTypes(names: string): string {
 }
 
 /**
- * Checks the certificates that a client is to trust. Deno ignores a text without any.
+ * Checks the certificates that a client is to trust. WORKAROUND(Deno 2.9.6): Deno ignores a text without any.
  *
  * @param ca the text of `--ca`, or the option `ca`
  * @returns `REASON; REMEDY`; `undefined` if they can be used

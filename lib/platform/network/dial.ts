@@ -19,7 +19,7 @@ export function canDial(url: URL): boolean {
   const proxy = selectProxy(url);
   // Deno's own clients obey variables that the program may not read. A direct connection would bypass their proxy.
   if (proxy === undefined) return isLoopback(url.hostname) || canReadProxyVariables();
-  // `Deno.startTls` cannot run TLS within TLS.
+  // WORKAROUND(Deno 2.9.6): `Deno.startTls` cannot run TLS within TLS.
   return proxy.url?.protocol === "http:" || (proxy.url?.protocol === "https:" && url.protocol === "ws:");
 }
 

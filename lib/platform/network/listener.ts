@@ -60,9 +60,9 @@ type BindOptions = TcpOptions | TcpOptions & Certificate;
 type TcpOptions = Required<Pick<ListenOptions, "hostname" | "port" | "reusePort">>;
 
 /**
- * Listens at one address, with one listener after another. Deno cannot change the certificate of a listener, so this
- * opens another one at the same port before it closes the first. Linux then resets the connections that the first one
- * has yet to accept, unless `net.ipv4.tcp_migrate_req` is 1.
+ * Listens at one address, with one listener after another. WORKAROUND(Deno 2.9.6): Deno cannot change the certificate
+ * of a listener, so this opens another one at the same port before it closes the first. Linux then resets the
+ * connections that the first one has yet to accept, unless `net.ipv4.tcp_migrate_req` is 1.
  */
 export class ReplaceableListener<Bound extends { readonly addr: Deno.NetAddr; close(): void }> {
   /** The address at which the server listens. */

@@ -7,8 +7,9 @@
  * | `ws:`, `http:` | `HTTP_PROXY`, else `ALL_PROXY` |
  * | `wss:`, `https:` | `HTTPS_PROXY`, else `ALL_PROXY` |
  *
- * Deno reads the same variables, even without the permission, but by another rule. It sends requests for this machine
- * to the proxy, prefers `ALL_PROXY`, and knows no ports in `NO_PROXY`. Its errors do not name the proxy.
+ * WORKAROUND(Deno 2.9.6): Deno reads the same variables, even without the permission, but by another rule. It sends
+ * requests for this machine to the proxy, prefers `ALL_PROXY`, and knows no ports in `NO_PROXY`. Its errors do not name
+ * the proxy.
  *
  * @module
  */
@@ -131,7 +132,7 @@ function needsExemption(url: URL): boolean {
 }
 
 /**
- * Adds the host of a URL to `NO_PROXY`. Deno has no option for a direct connection.
+ * Adds the host of a URL to `NO_PROXY`. WORKAROUND(Deno 2.9.6): Deno has no option for a direct connection.
  *
  * @returns a function that restores the variable
  */

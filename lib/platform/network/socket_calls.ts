@@ -1,6 +1,6 @@
 /**
- * The system calls that Deno lacks for TLS sockets. Deno does not report their file descriptors, so this module finds
- * them by their addresses.
+ * The system calls that Deno lacks for TLS sockets. WORKAROUND(Deno 2.9.6): Deno does not report their file
+ * descriptors, so this module finds them by their addresses.
  *
  * @see https://man7.org/linux/man-pages/man2/shutdown.2.html
  * @module

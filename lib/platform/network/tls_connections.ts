@@ -1,10 +1,10 @@
 /**
  * Lets a server close its TLS connections, even if their clients do nothing.
  *
- * After `close()`, Deno keeps a TLS connection open until the handshake has ended and all written bytes are sent. It
- * sets no time limit to either (https://github.com/denoland/rustls-tokio-stream). So clients that send nothing, or read
- * nothing, could take all file descriptors for ever. This module shuts such connections down with a system call, where
- * it can.
+ * WORKAROUND(Deno 2.9.6): After `close()`, Deno keeps a TLS connection open until the handshake has ended and all
+ * written bytes are sent. It sets no time limit to either (https://github.com/denoland/rustls-tokio-stream). So clients
+ * that send nothing, or read nothing, could take all file descriptors for ever. This module shuts such connections down
+ * with a system call, where it can.
  *
  * `node:tls` needs no such call, but each write takes three times as long.
  *

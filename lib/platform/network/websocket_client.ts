@@ -1,5 +1,6 @@
 /**
- * Opens a WebSocket in Deno, with the npm package `ws` where it can. Deno's own client has two faults:
+ * Opens a WebSocket in Deno, with the npm package `ws` where it can. WORKAROUND(Deno 2.9.6): Deno's own client has two
+ * faults:
  *
  * - It leaves Nagle's algorithm on, and writes the header and the body of a frame over 1 KB apart. The body then waits
  *   40 ms for the server's delayed ACK.
@@ -64,7 +65,8 @@ function openWithWs(
     perMessageDeflate: false,
     headers: { "User-Agent": navigator.userAgent },
     finishRequest(request) {
-      // `Deno.upgradeWebSocket` finds no subprotocol in a list without spaces, such as that of `ws`.
+      // WORKAROUND(Deno 2.9.6): `Deno.upgradeWebSocket` finds no subprotocol in a list without spaces, such as that of
+      // `ws`.
       if (protocols.length > 0) request.setHeader("Sec-WebSocket-Protocol", protocols.join(", "));
       request.end();
     },

@@ -1,8 +1,8 @@
 // deno-lint-ignore-file no-import-prefix -- a program that imports a checkout lacks the import map
 // @ts-self-types="./ws_import.d.ts"
 /**
- * Imports the npm package `ws` unseen by the type checker. With any package, Deno adds the types of Node to those of a
- * page, and the two conflict.
+ * Imports the npm package `ws` unseen by the type checker. WORKAROUND(Deno 2.9.6): With any package, Deno adds the
+ * types of Node to those of a page, and the two conflict.
  *
  * @module
  */

@@ -124,7 +124,7 @@ const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working
  * @returns a reason such as `permission denied` or `no space left on device`
  */
 export function errorReason(error: unknown, directory?: string): string {
-  // A query of Deno's permissions throws this as a string.
+  // WORKAROUND(Deno 2.9.6): A query of Deno's permissions throws this as a string.
   if (CWD_REMOVED.test(errorMessage(error))) return CWD_REMOVED_REASON;
   if (!isError(error)) return errorMessage(error);
   const permissionProblem = explainPermissionError(error.message, directory);
@@ -159,8 +159,8 @@ export function isDiskFull(error: unknown): boolean {
 }
 
 /**
- * The message of Deno if a program lacks a permission. Deno throws errors of several classes, so only the message is
- * reliable.
+ * The message of Deno if a program lacks a permission. WORKAROUND(Deno 2.9.6): Deno throws errors of several classes,
+ * so only the message is reliable.
  */
 const PERMISSION_ERROR_PATTERN =
   /^Requires (\w+) access(?: to "(.*)")?, (?:run again with the|specify the required permissions during compilation)/s;
@@ -215,6 +215,7 @@ export function warn({ message }: { readonly message: string }): void {
   try {
     console.warn(message);
   } catch {
-    // Deno throws if standard error is a file on a full disk. The subscription or the worker must continue.
+    // WORKAROUND(Deno 2.9.6): Deno throws if standard error is a file on a full disk. The subscription or the worker
+    // must continue.
   }
 }

@@ -47,7 +47,7 @@ export function toCString(text: string): Uint8Array<ArrayBuffer> {
 /**
  * Raises the soft limit on open file descriptors to the hard limit. Does nothing on Windows, or without FFI permission.
  *
- * `deno run` raises the limit at startup, but an executable of Deno 2.9.6 does not.
+ * WORKAROUND(Deno 2.9.6): `deno run` raises the limit at startup, but an executable does not.
  *
  * @see https://man7.org/linux/man-pages/man2/getrlimit.2.html
  */

@@ -53,7 +53,7 @@ export class FailureMarker {
   /** Stays set after a recovery, which replaces the files of this connection. */
   #wasSet = false;
   #isClosed = false;
-  /** The file stays open, since each commit reads it and Deno takes long to resolve a path. */
+  /** WORKAROUND(Deno 2.9.6): The file stays open, since each commit reads it and Deno takes long to resolve a path. */
   #opened: { readonly file: OpenFile; readonly expiresAt: number } | undefined;
 
   constructor(getPath: () => string) {

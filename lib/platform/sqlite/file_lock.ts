@@ -14,7 +14,7 @@ import { isLocked, Sqlite } from "./sqlite.ts";
 
 /** The statements that take each lock. Without a journal on the disk, the file stays empty. */
 const LOCK_STATEMENTS = {
-  // In Deno, a connection that can only read would block for five seconds.
+  // WORKAROUND(Deno 2.9.6): In Deno, a connection that can only read would block for five seconds.
   shared: "PRAGMA busy_timeout = 0; BEGIN; PRAGMA schema_version",
   exclusive: "PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE",
 } as const;

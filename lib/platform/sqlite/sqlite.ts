@@ -21,7 +21,8 @@ const LOCK_TIMEOUT_MS = 10_000;
 const MAX_LOCK_DELAY_MS = 20;
 
 /**
- * Whether an error from SQLite has one of some messages. Deno does not report the result code of each error.
+ * Whether an error from SQLite has one of some messages. WORKAROUND(Deno 2.9.6): Deno does not report the result code
+ * of each error.
  *
  * @see https://sqlite.org/rescode.html
  */
@@ -159,7 +160,7 @@ export class Sqlite {
     this.#connection = new sqlite.DatabaseSync(location, { readOnly });
     // Under Landlock, SQLite could not create a temporary file.
     this.exec("PRAGMA temp_store = MEMORY");
-    // Deno has this method, but not its type.
+    // WORKAROUND(Deno 2.9.6): Deno has this method, but not its type.
     if (image) (this.#connection as DatabaseSync & { deserialize(image: Uint8Array): void }).deserialize(image);
   }
 
@@ -240,7 +241,7 @@ export class Sqlite {
   /** Returns all rows of a query as arrays, which take half of the time of objects. Use its text only here. */
   allArrays<Row extends readonly unknown[]>(sql: string, ...values: SQLInputValue[]): Row[] {
     if (!this.#statements.has(sql)) {
-      // Deno has this method of Node 22.16, but not its type.
+      // WORKAROUND(Deno 2.9.6): Deno has this method of Node 22.16, but not its type.
       (this.#prepareCached(sql) as StatementSync & { setReturnArrays(on: boolean): void }).setReturnArrays(true);
     }
     return this.all(sql, ...values);

@@ -1,6 +1,7 @@
 /**
- * Lets an entry point choose how `croner` loads. The library imports `register_croner.ts`, which bundlers follow. On a
- * directory, the command line avoids that module: a new checkout would first download all packages of `deno.lock`.
+ * Lets an entry point choose how `croner` loads. The library imports `register_croner.ts`, which bundlers follow.
+ * WORKAROUND(Deno 2.9.6): On a directory, the command line avoids that module: a new checkout would first download all
+ * packages of `deno.lock`.
  *
  * @module
  */

@@ -34,7 +34,10 @@ export function unwrapFake<Value>(name: string, value: Value): Value {
   return functionName?.startsWith("bound #") ? Reflect.get(rebuildNodeTimers(), name) : clock?.[`_${name}`] ?? value;
 }
 
-/** Rebuilds the timers of Node, since `node:test` keeps the originals to itself. A socket still gets a real timer. */
+/**
+ * Rebuilds the timers of Node. WORKAROUND(Node 22.23): `node:test` keeps the originals to itself, but a socket still
+ * gets a real timer.
+ */
 function rebuildNodeTimers(): object {
   const { getBuiltinModule } = Reflect.get<object, string>(globalThis, "process");
   const socket = new (getBuiltinModule("node:net").Socket)().setTimeout(1);

@@ -2,9 +2,9 @@
 /**
  * Parses and encodes packets with `mqtt-packet`, and adds the checks that a server needs for hostile clients.
  *
- * The library accepts texts that are not UTF-8, fields that are cut off, bytes after the last field, and any number of
- * filters and properties. To stop it in time, {@linkcode createStrictParser} overrides some of its private methods.
- * So the version is exact.
+ * WORKAROUND(mqtt-packet 10.0.0): The library accepts texts that are not UTF-8, fields that are cut off, bytes after
+ * the last field, and any number of filters and properties. To stop it in time, {@linkcode createStrictParser}
+ * overrides some of its private methods. So the version is exact.
  *
  * @see https://docs.oasis-open.org/mqtt/mqtt/v3.1.1/os/mqtt-v3.1.1-os.html
  * @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html
@@ -86,7 +86,7 @@ function createMalformedError(reason: string): MqttError {
 
 /** Creates a parser of whole packets that throws at the first fault. It keeps nothing, so all clients share one. */
 function createStrictParser(library: typeof Mqtt.default) {
-  // The library does not export the class.
+  // WORKAROUND(mqtt-packet 10.0.0): The library does not export the class.
   const Parser = library.parser().constructor as new () => ParserInternals;
   class StrictParser extends Parser {
     #maxFilters = 0;

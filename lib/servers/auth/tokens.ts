@@ -251,6 +251,7 @@ function validateFilter(kind: string, filter: string): string {
  * @returns the SHA-256 hash, in hexadecimal
  */
 export function hashToken(token: string): string {
-  // Not `crypto.subtle`: if a client leaves while a handler waits, `Deno.serve` never closes its WebSocket.
+  // WORKAROUND(Deno 2.9.6): Not `crypto.subtle`: if a client leaves while a handler waits, `Deno.serve` never closes
+  // its WebSocket.
   return globalThis.process.getBuiltinModule("node:crypto").hash("sha256", token);
 }

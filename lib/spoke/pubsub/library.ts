@@ -1,7 +1,8 @@
 /**
  * The parts of GraphQL Yoga that Ollie uses and exports. Only this module names the package's release.
  *
- * `deno doc --lint` refuses the package's declarations, so `deno task check` does not run it on this folder.
+ * WORKAROUND(Deno 2.9.6): `deno doc --lint` refuses the package's declarations, so `deno task check` does not run it on
+ * this folder.
  *
  * @module
  */

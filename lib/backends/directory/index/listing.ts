@@ -247,7 +247,7 @@ export async function rescanDirectory(
  */
 function estimateArrival(busPath: string, name: string, keyBeforeStart: string, futureKey: string): string {
   const { mtime, ctime } = ignoreNotFound(() => Deno.lstatSync(`${busPath}/events/${name}`)) ?? {};
-  // Deno returns `ctime` in whole seconds.
+  // WORKAROUND(Deno 2.9.6): Deno returns `ctime` in whole seconds.
   const [mtimeKey, ctimeKey] = [Number(mtime), Number(ctime) + 999]
     .map((time) => time >= 0 ? toLowerBoundKey(formatEpochMs(time)) : undefined);
   if (mtimeKey !== undefined && mtimeKey <= futureKey) return mtimeKey;

@@ -485,9 +485,9 @@ const CHECKS_BEFORE_NODE_FS = 700;
 /**
  * Finds out whether the name of a new event is free, as it nearly always is.
  *
- * For a missing file, `Deno.lstatSync` throws an error, which takes a third of the time of publishing an event.
- * `existsSync` of Node returns `false` instead, which is fast. But it also returns `false` if it fails. So `false`
- * counts only if `existsSync` has found a file of the previous batch.
+ * WORKAROUND(Deno 2.9.6): For a missing file, `Deno.lstatSync` throws an error, which takes a third of the time of
+ * publishing an event. `existsSync` of Node returns `false` instead, which is fast. But it also returns `false` if it
+ * fails. So `false` counts only if `existsSync` has found a file of the previous batch.
  */
 class FreeNameChecker {
   #existingPath: string | undefined;

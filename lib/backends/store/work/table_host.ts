@@ -144,7 +144,7 @@ export abstract class TableHost {
         const { mtime } = lstatIfExists(path) ?? {};
         if (mtime === undefined) return false;
         const now = new Date(realTime.dateNow());
-        // Unlike Deno's own call, this one neither follows a link nor opens the file.
+        // WORKAROUND(Deno 2.9.6): Unlike Deno's own call, this one neither follows a link nor opens the file.
         if (Math.abs(Number(now) - Number(mtime)) > LOCK_TOUCH_INTERVAL_MS) loadNodeFs().lutimesSync(path, now, now);
         return database?.isRemoved === false;
       },

@@ -1,8 +1,9 @@
 /**
  * Queries the operating system about a directory: rights, file system, free space, and limits on watching files.
  *
- * Deno reports none of this to a program with limited permissions, and does not let it read `/proc`. So a shell runs a
- * fixed script, which only reads. The directory is an argument of the script, so its name cannot become a command.
+ * WORKAROUND(Deno 2.9.6): Deno reports none of this to a program with limited permissions, and does not let it read
+ * `/proc`. So a shell runs a fixed script, which only reads. The directory is an argument of the script, so its name
+ * cannot become a command.
  *
  * @module
  */

@@ -283,8 +283,8 @@ function checkProxy(text: string): string {
 /**
  * Counts how many more files can be opened, by opening one again and again. Ten thousand take about 50 ms.
  *
- * Deno reports the limit only to a program with every permission.
- * So this module opens files to find the limit.
+ * WORKAROUND(Deno 2.9.6): Deno reports the limit only to a program with every permission. So this module opens files to
+ * find the limit.
  *
  * @param path a file that can be read
  * @returns the number of files, at most `limit`

@@ -148,7 +148,7 @@ export class ChildProcesses implements Disposable {
     });
   }
 
-  /** Waits for all pipes in one thread. Deno has too few threads to give each pipe its own. */
+  /** Waits for all pipes in one thread. WORKAROUND(Deno 2.9.6): Deno has too few threads to give each pipe its own. */
   async #poll(): Promise<void> {
     this.#isPolling = true;
     const [wake] = this.#wakePipe;

@@ -37,14 +37,14 @@ export function createDenoPeer(request: Request, info?: Pick<ByteStream, "remote
       if (!isDeno) {
         throw new HttpError(501, "cannot open a WebSocket for a Request: that needs Deno; use the hub's handleUpgrade");
       }
-      // Deno would report nothing, and the client would wait for ever.
+      // WORKAROUND(Deno 2.9.6): Deno would report nothing, and the client would wait for ever.
       if (isCopiedRequest(request)) {
         throw new HttpError(
           500,
           "cannot open a WebSocket: the hub got a copy of the request; pass the original, as with Hono's replaceRequest: false",
         );
       }
-      // Deno finds no subprotocol in a list that has other separators than a comma and a space.
+      // WORKAROUND(Deno 2.9.6): Deno finds no subprotocol in a list that has other separators than a comma and a space.
       const isProtocolRecognized = request.headers.get("sec-websocket-protocol")?.split(", ").includes(protocol ?? "");
       const { socket, response } = Deno.upgradeWebSocket(request, {
         protocol: isProtocolRecognized ? protocol : undefined,
@@ -83,9 +83,9 @@ function isCopiedRequest({ headers }: Request): boolean {
 }
 
 /**
- * Starts a server. `Deno.serve` ends when the process runs out of file descriptors. This one then serves again, and its
- * WebSockets stay open. Otherwise, Deno cannot stop listening without closing the WebSockets with code 1001: it does
- * so when the server shuts down, and when it gets a new certificate.
+ * Starts a server. WORKAROUND(Deno 2.9.6): `Deno.serve` ends when the process runs out of file descriptors. This one
+ * then serves again, and its WebSockets stay open. Otherwise, Deno cannot stop listening without closing the WebSockets
+ * with code 1001: it does so when the server shuts down, and when it gets a new certificate.
  *
  * @throws {Deno.errors.AddrInUse} If another server listens there.
  */

@@ -49,7 +49,7 @@ export function toRequest(
       ),
       body: method === "GET" || method === "HEAD" ? undefined : toBody(incoming),
       signal,
-      // Node needs this for a stream, and Deno's types lack it.
+      // WORKAROUND(Deno 2.9.6): Node needs this for a stream, and Deno's types lack it.
       ...{ duplex: "half" },
     });
   } catch {

@@ -105,7 +105,8 @@ export class WsSocket implements MemoryOwner {
     this.#frames = frames;
     stream.ignoresWriteErrors = true;
     ignoreRepeatedEnds(stream);
-    // The package offers no access to the stream that parses the frames. Tests notice if its members change.
+    // WORKAROUND(ws 8.23.4): The package offers no access to the stream that parses the frames. Tests notice if its
+    // members change.
     if ("_receiver" in socket && socket._receiver instanceof Writable) {
       const receiver = socket._receiver;
       ignoreRepeatedEnds(receiver);
@@ -220,14 +221,15 @@ export class WsSocket implements MemoryOwner {
   }
 }
 
-/** Counts the fragments and the reads that the parser of the package holds. */
+/** Counts the fragments and the reads that the parser holds. WORKAROUND(ws 8.23.4): These members are private. */
 function countParts({ _fragments, _buffers }: Writable & { _fragments?: unknown[]; _buffers?: unknown[] }): number {
   return (_fragments?.length ?? 0) + (_buffers?.length ?? 0);
 }
 
 /**
- * Makes `end()` return at once if a stream has ended. At each close, the package calls it three times too often. Each
- * call would build an error that has no reader, and Deno formats its stack: two thirds of the time of a server's stop.
+ * Makes `end()` return at once if a stream has ended. WORKAROUND(ws 8.23.4): At each close, the package calls it three
+ * times too often. Each call would build an error that has no reader, and Deno formats its stack: two thirds of the
+ * time of a server's stop.
  */
 function ignoreRepeatedEnds(stream: Writable): void {
   stream.end = endOnce;

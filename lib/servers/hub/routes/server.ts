@@ -374,7 +374,7 @@ export class HubServer {
   #trackSocket(socket: TextSocket, visitor: Visitor): void {
     const removeConnection = visitor.addConnection();
     this.#sockets.add(socket);
-    // If a client has left while its token was checked, a socket of Deno gets no event at all.
+    // WORKAROUND(Deno 2.9.6): If a client has left while its token was checked, a socket of Deno gets no event at all.
     const openTimer = socket.readyState === OPEN ? undefined : realTime.setTimeout(() => untrack(), OPEN_TIMEOUT_MS);
     socket.addEventListener?.("open", () => realTime.clearTimeout(openTimer), { once: true });
     const untrack = () => {
@@ -384,7 +384,7 @@ export class HubServer {
       if (this.#sockets.size === 0) this.#onAllClosed?.();
     };
     socket.addEventListener?.("close", untrack);
-    // If a socket of Deno fails to open, no `close` follows.
+    // WORKAROUND(Deno 2.9.6): If a socket of Deno fails to open, no `close` follows.
     socket.addEventListener?.("error", untrack);
   }
 
