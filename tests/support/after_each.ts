@@ -3,12 +3,17 @@
  * `deno task test` preloads this module, and `temporary.ts` imports it for a plain `deno test`.
  */
 import { closeRemovedDescriptors } from "../../lib/backends/sqlite/stamp.ts";
+import { hasWaitingTurns } from "../../lib/platform/async/fair_share.ts";
 
 const { setTimeout } = globalThis;
+
+/** The slower tests may share a server whose clients always wait. */
+const MAX_WAITS = 2000;
 
 Deno.test.afterEach(async () => {
   // `stamp.ts` keeps the descriptor of a database that is in use or damaged, since closing it would release locks.
   closeRemovedDescriptors();
-  // After a long burst, `event_loop.ts` and `handler_turns.ts` pause with a timer of 0 ms. No bus owns that timer.
-  await new Promise((resolve) => setTimeout(resolve, 2));
+  // The scheduler belongs to the process. It has a timer after a long burst, and for each account that sits out.
+  let waits = 0;
+  do await new Promise((resolve) => setTimeout(resolve, 2)); while (hasWaitingTurns() && ++waits < MAX_WAITS);
 });
