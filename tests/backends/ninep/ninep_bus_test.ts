@@ -286,3 +286,8 @@ Deno.test("a 9P server passes the time of a copy to its bus", async () => {
   await bus.publish("color", "green");
   assert.deepEqual(times, ["2026-01-02T03:04:05.123456789Z", undefined]);
 });
+
+Deno.test("a bus at a 9P server refuses a worker, and names the file of its group", async () => {
+  await using bus = new NinepBus("tcp:127.0.0.1:1");
+  assert.throws(() => bus.work("g"), { code: "unsupported", message: /read the file work\/g/ });
+});

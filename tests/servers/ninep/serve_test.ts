@@ -68,3 +68,18 @@ Deno.test("the server refuses connections beyond its limit, and logs that", asyn
     "refused a connection: there are 1 connections, the maximum; for more, raise --max-connections",
   ]);
 });
+
+Deno.test("a server refuses an address that other machines can reach, unless it is anonymous", async () => {
+  await using bus = new MemoryBus();
+  await assert.rejects(serveNinep(bus, { listen: "tcp:0.0.0.0:0" }), { code: "invalid", message: /anonymous: true/ });
+});
+
+Deno.test("a server refuses the path of a socket that is too long, or has another file", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new MemoryBus();
+  const path = `${directory.path}/s`;
+  await assert.rejects(serveNinep(bus, { listen: `unix:${path}${"s".repeat(110)}` }), /use a shorter path/);
+  Deno.writeTextFileSync(path, "kept");
+  await assert.rejects(serveNinep(bus, { listen: `unix:${path}` }), /another file is there/);
+  assert.equal(Deno.readTextFileSync(path), "kept");
+});

@@ -181,3 +181,13 @@ Deno.test("a queue writes no expired event, and a notice in its place only for a
   assert.deepEqual(basic, { type: "long", id: "", payload: "", headers: { "ttl-ms": "3000000" } });
   assert(remainingMs > 0 && remainingMs <= 1_000_000, `${remainingMs} ms`);
 });
+
+Deno.test("a queue sends nothing for frames that have all expired, and goes on with the next one", () => {
+  const socket = new ManualSocket();
+  const queue = createQueue(socket, new BatchCache());
+  queue.push({ ...createFrame("expired"), refresh: () => undefined });
+  assert.equal(queue.flush(), true);
+  queue.push(createFrame("next"));
+  queue.flush();
+  assert.deepEqual(socket.frames, ["next"]);
+});
