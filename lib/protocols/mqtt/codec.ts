@@ -2,9 +2,9 @@
 /**
  * Parses and encodes packets with `mqtt-packet`, and adds the checks that a server needs for hostile clients.
  *
- * WORKAROUND(mqtt-packet 10.0.0): The library accepts texts that are not UTF-8, fields that are cut off, bytes after
- * the last field, and any number of filters and properties. To stop it in time, {@linkcode createStrictParser}
- * overrides some of its private methods. So the version is exact.
+ * WORKAROUND(mqtt-packet 10.0.0): The library accepts texts that are not UTF-8, bytes after the last field, and any
+ * number of filters and properties. To stop it in time, {@linkcode createStrictParser} overrides some of its private
+ * methods. So the version is exact.
  *
  * @see https://docs.oasis-open.org/mqtt/mqtt/v3.1.1/os/mqtt-v3.1.1-os.html
  * @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html
@@ -134,11 +134,9 @@ function createStrictParser(library: typeof Mqtt.default) {
           `a packet has ${length} bytes of properties, and may have ${MAX_PROPERTY_BYTES}`,
         );
       }
-      const end = this._pos + length;
       this._pos = start;
       this.#propertyCount = this.#userPropertyCount = 0;
       const properties = super._parseProperties();
-      if (this._pos !== end) throw createMalformedError("a property goes on after the end of the properties");
       if (Object.keys(properties).filter((name) => name !== "userProperties").length < this.#propertyCount) {
         throw new MqttError(Reason.protocolError, "a packet has a property twice");
       }
@@ -152,12 +150,7 @@ function createStrictParser(library: typeof Mqtt.default) {
       if (Math.max(this.#propertyCount, this.#userPropertyCount) > MAX_USER_PROPERTIES) {
         throw new MqttError(Reason.packetTooLarge, `a packet has more than ${MAX_USER_PROPERTIES} properties`);
       }
-      const start = this._pos;
-      const value = super._parseByType(type);
-      if (this._pos === start || value === null || (type === "var" && value === false)) {
-        throw createMalformedError("a packet ends within a field");
-      }
-      return value;
+      return super._parseByType(type);
     }
 
     /** Ends a packet. */
@@ -215,8 +208,7 @@ export function parsePacket(bytes: Uint8Array, dialect: Dialect, maxFilters: num
       ? createUnsupportedVersionError()
       : createMalformedError(`a packet is malformed: ${reason}`);
   }
-  // The library returns -1 for an identifier that is cut off.
-  if ((packet.messageId ?? 1) < 1) throw createMalformedError("a packet has no identifier");
+  if (packet.messageId === 0) throw createMalformedError("a packet has no identifier");
   if (getTopicFilters(packet)?.length === 0) throw new MqttError(Reason.protocolError, "a packet has no topic filter");
   if (packet.cmd === "connect") {
     if (packet.protocolId !== "MQTT" || packet.protocolVersion === 3) throw createUnsupportedVersionError();
