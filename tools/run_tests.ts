@@ -27,11 +27,6 @@ const CHANGES_CLOCK = /\b(Date|performance|realTime)\.(now|dateNow) = |\b(second
 const WITHOUT_SANITIZERS = "--preload=./tests/support/without_sanitizers.ts";
 
 const COVERAGE_DIRECTORY = "dist/coverage";
-const COVERAGE_FLAGS = [
-  `--coverage=${COVERAGE_DIRECTORY}`,
-  "--coverage-raw-data-only",
-  "--preload=./tests/support/own_coverage.ts",
-];
 const collectsCoverage = Deno.args[0] === "--coverage";
 
 const PASSED_LINE = /^.* \.\.\. ok \(\S+\)\n/gm;
@@ -91,7 +86,8 @@ async function runSuite({ name, args }: Suite, signal: AbortSignal): Promise<Cou
       "--preload=./tests/support/watchdog.ts",
       "--preload=./tests/support/memory.ts",
       "--preload=./tests/support/after_each.ts",
-      ...collectsCoverage ? COVERAGE_FLAGS : [],
+      "--preload=./tests/support/own_coverage.ts",
+      ...collectsCoverage ? [`--coverage=${COVERAGE_DIRECTORY}`, "--coverage-raw-data-only"] : [],
       ...args,
     ],
     env: { NO_COLOR: "1" },

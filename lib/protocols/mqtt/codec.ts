@@ -68,8 +68,7 @@ let codec:
 /** Loads the library. Await this before the first {@linkcode parsePacket} or {@linkcode encodePacket}. */
 export async function loadCodec(): Promise<void> {
   if (codec !== undefined) return;
-  const variables = { DEBUG: "", READABLE_STREAM: "" };
-  const { default: library } = await importWithVariables(variables, () => import("npm:mqtt-packet@10.0.0"));
+  const { default: library } = await importWithVariables({ DEBUG: "" }, () => import("npm:mqtt-packet@10.0.0"));
   // Otherwise the library keeps a buffer for each of 65,536 numbers.
   library.writeToStream.cacheNumbers = false;
   codec = { library, parser: createStrictParser(library) };
