@@ -76,7 +76,7 @@ Deno.test("a release for this machine is an archive with a correct checksum, whi
   const sections = Deno.readTextFileSync(`${unpacked}/THIRD_PARTY_NOTICES`).split(/^={100}\n/m);
   const findNotice = (name: string) => sections.find((section) => section.startsWith(`${name} `)) ?? "";
   // The runtime, a package, a package's package, one of the dashboard, and one without a license file.
-  for (const name of ["Deno", "hono", "readable-stream", "uplot", "@redis/client"]) {
+  for (const name of ["Deno", "hono", "debug", "uplot", "@redis/client"]) {
     assert.match(findNotice(name), /Permission is hereby granted/, name);
   }
   assert.match(findNotice("@nats-io/jetstream"), /Apache License/);

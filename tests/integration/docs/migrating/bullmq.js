@@ -44,7 +44,6 @@ async function drainQueue({ queue, work }, handler = () => {}, options = {}) {
 /** Returns the values that a new worker of Ollie gets, until no job is left. */
 async function drainBus({ bus }, handler = () => {}, options = {}) {
   const values = [];
-  await until(async () => (await bus.later.list()).length === 0);
   const run = (job) => (values.push(job.detail), handler(job));
   const worker = bus.work("mails", ["mail", "mail:*"], run, { onError() {}, ...options });
   await worker.drain();
@@ -116,10 +115,11 @@ testRow("throttling runs one job in a period", async (row) => {
     assert.deepEqual(await drainQueue(row), value === 1 ? [1] : []);
   }
   assert.deepEqual(await readDelayedValues(row.bus), [3]);
-  await row.bus.later.cancel((await row.bus.later.list())[0].id);
+  const mails = row.bus.subscribe("mail");
+  await mails.ready;
   for (const value of [4, 5]) {
     await throttle(row.bus, "mail", value, 20);
-    assert.deepEqual(await drainBus(row), [value]);
+    assert.equal((await mails.next()).value.detail, value);
   }
 });
 
