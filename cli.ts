@@ -12,10 +12,10 @@ import { provideCroner, runProcess } from "./lib/cli/startup.ts";
 /**
  * All subcommands, in the order of the help and the manual.
  *
- * Before it starts a program from source, Deno loads every module that an `import()` names, with all its imports. That
- * is right for `ollie pub`, which starts most often. `importPath` hides the other subcommands from this analysis. With
- * plain imports, each command from source would take 60 ms longer, and the first would download over 100 packages. The
- * executable is a bundle, which starts as fast either way.
+ * WORKAROUND(Deno 2.9.6): Before it starts a program from source, Deno loads every module that an `import()` names,
+ * with all its imports. That is right for `ollie pub`, which starts most often. `importPath` hides the other
+ * subcommands from this analysis. With plain imports, each command from source would take 60 ms longer, and the first
+ * would download over 100 packages. The executable is a bundle, which starts as fast either way.
  */
 const SUBCOMMANDS: Subcommands = {
   pub: {

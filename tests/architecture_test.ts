@@ -120,6 +120,8 @@ Deno.test("no module of the library has a top-level await, which CommonJS lacks"
 
 Deno.test("deno.json names each package of lib and tools in the same version, since deno update changes only that", () => {
   const modules = [...IMPORTS.keys(), ...globSync("tools/**/*.ts", { cwd: fileURLToPath(ROOT) })];
-  const imported = new Set(modules.flatMap((path) => readCode(path).match(/(?<=")npm:@?[^@"]+@[^"/]+/g) ?? []));
+  const specifier = /(?<=(?:from |import |import\(.*|resolve\()")(?:npm|jsr):@?[^@"]+(?:@[^"/]+)?/g;
+  const imported = new Set(modules.flatMap((path) => readCode(path).match(specifier) ?? []));
+  assert(imported.size > 10);
   assert.deepEqual([...imported.difference(new Set(Object.values(project.imports)))], []);
 });

@@ -133,7 +133,7 @@ const missing = paths.findIndex((path) => !existsSync(path) || planSuites([path]
 if (missing >= 0) {
   console.error(
     `cannot find tests in ${paths[missing]}; name a path within the project, such as tests/cli; ` +
-      "for options such as --filter, run deno test -A",
+      "CONTRIBUTING.md shows how to filter tests",
   );
   Deno.exit(2);
 }

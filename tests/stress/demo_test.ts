@@ -134,3 +134,11 @@ Deno.test("a demo that cannot start reports the reason and leaves nothing", asyn
   assert.notEqual(stage, undefined);
   assert(!exists(stage));
 });
+
+Deno.test("the README's first run of the demo says that it is downloading, and lists no download", async () => {
+  using cache = temporaryDirectory();
+  const [, words] = /^npx -y deno@\S+ (.+demo\S+) /m.exec(Deno.readTextFileSync("README.md")) ?? assert.fail();
+  await using demo = await startDemo(["env", `DENO_DIR=${cache.path}`, Deno.execPath(), ...words.split(" ")]);
+  demo.running.signal("SIGTERM");
+  assert.deepEqual(await demo.running.stderr.rest(), ["Downloading packages, only for this first run."]);
+});

@@ -6,9 +6,9 @@ import { exists } from "../support/temporary.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const { tasks } = JSON.parse(Deno.readTextFileSync(`${ROOT}deno.json`));
-const [, ...words]: string[] = tasks.demo.command.split(" && ").at(-1).split(" ");
+const [, ...words]: string[] = tasks.demo.command.split(" ");
 
-/** The last command of the task. The test starts it directly, so that the process is the demo itself. */
+/** The command of the task. The test starts it directly, so that the process is the demo itself. */
 export const DEMO = [Deno.execPath(), ...words.map((word) => word === "tools/demo/main.ts" ? ROOT + word : word)];
 /** The command that a user types. */
 export const TASK = [Deno.execPath(), "task", "--quiet", "--cwd", ROOT, "demo"];

@@ -12,7 +12,7 @@ import { findReachedNodes, loadDeclarations } from "../release/npm_types.ts";
 const UNSTABLE_TYPES = ["RawBus", "Transport"];
 
 /** Entry points that docs/stability.md calls experimental. */
-const EXPERIMENTAL_ENTRIES = ["./iroh", "./ntfy"];
+const EXPERIMENTAL_ENTRIES = ["./iroh", "./ntfy", "./redis"];
 
 const HEADING = `// The stable API of Ollie: the exports of each entry point, and then all types that they refer to.
 // "deno task api" writes this file. ${

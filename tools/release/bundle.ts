@@ -8,7 +8,8 @@
  * stack trace back to `lib/`.
  *
  * Each file costs `deno run` 0.3 ms, and esbuild puts modules into one chunk only if the same entry points reach them.
- * That would give `ollie pub` 20 files. So every entry point imports all its modules, which then form one chunk.
+ * That would give `ollie pub` 20 files. So every entry point imports all modules of `ollie pub`, which then form one
+ * chunk.
  *
  * @module
  */
@@ -25,7 +26,7 @@ const root = fileURLToPath(ROOT);
 const MAIN_MODULE = join(root, ENTRY);
 
 /** The modules that Deno reads for `ollie pub`. */
-const PUB_MODULES = findReachedModules([MAIN_MODULE], "static", "dynamic").difference(new Set([MAIN_MODULE]));
+const PUB_MODULES = findReachedModules(MAIN_MODULE, "static", "dynamic").difference(new Set([MAIN_MODULE]));
 
 /** The modules that import all others of `ollie pub`. */
 const PUB_ROOTS = [...findReferencedPaths(MAIN_MODULE, "static"), ...findReferencedPaths(MAIN_MODULE, "dynamic")];
@@ -33,8 +34,8 @@ const PUB_ROOTS = [...findReferencedPaths(MAIN_MODULE, "static"), ...findReferen
 /** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
 const NATIVE_PACKAGE = "npm:@number0/iroh";
 
-/** The pattern of the files in a bundle that import that package. */
-export const IROH_MODULES = "*lib-backends-iroh-package.js";
+/** The file of a bundle that imports that package. */
+export const IROH_IMPORTER = "lib-backends-iroh-package.js";
 
 /** Optional packages that Ollie does not use: two helpers of `ws`, two of the Redis client, and one of `debug`. */
 const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"];
@@ -46,7 +47,7 @@ const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@
  * @throws {Error} If esbuild fails. It prints the reason.
  */
 export async function writeBundle(directory: string): Promise<void> {
-  const modules = [...findReachedModules([MAIN_MODULE], "static", "dynamic", "url")];
+  const modules = [...findReachedModules(MAIN_MODULE, "static", "dynamic", "url")];
   const referenced = [MAIN_MODULE, ...findAllReferencedPaths(modules, "url")];
   const entryPoints = referenced.filter(isModule).map((path) => ({
     in: path,

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { globSync } from "node:fs";
+import { globSync, rmSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { IROH_MODULES, writeBundle, writeImportMap } from "./bundle.ts";
+import { IROH_IMPORTER, writeBundle, writeImportMap } from "./bundle.ts";
 import { getBundleArguments, ROOT } from "./program.ts";
 
 /**
@@ -28,8 +28,8 @@ export async function compileOllie(output: string, ...flags: readonly string[]):
 
 /** Compiles the bundle in a directory, as {@linkcode compileOllie} does. It changes that bundle. */
 export async function compileBundle(directory: string, output: string, ...flags: readonly string[]): Promise<boolean> {
-  // With these modules, Deno would embed the native library of Iroh.
-  for (const name of globSync(IROH_MODULES, { cwd: directory })) Deno.removeSync(`${directory}/${name}`);
+  // With this module, Deno would embed the native library of Iroh.
+  rmSync(`${directory}/${IROH_IMPORTER}`, { force: true });
   writeImportMap(directory);
   // WORKAROUND(Deno 2.9.6): Deno embeds the dates, and the same source must produce the same executable.
   for (const path of globSync("**/*", { cwd: directory })) Deno.utimeSync(`${directory}/${path}`, 0, 0);

@@ -8,21 +8,24 @@
  * @module
  */
 import { createHash } from "node:crypto";
-import { existsSync, globSync, lstatSync, readdirSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync } from "node:fs";
 import { createRequire } from "node:module";
 import { homedir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { BUILDS_BY_TARGET } from "../../lib/backends/iroh/library.ts";
 import { quoteShellWord } from "../../lib/platform/encoding/printable.ts";
 import { errorReason } from "../../lib/platform/runtime/errors.ts";
-import { IROH_MODULES, writeBundle } from "./bundle.ts";
+import { IROH_IMPORTER, writeBundle } from "./bundle.ts";
 import { getBundleArguments } from "./program.ts";
 import { run } from "./unpack.ts";
 
 /** The start of the script. It marks a file that a later installation may replace. */
 const SCRIPT_HEADER = "#!/bin/sh\n# Ollie, installed by `deno task install`.\n";
 
-/** Replaces the import of Iroh's package, which Deno would download at its first use, and without `deno.lock`. */
+/**
+ * Replaces the import of Iroh's package. WORKAROUND(Deno 2.9.6): Deno would download it at its first use, and without
+ * `deno.lock`.
+ */
 const IROH_MODULE = `import process from "node:process";
 const library = { exports: {} };
 process.dlopen(library, import.meta.dirname + "/iroh.node");
@@ -75,7 +78,7 @@ function addIrohLibrary(bundle: string): void {
   if (build === undefined) return;
   const require = createRequire(import.meta.resolve("npm:@number0/iroh@^1.2.0"));
   Deno.copyFileSync(require.resolve(`@number0/iroh-${build}`), `${bundle}/iroh.node`);
-  for (const name of globSync(IROH_MODULES, { cwd: bundle })) Deno.writeTextFileSync(`${bundle}/${name}`, IROH_MODULE);
+  Deno.writeTextFileSync(`${bundle}/${IROH_IMPORTER}`, IROH_MODULE);
 }
 
 function hashFiles(directory: string): string {

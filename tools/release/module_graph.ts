@@ -33,9 +33,9 @@ export function findReferencedPaths(module: string, reference: Reference): reado
   });
 }
 
-/** Returns some modules, and all modules that they reach in some ways. */
-export function findReachedModules(modules: readonly string[], ...references: readonly Reference[]): Set<string> {
-  const reached = new Set(modules);
+/** Returns a module, and all modules that it reaches in some ways. */
+export function findReachedModules(entry: string, ...references: readonly Reference[]): Set<string> {
+  const reached = new Set([entry]);
   for (const module of reached) {
     const paths = references.flatMap((reference) => findReferencedPaths(module, reference));
     for (const path of paths.filter(isModule)) reached.add(path);

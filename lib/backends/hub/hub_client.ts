@@ -309,7 +309,8 @@ export class HubClient {
     this.#connection = undefined;
     const { tokens } = this.transport;
     const { signal } = this.#stopController;
-    // Without tokens, nothing is awaited: Deno may report the failure of a worker in the next microtask.
+    // WORKAROUND(Deno 2.9.6): Without tokens, nothing is awaited: Deno may report the failure of a worker in the next
+    // microtask.
     const tokenError = tokens && await this.#refreshToken(tokens, signal);
     // The last token may still be valid, so only a client without one gives up this attempt.
     if (signal.aborted || (tokenError && tokens?.current === undefined)) {

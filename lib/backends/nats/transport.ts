@@ -1,9 +1,9 @@
 /**
  * Connects the NATS client to a server over TCP, and TLS if the server or the address requires it.
  *
- * The client's own transport for Node checks the certificate of a server with an IP address against the name
- * `localhost`. So it refuses the right certificate, and accepts a wrong one. A cluster announces its servers by such
- * addresses.
+ * WORKAROUND(@nats-io/transport-node 3.4.0): The client's own transport for Node checks the certificate of a server
+ * with an IP address against the name `localhost`. So it refuses the right certificate, and accepts a wrong one. A
+ * cluster announces its servers by such addresses.
  *
  * @module
  */

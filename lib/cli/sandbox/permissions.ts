@@ -26,7 +26,8 @@ export function listRequiredPermissions({ files = [], sockets = [], hosts = [] }
 export function dropPermissionsExcept(...kept: PermissionKind[]): void {
   // Later checks of paths may no longer ask for the user or read the environment.
   identifyCaller();
-  // The index of a directory needs `--allow-sys=statfs`. Deno cannot narrow a wider permission to that.
+  // The index of a directory needs `--allow-sys=statfs`. WORKAROUND(Deno 2.9.6): Deno cannot narrow a wider permission
+  // to that.
   if (kept.includes("read") && !hasPermission("sys")) kept.push("sys");
   for (const name of PERMISSION_KINDS) {
     if (!kept.includes(name)) Deno.permissions.revokeSync({ name });

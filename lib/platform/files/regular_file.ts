@@ -174,7 +174,8 @@ function readNonBlocking(path: string, expected: FileInfo): Uint8Array<ArrayBuff
 }
 
 /**
- * Opens a file or directory for the calls that Deno has only for paths, where they would follow a link.
+ * Opens a file or directory for calls by descriptor. WORKAROUND(Deno 2.9.6): Deno has them only for paths, where they
+ * would follow a link.
  *
  * @param expected the file's metadata at an earlier check
  * @param use receives `node:fs` and the descriptor

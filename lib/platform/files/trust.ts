@@ -1,7 +1,7 @@
 /**
  * The one check of each path that Ollie trusts. It finds out whether other users have prepared a path, or can change
- * where it leads. They could then redirect a write to any directory, since Deno cannot open a file relative to a
- * directory. Root writes to such a path only in a thread that Landlock confines.
+ * where it leads. WORKAROUND(Deno 2.9.6): They could then redirect a write to any directory, since Deno cannot open a
+ * file relative to a directory. Root writes to such a path only in a thread that Landlock confines.
  *
  * @module
  */

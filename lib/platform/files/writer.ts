@@ -343,7 +343,8 @@ export function createDirectories(userPath: string): void {
     const choosePermissions = (created: number) => ({ uid: owner, gid: null, mode: created | groupBits });
     createDirectoryAtomically(path, 0o755 | groupBits, choosePermissions);
   }
-  // Deno lets a program create the parents of a directory that it may write to, but only together with the directory.
+  // WORKAROUND(Deno 2.9.6): Deno lets a program create the parents of a directory that it may write to, but only
+  // together with the directory.
   system.mkdirSync(path, { mode: 0o755, recursive: true });
 }
 

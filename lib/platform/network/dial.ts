@@ -58,8 +58,8 @@ export async function dial(
 }
 
 /**
- * Asks a proxy for a tunnel, without `node:http`: that would leave a read pending, and `Deno.startTls` refuses a
- * connection that is in use.
+ * Asks a proxy for a tunnel. WORKAROUND(Deno 2.9.6): `node:http` would leave a read pending, and `Deno.startTls`
+ * refuses a connection that is in use.
  */
 async function requestTunnel(connection: DenoConnection, proxy: URL, target: string): Promise<void> {
   const encoder = new TextEncoder();

@@ -113,7 +113,10 @@ function matchesAddress(libc: Libc, sockaddr: Uint8Array, { hostname, port }: De
     host.every((byte, index) => byte === sockaddr[offset + index]);
 }
 
-/** Returns a number above all open file descriptors. Deno itself reads `/proc` only with all permissions. */
+/**
+ * Returns a number above all open file descriptors. WORKAROUND(Deno 2.9.6): Deno itself reads `/proc` only with all
+ * permissions.
+ */
 function readDescriptorLimit(libc: Libc): number {
   const status = new Uint8Array(1024);
   const descriptor = libc.open(toCString("/proc/self/status"), O_CLOEXEC);

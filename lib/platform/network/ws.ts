@@ -10,7 +10,7 @@ import { loadWs } from "./ws_loader.ts";
 
 export type { Ws };
 
-/** The package's frame encoder. WORKAROUND(ws 8.23.4): It exports the class, but its types omit it. */
+/** The package's frame encoder. WORKAROUND(@types/ws 8.18.2): The types omit this export. */
 interface Sender {
   /** Returns the pieces of a frame. */
   frame(payload: Buffer, options: { readonly opcode: number; readonly fin: boolean }): Buffer[];

@@ -197,7 +197,8 @@ function adaptDescriptor(fs: typeof NodeFs, descriptor: number): OpenFile {
 
 function toFileInfo(stats: NodeFs.Stats): FileInfo {
   const { size, dev, ino, mode, nlink, uid, gid, mtime, ctime, birthtimeMs } = stats;
-  // Processes compare the birth time of a database. Deno rounds it down, and Node's own date to the nearest.
+  // Processes compare the birth time of a database. WORKAROUND(Deno 2.9.6): Deno rounds it down, and Node's own date to
+  // the nearest.
   const birthtime = birthtimeMs === 0 ? null : new Date(Math.floor(birthtimeMs));
   const types = {
     isFile: stats.isFile(),

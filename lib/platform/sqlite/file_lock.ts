@@ -2,8 +2,8 @@
  * A lock that the processes of Deno, Node and Bun share. Node has no flock(2), so the lock is a transaction on an empty
  * SQLite database. It also holds within one process, and ends with its process, however that ends.
  *
- * No other code of the process may open the file: to close any descriptor of it would release the lock. Deno opens the
- * files of a directory that it watches.
+ * No other code of the process may open the file: to close any descriptor of it would release the lock.
+ * WORKAROUND(Deno 2.9.6): Deno opens the files of a directory that it watches.
  *
  * @see https://sqlite.org/lockingv3.html
  * @module

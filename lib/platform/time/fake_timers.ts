@@ -30,7 +30,8 @@ export function captureGlobal<Value>(name: string): () => Value {
 /** Returns the original of a fake global or method of `process`, and any other value as it is. */
 export function unwrapFake<Value>(name: string, value: Value): Value {
   const { clock, name: functionName } = Object(value);
-  // The mocks of `node:test` are private methods. The other tools use `@sinonjs/fake-timers`.
+  // WORKAROUND(Node 22.23): The mocks of `node:test` are private methods.
+  // WORKAROUND(jest 30.5.2): Jest and Vitest use `@sinonjs/fake-timers`, whose private members have the originals.
   return functionName?.startsWith("bound #") ? Reflect.get(rebuildNodeTimers(), name) : clock?.[`_${name}`] ?? value;
 }
 

@@ -203,12 +203,11 @@ export function parsePacket(bytes: Uint8Array, dialect: Dialect, maxFilters: num
   } catch (error) {
     if (error instanceof MqttError) throw error;
     const reason = errorMessage(error);
-    throw reason.startsWith("Invalid protocol")
-      ? createUnsupportedVersionError()
-      : createMalformedError(`a packet is malformed: ${reason}`);
+    if (reason.startsWith("Invalid protocol")) throw createUnsupportedVersionError();
+    if (reason.includes("no topic filters")) throw new MqttError(Reason.protocolError, "a packet has no topic filter");
+    throw createMalformedError(`a packet is malformed: ${reason}`);
   }
   if (packet.messageId === 0) throw createMalformedError("a packet has no identifier");
-  if (getTopicFilters(packet)?.length === 0) throw new MqttError(Reason.protocolError, "a packet has no topic filter");
   if (packet.cmd === "connect") {
     if (packet.protocolId !== "MQTT" || packet.protocolVersion === 3) throw createUnsupportedVersionError();
     if ((packet.will?.qos ?? 0) > 2) throw createMalformedError("a will has the quality of service 3");

@@ -83,7 +83,6 @@ function toUserProperties(headers: EventHeaders): Mqtt.UserProperties | undefine
     ...original,
     ...Object.entries(headers).filter(([name]) => !FIELD_HEADERS.has(name) && !names.has(name)),
   ];
-  // For an empty object, the library encodes no packet at all.
   return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }
 

@@ -11,8 +11,8 @@ import { until, within } from "../../support/deadline.ts";
 import { make, nameAt } from "./bus_files.ts";
 import { replace } from "./scripted_watch.ts";
 
-// Deno 2.9 prepares for signals a moment after its start, and panics if it then gets no file descriptor. A listener
-// makes it prepare now.
+// WORKAROUND(Deno 2.9.6): Deno prepares for signals a moment after its start, and panics if it then gets no file
+// descriptor. A listener makes it prepare now.
 Deno.addSignalListener("SIGUSR2", () => {});
 
 const [directory, mode] = Deno.args;

@@ -54,9 +54,9 @@ function listMatchingFilters(topic: string): string[] {
   return [...complete, ...heads.map((head) => head.slice(0, -1))].filter((filter) => compileFilter(filter)(topic));
 }
 
-Deno.test("property: each topic can be read back from its subject, which is valid", () => {
+Deno.test("property: each topic can be read back from its subject, which is valid", async () => {
   const text = fc.string({ unit: "grapheme", minLength: 1, maxLength: 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(joinSegments(fc.oneof(segment, text), 5).filter(isTopic), (topic) => {
       const subject = topicToSubject("a.b", topic);
       assert.equal(subjectToTopic("a.b", subject), topic);
@@ -66,8 +66,8 @@ Deno.test("property: each topic can be read back from its subject, which is vali
   );
 });
 
-Deno.test("property: the subjects of each filter that matches an event select it, whoever has published it", () => {
-  fc.assert(
+Deno.test("property: the subjects of each filter that matches an event select it, whoever has published it", async () => {
+  await fc.assert(
     fc.property(subjects, (subject) => {
       for (const filter of listMatchingFilters(subjectToTopic("p", subject))) {
         assert(filterToSubjects("p", filter).some((wide) => coversSubject(wide, subject)), filter);
@@ -77,8 +77,8 @@ Deno.test("property: the subjects of each filter that matches an event select it
   );
 });
 
-Deno.test("property: the subjects of several filters include those of each, and do not overlap", () => {
-  fc.assert(
+Deno.test("property: the subjects of several filters include those of each, and do not overlap", async () => {
+  await fc.assert(
     fc.property(fc.array(filters, { minLength: 1, maxLength: 5 }), subjects, fc.nat(5), (filters, subject, max) => {
       const selected = filtersToSubjects("p", filters, max);
       for (const one of selected) assert.deepEqual(selected.filter((other) => subjectsOverlap(one, other)), [one]);
@@ -90,8 +90,8 @@ Deno.test("property: the subjects of several filters include those of each, and 
   );
 });
 
-Deno.test("property: exact subjects select only the topics of their filter", () => {
-  fc.assert(
+Deno.test("property: exact subjects select only the topics of their filter", async () => {
+  await fc.assert(
     fc.property(filters, fc.array(topics, { minLength: 50, maxLength: 50 }), (filter, topics) => {
       if (!hasExactSubjects("p", filter)) return;
       const selected = filterToSubjects("p", filter);
@@ -167,10 +167,10 @@ Deno.test("filters become few subjects, which neither overlap nor are too long",
   ) assert.deepEqual(filtersToSubjects("p", filters), subjects);
 });
 
-Deno.test("property: one subject covers another as filters do", () => {
+Deno.test("property: one subject covers another as filters do", async () => {
   const pattern = fc.tuple(fc.array(fc.constantFrom("a", "b", "*"), { minLength: 1, maxLength: 3 }), fc.boolean())
     .map(([tokens, open]) => ["p", ...tokens, ...open ? [">"] : []].join("."));
-  fc.assert(fc.property(pattern, pattern, (wide, narrow) => {
+  await fc.assert(fc.property(pattern, pattern, (wide, narrow) => {
     assert.equal(coversSubject(wide, narrow), filterCovers(wide, narrow));
   }));
 });

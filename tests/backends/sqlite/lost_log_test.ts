@@ -24,7 +24,7 @@ function isLockedByThisProcess(path: string): boolean {
 async function publishInThread(path: string): Promise<void> {
   const source = `import { SqliteBus } from "${import.meta.resolve("../../../lib/backends/mod.ts")}";
     const bus = new SqliteBus("${path}"); await bus.publish("a", "thread"); await bus.close(); process.exit();`;
-  // While Deno collects coverage, a thread does not exit by itself.
+  // WORKAROUND(Deno 2.9.6): While Deno collects coverage, a thread does not exit by itself.
   await once(new Worker(new URL(`data:text/javascript,${encodeURIComponent(source)}`)), "exit");
 }
 

@@ -68,8 +68,8 @@ Deno.test("the names of other files are not parsed", () => {
   for (const name of others) assert.equal(parseName(name), undefined, name);
 });
 
-Deno.test("property: a parsed name has the time and the topic that it was made of", () => {
-  fc.assert(
+Deno.test("property: a parsed name has the time and the topic that it was made of", async () => {
+  await fc.assert(
     fc.property(fc.bigInt(0n, 253_402_300_799_999_999_999n), fc.string({ unit: "grapheme" }), (moment, topic) => {
       const read = parseName(formatName(moment, topic));
       assert.equal(read?.topic, topic.toWellFormed());
@@ -93,12 +93,12 @@ Deno.test("names are sorted by their times in any format", () => {
   assert(toSortKey(ordered[3]) > toSortKey(ordered[2]));
 });
 
-Deno.test("property: `ls`, cursors and clients sort events in the same order", () => {
+Deno.test("property: `ls`, cursors and clients sort events in the same order", async () => {
   // There are few moments, so that some events have the same.
   const moment = fc.oneof(fc.bigInt(0n, 10n ** 19n), fc.bigInt(0n, 2n));
   const name = fc.tuple(moment, fc.constantFrom("a", "B"), fc.constantFrom("published", "headed", "linked"))
     .map(([moment, topic, origin]) => formatName(moment, topic, origin));
-  fc.assert(fc.property(fc.array(name, { maxLength: 30 }), (names) => {
+  await fc.assert(fc.property(fc.array(name, { maxLength: 30 }), (names) => {
     const sorted = names.toSorted();
     for (let i = 1; i < sorted.length; i++) {
       const [before, after] = [sorted[i - 1], sorted[i]];

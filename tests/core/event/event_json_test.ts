@@ -41,8 +41,8 @@ Deno.test("an event as JSON has its payload as a JSON value or a string, and as 
   for (const [payload, members] of expected) assert.equal(json(event(payload)), `${head}${members}}`);
 });
 
-Deno.test("property: an event line keeps the payload's value and bytes, and has no control character", () => {
-  fc.assert(
+Deno.test("property: an event line keeps the payload's value and bytes, and has no control character", async () => {
+  await fc.assert(
     fc.property(
       fc.oneof(
         fc.uint8Array(),

@@ -93,17 +93,17 @@ Deno.test("a file name that does not decode is taken literally", () => {
   }
 });
 
-Deno.test("property: the file name of a topic decodes to the topic, and has no / and no control character", () => {
-  fc.assert(fc.property(fc.string({ unit: "binary" }), (topic) => {
+Deno.test("property: the file name of a topic decodes to the topic, and has no / and no control character", async () => {
+  await fc.assert(fc.property(fc.string({ unit: "binary" }), (topic) => {
     const name = encodeTopic(topic);
     assert(!/[/\p{Cc}]/u.test(name));
     assert.equal(decodeTopic(name), topic.toWellFormed());
   }));
 });
 
-Deno.test("property: checkTopic accepts valid topics and no others", () => {
+Deno.test("property: checkTopic accepts valid topics and no others", async () => {
   const unit = fc.constantFrom(..."ab._:-*>/% \t\n\0\x80é日😀".match(/./gsu)!);
-  fc.assert(fc.property(fc.string({ unit, maxLength: 90 }), (topic) => {
+  await fc.assert(fc.property(fc.string({ unit, maxLength: 90 }), (topic) => {
     const isPattern = (segment: string) => segment === "*" || segment === ">" || segment.endsWith(":*");
     const keeps = topic.split(".").every((segment) => segment !== "" && !isPattern(segment)) &&
       !/[\s\p{Cc}]/u.test(topic) &&

@@ -41,14 +41,14 @@ Deno.test("a short binary payload is encoded and decoded without an exception", 
   assert.equal(decode.mock.calls.filter(({ error }) => error).length, 0);
 });
 
-Deno.test("property: a text is read as JSON exactly if JSON.parse takes it", () => {
+Deno.test("property: a text is read as JSON exactly if JSON.parse takes it", async () => {
   const space = fc.constantFrom("", "", " ", "\n\t\r", "\u00a0", "\ufeff");
   const token = fc.constantFrom(...'[[[]]]{}"",:-+.01eE\\ \n', "true", "false", "null", '"a"', '"\\""', "-1.5E+3");
   const json = fc.tuple(fc.jsonValue(), fc.nat(1)).map(([value, indent]) => JSON.stringify(value, null, indent));
   const body = fc.oneof(json, fc.string({ unit: token, maxLength: 6 }));
   const texts = fc.tuple(space, body, space, fc.nat(2))
     .map(([before, text, after, depth]) => "[".repeat(depth) + before + text + after + "]".repeat(depth));
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => {
       assert.deepEqual(readPayload(text)?.json, tryOrUndefined(() => ({ value: JSON.parse(text) })));
     }),
@@ -56,10 +56,10 @@ Deno.test("property: a text is read as JSON exactly if JSON.parse takes it", () 
   );
 });
 
-Deno.test("property: a payload is text exactly if it is UTF-8, also with U+FFFD", () => {
+Deno.test("property: a payload is text exactly if it is UTF-8, also with U+FFFD", async () => {
   const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
   const part = fc.constantFrom([0x61], [0xef], [0xbf], [0xbd], [0xff], [0xc3, 0xa9], [0xef, 0xbf, 0xbd]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part, { maxLength: 5 }), (parts) => {
       const payload = Uint8Array.from(parts.flat());
       assert.equal(readText(payload), tryOrUndefined(() => strict.decode(payload)));

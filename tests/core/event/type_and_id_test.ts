@@ -35,8 +35,8 @@ Deno.test("a topic becomes a type, or a type and an id", () => {
   assert.equal(typeAndIdToTopic({ type: "a:b", id: "*" }), "a:b:%2A");
 });
 
-Deno.test("property: every id has a valid topic without a wildcard, and can be read back from it", () => {
-  fc.assert(
+Deno.test("property: every id has a valid topic without a wildcard, and can be read back from it", async () => {
+  await fc.assert(
     fc.property(type, id, (type, id) => {
       const topic = typeAndIdToTopic({ type, id });
       checkTopic(topic);
@@ -48,9 +48,11 @@ Deno.test("property: every id has a valid topic without a wildcard, and can be r
   );
 });
 
-Deno.test("property: every topic can be read back from its type and id", () => {
+Deno.test("property: every topic can be read back from its type and id", async () => {
   const topic = fc.string({ unit: fc.constantFrom(...PIECES), maxLength: 8 }).filter((topic) =>
     isLiteral(topic) && !topic.split(".").some((segment) => ["", ">"].includes(segment))
   );
-  fc.assert(fc.property(topic, (topic) => typeAndIdToTopic(topicToTypeAndId(topic)) === topic), { numRuns: 5000 });
+  await fc.assert(fc.property(topic, (topic) => typeAndIdToTopic(topicToTypeAndId(topic)) === topic), {
+    numRuns: 5000,
+  });
 });

@@ -83,8 +83,8 @@ const topics = fc.array(fc.oneof(segment, fc.constant(">")), { minLength: 1, max
 const filters = fc.tuple(fc.array(segment, { maxLength: 4 }), fc.oneof(segment, fc.constant(">")))
   .map(([parts, last]) => [...parts, last].join("."));
 
-Deno.test("property: tree, compiled filter and a naive matcher agree", () => {
-  fc.assert(
+Deno.test("property: tree, compiled filter and a naive matcher agree", async () => {
+  await fc.assert(
     fc.property(
       fc.array(filters, { maxLength: 20 }),
       fc.array(topics, { minLength: 1, maxLength: 10 }),
@@ -102,8 +102,8 @@ Deno.test("property: tree, compiled filter and a naive matcher agree", () => {
   );
 });
 
-Deno.test("property: a tree keeps the filters that are not deleted, and is empty in the end", () => {
-  fc.assert(
+Deno.test("property: a tree keeps the filters that are not deleted, and is empty in the end", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(filters, fc.nat(3)), { maxLength: 20 }),
       topics,

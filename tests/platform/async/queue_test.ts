@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { Queue } from "../../../lib/platform/async/queue.ts";
 
-Deno.test("property: a queue returns its items in order", () => {
-  fc.assert(fc.property(fc.array(fc.option(fc.nat()), { maxLength: 200 }), (steps) => {
+Deno.test("property: a queue returns its items in order", async () => {
+  await fc.assert(fc.property(fc.array(fc.option(fc.nat()), { maxLength: 200 }), (steps) => {
     const queue = new Queue<number>();
     const model: number[] = [];
     for (const step of steps) {

@@ -16,8 +16,8 @@ Deno.test("extractRawMember returns the text of a member unchanged", () => {
   ) assert.equal(extractRawMember(text, "a"), expected, text);
 });
 
-Deno.test("property: the text of a member parses to its value, in any object", () => {
-  fc.assert(fc.property(fc.dictionary(fc.string(), fc.jsonValue()), fc.nat(3), (object, indent) => {
+Deno.test("property: the text of a member parses to its value, in any object", async () => {
+  await fc.assert(fc.property(fc.dictionary(fc.string(), fc.jsonValue()), fc.nat(3), (object, indent) => {
     const text = JSON.stringify(object, undefined, indent);
     for (const name of Object.keys(object)) {
       assert.deepEqual(JSON.parse(extractRawMember(text, name) ?? ""), JSON.parse(text)[name]);

@@ -41,8 +41,8 @@ function findNumbers(json: string): string[] {
   return [...json.matchAll(/"(?:[^"\\]|\\.)*"|(-?\d[\d.eE+-]*)/g)].flatMap(([, number]) => number ?? []);
 }
 
-Deno.test("property: numbers in parsed JSON are written with the same digits", () => {
-  fc.assert(
+Deno.test("property: numbers in parsed JSON are written with the same digits", async () => {
+  await fc.assert(
     fc.property(json, (json) => {
       const value = parseJson(String(json));
       const written = JSON.stringify(value);
@@ -53,8 +53,8 @@ Deno.test("property: numbers in parsed JSON are written with the same digits", (
   );
 });
 
-Deno.test("property: exact JSON is written as it is, without white space", () => {
-  fc.assert(
+Deno.test("property: exact JSON is written as it is, without white space", async () => {
+  await fc.assert(
     fc.property(json, (json) => {
       const spaced = String(json).replace(/"(?:[^"\\]|\\.)*"|[[\]{},:]/g, " $&\n");
       const written = stringifyJson(parseExactJson(spaced));

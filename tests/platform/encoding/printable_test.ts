@@ -20,9 +20,9 @@ Deno.test("printable escapes the characters that control a terminal, and no othe
   assert.equal(toPrintable(kept), kept);
 });
 
-Deno.test("property: printable bytes have no control characters, also if they arrive in pieces", () => {
+Deno.test("property: printable bytes have no control characters, also if they arrive in pieces", async () => {
   const bytes = fc.oneof(fc.uint8Array(), fc.string({ unit: "binary" }).map((string) => utf8.encode(string)));
-  fc.assert(fc.property(bytes, fc.nat(), (bytes, at) => {
+  await fc.assert(fc.property(bytes, fc.nat(), (bytes, at) => {
     assert(!OBEYED.test(text(toPrintableBytes(bytes))));
     const show = createChunkEscaper();
     const pieces = [bytes.subarray(0, at % (bytes.length + 1)), bytes.subarray(at % (bytes.length + 1))].map(show);

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { createIncreasingClock, formatTime, systemClock } from "../../../lib/platform/time/clock.ts";
 
-Deno.test("property: a time is formatted as Date formats it, with nanoseconds", () => {
+Deno.test("property: a time is formatted as Date formats it, with nanoseconds", async () => {
   const milliseconds = fc.nat({ max: Date.UTC(9999, 11, 31, 23, 59, 59, 999) });
-  fc.assert(
+  await fc.assert(
     fc.property(milliseconds, fc.nat({ max: 999_999 }), (millisecond, nanosecond) => {
       const expected = new Date(millisecond).toISOString().replace("Z", `${String(nanosecond).padStart(6, "0")}Z`);
       assert.equal(formatTime(BigInt(millisecond) * 1_000_000n + BigInt(nanosecond)), expected);

@@ -87,8 +87,8 @@ Deno.test("a payload is a JSON value, a string, or base64", () => {
   assert.equal(formatEnvelope(event("two words:x", "")), '{"type":"two%20words","id":"x","payload":""}');
 });
 
-Deno.test("property: an envelope keeps every JSON value, and the digits of every number", () => {
-  fc.assert(
+Deno.test("property: an envelope keeps every JSON value, and the digits of every number", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue({ stringUnit: "binary" }), (value) => {
       const text = JSON.stringify({ type: "a", id: "", payload: value });
       const { payload, headers } = decodeEnvelopeContent(parseEnvelope(text));
@@ -136,12 +136,12 @@ Deno.test("an envelope keeps the digits of a ref, which has 1000 characters at m
   assert.throws(() => parseEnvelope(long), /"ref" has more than 1000 characters/);
 });
 
-Deno.test("property: an envelope keeps every byte string", () => {
+Deno.test("property: an envelope keeps every byte string", async () => {
   const json = fc.json().map(bytes);
   const padded = fc.tuple(fc.constantFrom("", " ", "\n", "\ufeff"), fc.json(), fc.constantFrom("", "\r\n", " "))
     .map((parts) => bytes(parts.join("")));
   const text = fc.string({ unit: "binary" }).map(bytes);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.uint8Array(), json, padded, text), (payload) => {
       const envelope = parseEnvelope(formatEnvelope(event("a", payload)));
       assert.deepEqual(bytes(decodeEnvelopePayload(envelope)), payload);

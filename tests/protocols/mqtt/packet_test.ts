@@ -20,6 +20,7 @@ const WRONG: Readonly<Record<string, readonly [first: number, body: readonly num
   "a byte after its last field": [0x10, [...CONNECT, 0]],
   "a reserved flag of CONNECT": [0x10, CONNECT.with(7, 3)],
   "a will of quality 3": [0x10, [...CONNECT.with(7, 0x1e), 0, 1, 65, 0, 0]],
+  "a password without a user name, in MQTT 3.1.1": [0x10, [...CONNECT.with(7, 0x42), 0, 1, 65]],
   "a flag in its first byte": [0x11, CONNECT],
   "the character U+0000": [0x30, [0, 1, 0]],
   "a text that is not UTF-8": [0x30, [0, 1, 0xff]],
@@ -58,10 +59,10 @@ Deno.test("a topic may have the replacement character", () => {
   assert.partialDeepStrictEqual({ ...parse(0x30, [0, 3, 0xef, 0xbf, 0xbd]) }, { topic: "\ufffd" });
 });
 
-Deno.test("no packet changes how the packet of the next client is parsed", () => {
+Deno.test("no packet changes how the packet of the next client is parsed", async () => {
   const first = fc.constantFrom(0x10, 0x20, 0x30, 0x32, 0x40, 0x62, 0x82, 0x90, 0xa2, 0xb0, 0xc0, 0xe0, 0xf0);
   const body = fc.array(fc.constantFrom(0, 0, 1, 2, 3, 4, 9, 11, 0x26, 0x80), { maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(first, body, fc.constantFrom(4, 5), (first, body, version) => {
       try {
         parse(first, body, version);

@@ -32,11 +32,11 @@ Deno.test("a private topic with a dot is refused, since it would reach another n
   assert.throws(() => toBusTopic("direct:ann.lee"), /the private topic "direct:ann.lee" has a dot; write it as \//);
 });
 
-Deno.test("each topic name has a topic of its own", () => {
+Deno.test("each topic name has a topic of its own", async () => {
   const level = fc.oneof(fc.string({ unit: fc.constantFrom(..."a%25.E:*> _\t") }), fc.string({ unit: "grapheme" }));
   const name = fc.array(level, { minLength: 1, maxLength: 4 }).map((levels) => levels.join("/"))
     .filter((name) => name !== "" && !/[+#\0]/.test(name));
-  fc.assert(fc.property(name, (name) => {
+  await fc.assert(fc.property(name, (name) => {
     const topic = toBusTopic(name);
     if (topic.length < 60) checkTopic(topic);
     assert.equal(toMqttTopicName(topic), name);

@@ -83,8 +83,8 @@ Deno.test("the table has 66 messages, and an R for every T", () => {
 });
 
 for (const dialect of DIALECTS) {
-  Deno.test(`decoding reverses encoding: ${dialect}`, () => {
-    fc.assert(
+  Deno.test(`decoding reverses encoding: ${dialect}`, async () => {
+    await fc.assert(
       fc.property(anyMessage(dialect), (message) => {
         const frame = encodeMessage(message, dialect);
         assert.deepEqual(decodeMessage(frame, dialect), message);
@@ -94,8 +94,8 @@ for (const dialect of DIALECTS) {
     );
   });
 
-  Deno.test(`the decoder refuses a message that was cut or has a further byte: ${dialect}`, () => {
-    fc.assert(
+  Deno.test(`the decoder refuses a message that was cut or has a further byte: ${dialect}`, async () => {
+    await fc.assert(
       fc.property(anyMessage(dialect), fc.nat(), (message, at) => {
         const frame = encodeMessage(message, dialect);
         const longer = new Uint8Array(frame.length + 1);

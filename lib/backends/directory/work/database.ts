@@ -336,7 +336,7 @@ export class DirectoryDatabase implements GroupDatabase, Disposable {
         return await retryWhileLocked(() => {
           if (this.#resources.disposed) {
             // Another part of the bus closes the database once it finds the files removed.
-            this.#files?.check();
+            if (!this.sql.isStopped) this.#files?.check();
             throw this.sql.isStopped ? new FailedSyncError() : new Error("the bus was closed");
           }
           // Otherwise the WAL would consume the whole reserve.

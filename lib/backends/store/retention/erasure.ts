@@ -1,9 +1,9 @@
 /**
  * Overwrites the stale copies of deleted rows.
  *
- * `secure_delete` overwrites a row where it is deleted. But when SQLite balances its pages, it can leave a copy of a
- * row in the unused part of the page that the row has left. WORKAROUND(Deno 2.9.6): `VACUUM` would drop these copies,
- * but it locks publishers out until its end, and Deno allows it only with all permissions.
+ * `secure_delete` overwrites a row where it is deleted. But when SQLite balances its pages, it can leave a copy of a row
+ * in the unused part of the page that the row has left. `VACUUM` would drop these copies, but it locks publishers out
+ * until its end, and Deno allows it only with all permissions.
  *
  * @module
  */

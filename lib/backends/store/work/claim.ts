@@ -394,6 +394,7 @@ class SubsetClaim {
       replaced.push(replacement);
       replacement = later;
     }
+    if (replaced.some(({ time }) => time > replacement.time)) return job;
     for (const older of replaced) replaceJob(older, replacement);
     return replacement;
   }

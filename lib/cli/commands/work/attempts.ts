@@ -46,9 +46,8 @@ const SOCK_STREAM = 1;
 const EADDRINUSE = 98;
 
 /**
- * A function for `sh` that prints the ids of the processes whose label begins with its argument. WORKAROUND(Deno
- * 2.9.6): Deno lets no program with restricted permissions read `/proc`, and the watchdog needs this function after the
- * worker has vanished.
+ * A function for `sh` that prints the ids of the processes whose label begins with its argument. Deno lets no program
+ * with restricted permissions read `/proc`, and the watchdog needs this function after the worker has vanished.
  */
 const FIND_PROCESSES_SCRIPT = IS_LINUX
   ? `marked() {

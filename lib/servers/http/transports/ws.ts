@@ -184,7 +184,8 @@ export class WsConnections {
       createCeilingWarning("partly sent messages", options.log),
     );
     this.#logDrop = createDropLog(options.log);
-    // Stop parsing early. Deno counts names and values, and then answers with 400. Node ignores the further headers.
+    // Stop parsing early. WORKAROUND(Deno 2.9.6): Deno counts names and values, and then answers with 400. Node ignores
+    // the further headers.
     this.#server.maxHeadersCount = 2 * (MAX_HEADERS + 1);
     this.#server.on("request", (request, response) => this.#enqueue(asConnection(request.socket), request, response));
     this.#server.on("upgrade", (request, stream, head) => {

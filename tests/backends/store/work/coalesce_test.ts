@@ -90,6 +90,7 @@ Deno.test("the last edit runs if an operator has cancelled and retried it", asyn
   await using jobs = await startCoalescing(bus);
   for (const text of ["1", "2"]) await bus.publish("doc:a", text);
   const { id } = await bus.publish("doc:a", "last");
+  await bus.publish("doc:a", "request", { headers: { "reply-to": "reply.x" } });
   await bus.groups.cancel("g", [id]);
   await bus.groups.retry("g", [id]);
   assert((await runJobs(bus, jobs)).includes("last"));

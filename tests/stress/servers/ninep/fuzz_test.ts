@@ -71,7 +71,7 @@ async function serve(chunks: readonly Uint8Array[]): Promise<Piece> {
 const DIALECTS: readonly Dialect[] = ["9P2000", "9P2000.u", "9P2000.L"];
 
 for (const dialect of DIALECTS) {
-  Deno.test(`the decoder accepts or refuses any bytes: ${dialect}`, () => {
+  Deno.test(`the decoder accepts or refuses any bytes: ${dialect}`, async () => {
     const mutated = fc.tuple(anyMessage(dialect), fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 })).map(
       ([message, changes]) => {
         const frame = encodeMessage(message, dialect);
@@ -79,7 +79,7 @@ for (const dialect of DIALECTS) {
         return frame;
       },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), mutated), (frame) => {
         try {
           decodeMessage(frame, dialect);
