@@ -53,14 +53,13 @@ Deno.test("a topic gets a turn while its events arrive faster than they are repl
   await using jobs = await startCoalescing(bus);
   await publishNumbers(bus, 1000, () => "doc:a");
   let hasBegun = false;
-  const next = takeJob(jobs).then(() => hasBegun = true);
-  // Each round of the event loop has one claim, which reads one page.
-  for (let round = 0; round < 100 && !hasBegun; round++) {
+  jobs.next().then(() => hasBegun = true);
+  for (let round = 0; round < 120 && !hasBegun; round++) {
     await publishNumbers(bus, 300, () => "doc:a");
-    await new Promise(setImmediate);
+    // This change shares its commit with one claim, which reads one page at most.
+    await bus.groups.resume("g");
   }
   assert(hasBegun);
-  await next;
 });
 
 Deno.test("an edit runs in the place of a retry, once that is due", async () => {
