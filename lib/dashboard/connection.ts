@@ -17,7 +17,7 @@ import { filterCovers } from "../core/filter/filter.ts";
 import { BusError, classifyHttpStatus } from "../platform/errors/bus_error.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
 import { formatJsonEnvelope } from "../protocols/hub/envelope.ts";
-import { CLOSE_UNAUTHORIZED } from "../protocols/hub/close_codes.ts";
+import { CLOSE_TRY_AGAIN_LATER, CLOSE_UNAUTHORIZED } from "../protocols/hub/close_codes.ts";
 import type { PageEvent } from "./events/ring.ts";
 import { type ReadStored, readStored } from "./events/stored.ts";
 
@@ -64,9 +64,6 @@ export interface ConnectionListener {
   /** The hub reported another error. */
   onError(reason: string): void;
 }
-
-/** Close code of a hub that cannot serve the page now, for example because it has lost its bus. */
-const CLOSE_TRY_AGAIN_LATER = 1013;
 
 /** A connection that reconnects, and then resumes. */
 export class Connection {

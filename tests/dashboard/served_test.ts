@@ -23,7 +23,7 @@ Deno.test("a hub with tokens serves /spoke.js without a token to a page of an al
   await using bus = new MemoryBus();
   await using hub = await serveHub(bus, {
     port: 0,
-    tokens: await Tokens.parse("secret ann"),
+    tokens: await Tokens.parse("secret ann all"),
     allowedOrigins: [origin],
   });
   const response = await fetch(`${hub.url}/spoke.js`, { headers: { origin } });

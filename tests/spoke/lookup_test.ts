@@ -5,7 +5,7 @@ import { reply, Spoke } from "../../lib/spoke/mod.ts";
 import { MemoryBus } from "../../lib/backends/mod.ts";
 
 /** Both users may use the same topics, and only the operator may work. */
-const TOKENS = ["ana", "bob"].map((name) => `${name} ${name} pub=> sub=> schedule=>\n`).join("") + "root root\n";
+const TOKENS = ["ana", "bob"].map((name) => `${name} ${name} pub=> sub=> schedule=>\n`).join("") + "root root all\n";
 
 async function startHub(stack: AsyncDisposableStack) {
   const bus = stack.use(new MemoryBus());

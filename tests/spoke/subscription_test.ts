@@ -176,7 +176,7 @@ for (const from of ["now", "start"] as const) {
     await using spoke = new Spoke(toSocketUrl(hub), { token: "secret" });
     const kitchen = spoke.subscribe("chat:kitchen", { from });
     await kitchen.ready;
-    await hub.changeTokens(await Tokens.parse("other bob"));
+    await hub.changeTokens(await Tokens.parse("other bob all"));
     await assert.rejects(next(kitchen), /the token is not valid any more/);
   });
 

@@ -14,7 +14,7 @@ interface Events {
 /** Starts a hub whose user `ana` may do everything. */
 async function startHub() {
   const hub = await startChatHub(new MemoryBus());
-  await hub.changeTokens("ana ana\n");
+  await hub.changeTokens("ana ana all\n");
   return hub;
 }
 
@@ -99,5 +99,5 @@ Deno.test("a worker whose token is revoked rejects closed", async () => {
   await using hub = await startHub();
   const worker = hub.connect("ana").work("g", "n", () => {});
   await worker.ready;
-  await Promise.all([assert.rejects(worker.closed, { code: "forbidden" }), hub.changeTokens("bob bob\n")]);
+  await Promise.all([assert.rejects(worker.closed, { code: "forbidden" }), hub.changeTokens("bob bob all\n")]);
 });

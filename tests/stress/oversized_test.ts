@@ -193,7 +193,7 @@ Deno.test("a hub reports an event of 600 MB once when a client asks for stored e
 Deno.test("a hub reports an unreadable event only to clients that may receive it", async () => {
   using directory = temporaryDirectory();
   const file = `${directory.path}/tokens`;
-  Deno.writeTextFileSync(file, "abc bob\ndef alice\n");
+  Deno.writeTextFileSync(file, "abc bob all\ndef alice all\n");
   const at = `${directory.path}/bus`;
   await using hub = await HubProcess.start("--tokens", file, at);
   const [bob, alice] = await Promise.all(

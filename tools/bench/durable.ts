@@ -63,7 +63,10 @@ export async function benchDurable(scratch: string): Promise<Row[]> {
 /** Creates a file of tokens in a directory. Its one token may do everything. */
 export async function createToken(directory: string): Promise<{ tokens: string; token: string }> {
   const tokens = `${directory}/tokens`;
-  return { tokens, token: (await execute([...OLLIE, "token", "add", tokens, "bench"], { stderr: "null" })).trim() };
+  return {
+    tokens,
+    token: (await execute([...OLLIE, "token", "add", tokens, "bench", "--all"], { stderr: "null" })).trim(),
+  };
 }
 
 async function measure(

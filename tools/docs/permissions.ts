@@ -112,7 +112,7 @@ export const PERMISSION_CASES: readonly PermissionCase[] = [
     flags: { read: "lib,/home/me", write: "/home/me", net: "127.0.0.1:8080" },
   },
   {
-    args: "token add /home/me/tokens alice",
+    args: "token add /home/me/tokens alice --all",
     retained: "read and write files",
     flags: { read: "lib,/home/me", write: "/home/me" },
   },

@@ -18,14 +18,13 @@ import {
   evaluateAnswer,
   evaluateOffer,
   OFFER,
+  OFFER_INTERVAL_MS,
   PEER_AGREEMENT,
   VERSION_MISMATCH,
 } from "../../protocols/hub/agreement.ts";
-import { CLOSE_VERSION_MISMATCH } from "../../protocols/hub/close_codes.ts";
+import { CLOSE_TRY_AGAIN_LATER, CLOSE_UNAUTHORIZED, CLOSE_VERSION_MISMATCH } from "../../protocols/hub/close_codes.ts";
 import { formatHubMessage, isClientMessageType, readMembers } from "../../protocols/hub/message.ts";
 import { parseIncoming } from "./incoming.ts";
-
-const OFFER_INTERVAL_MS = 250;
 
 /** The `readyState` of a socket during its handshake. */
 export const CONNECTING = 0;
@@ -82,6 +81,10 @@ export class PortSocket {
     if (outcome === "agreed") return this.#open(message?.type !== "__agreed");
     if (outcome === "mismatch" || (message?.type === "__closed" && message.payload.code === CLOSE_VERSION_MISMATCH)) {
       return this.#end({ code: CLOSE_VERSION_MISMATCH, reason: VERSION_MISMATCH });
+    }
+    // A hub may refuse a login before it has read an offer.
+    if (message?.type === "__closed" && [CLOSE_UNAUTHORIZED, CLOSE_TRY_AGAIN_LATER].includes(message.payload.code)) {
+      return this.#end(message.payload);
     }
     if (message === undefined || this.readyState !== OPEN) return;
     if (message.type === "__closed") return this.#end(message.payload);

@@ -11,12 +11,13 @@ import { CommandError } from "../errors.ts";
  * Reads a file that an option names.
  *
  * @param option the option, such as `--tokens`, for the error
+ * @param name the path as the user has written it
  * @throws {CommandError} If the file cannot be read, or another user may have planted it.
  */
-export async function readOptionFile(option: string, path: string): Promise<string> {
+export async function readOptionFile(option: string, path: string, name = path): Promise<string> {
   try {
     return await readTrustedFile(path);
   } catch (error) {
-    throw new CommandError(`cannot read ${option} ${path}: ${errorReason(error)}`, { cause: error });
+    throw new CommandError(`cannot read ${option} ${name}: ${errorReason(error)}`, { cause: error });
   }
 }

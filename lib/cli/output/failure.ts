@@ -8,7 +8,7 @@ import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter_error.ts";
 import { toPrintable } from "../../platform/encoding/printable.ts";
 import { BusError, ERROR_CODES, toErrorCode } from "../../platform/errors/bus_error.ts";
-import { explainPermissionError } from "../../platform/runtime/errors.ts";
+import { errorMessage, explainPermissionError } from "../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
 
 /** The directory of the program, which loads its modules on request. */
@@ -88,4 +88,9 @@ export function printError(line: string): void {
   } catch {
     // There is no other place to report this error.
   }
+}
+
+/** Logs why a running server cannot use a changed file. */
+export function logReloadFailure(commandName: string, error: unknown): void {
+  logLine(commandName, `${errorMessage(error)}; the server keeps the old contents`);
 }

@@ -4,13 +4,13 @@
  *
  * @module
  */
+import { toAbsolutePath } from "../../platform/files/paths.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import type { Certificate } from "../../platform/network/listener.ts";
-import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { JwtOptions } from "../../servers/auth/jwt_tokens.ts";
 import { UsageError } from "../errors.ts";
 import { readOptionFile } from "../options/file.ts";
-import { logLine } from "../output/failure.ts";
+import { logLine, logReloadFailure } from "../output/failure.ts";
 import { exitProcess, onSignal, toSignalStatus } from "../signals.ts";
 
 /** The options of `ollie hub` that name files, and those that say how it checks JSON Web Tokens. */
@@ -75,51 +75,73 @@ function isUrl(jwks: string): boolean {
   return /^https?:/i.test(jwks);
 }
 
-/** Lists the paths of the files that the options name. */
-export function listFilePaths({ cert, key, tokens, jwks, "jwt-secret-file": secret }: FileFlags): string[] {
-  const keys = jwks !== undefined && isUrl(jwks) ? undefined : jwks;
-  return [cert, key, tokens, keys, secret].filter((path) => path !== undefined);
-}
-
 /** Returns the URL from which the server reads keys, if there is one. */
 export function getJwksUrl({ jwks }: FileFlags): URL | undefined {
   return jwks !== undefined && isUrl(jwks) ? new URL(jwks) : undefined;
 }
 
-/**
- * Reads the files that a server's options name. Logs a warning if clients will refuse the certificate.
- *
- * @throws {CommandError} If a file cannot be read.
- */
-export async function readServerFiles(commandName: string, flags: FileFlags): Promise<ServerFiles> {
-  const { cert, key, tokens, jwks, "jwt-secret-file": secret } = flags;
-  return {
-    tls: cert === undefined || key === undefined ? undefined : {
-      cert: await readCertificate(commandName, cert),
-      key: await readOptionFile("--key", key),
-    },
-    tokens: tokens === undefined ? undefined : { file: tokens, text: await readOptionFile("--tokens", tokens) },
-    jwks: jwks === undefined ? undefined : {
-      file: jwks,
-      text: isUrl(jwks) ? undefined : await readOptionFile("--jwks", jwks),
-    },
-    jwtSecret: secret === undefined ? undefined : {
-      file: secret,
-      text: await readOptionFile("--jwt-secret-file", secret),
-    },
-    jwtClaims: {
-      audience: flags["jwt-audience"] ?? "",
-      issuer: flags["jwt-issuer"],
-      claim: flags["jwt-claim"] ?? "ollie",
-    },
-  };
+/** Reads the files that a server's options name. */
+export class ServerFileReader {
+  readonly #commandName: string;
+  readonly #flags: FileFlags;
+  /** The paths are absolute, since the sandboxed thread could move the process into its bus with `Deno.chdir`. */
+  readonly #files = new Map<FileFlag, { readonly path: string; text?: string }>();
+
+  constructor(commandName: string, flags: FileFlags) {
+    this.#commandName = commandName;
+    this.#flags = flags;
+    for (const flag of ["cert", "key", "tokens", ...JWT_KEY_FLAGS] as const) {
+      const file = flags[flag];
+      if (file === undefined || (flag === "jwks" && isUrl(file))) continue;
+      this.#files.set(flag, { path: toAbsolutePath(file) });
+    }
+  }
+
+  get paths(): string[] {
+    return Array.from(this.#files.values(), ({ path }) => path);
+  }
+
+  /**
+   * Reads all files. A file that has become unreadable keeps its old contents, and does not hold up the others.
+   *
+   * @throws {CommandError} If a file cannot be read the first time.
+   */
+  async read(): Promise<ServerFiles> {
+    const flags = this.#flags;
+    const [cert, key] = [await this.#readFile("cert"), await this.#readFile("key")];
+    return {
+      tls: cert && key && { cert: cert.text, key: key.text },
+      tokens: await this.#readFile("tokens"),
+      jwks: flags.jwks === undefined ? undefined : { file: flags.jwks, text: (await this.#readFile("jwks"))?.text },
+      jwtSecret: await this.#readFile("jwt-secret-file"),
+      jwtClaims: {
+        audience: flags["jwt-audience"] ?? "",
+        issuer: flags["jwt-issuer"],
+        claim: flags["jwt-claim"] ?? "ollie",
+      },
+    };
+  }
+
+  async #readFile(flag: FileFlag): Promise<{ file: string; text: string } | undefined> {
+    const [file, state] = [this.#flags[flag], this.#files.get(flag)];
+    if (file === undefined || state === undefined) return undefined;
+    try {
+      state.text = await readOptionFile(`--${flag}`, state.path, file);
+    } catch (error) {
+      if (state.text === undefined) throw error;
+      logReloadFailure(this.#commandName, error);
+    }
+    const fault = await findFault(flag, state.path, state.text);
+    if (fault !== undefined) logLine(this.#commandName, `--${flag} ${file} ${fault}`, { level: "warning" });
+    return { file, text: state.text };
+  }
 }
 
-async function readCertificate(commandName: string, path: string): Promise<string> {
-  const chain = await readOptionFile("--cert", path);
-  const fault = await findCertificateFault(chain);
-  if (fault !== undefined) logLine(commandName, `--cert ${path} ${fault}`, { level: "warning" });
-  return chain;
+/** Finds a fault of a file that does not keep a server from starting. */
+async function findFault(flag: FileFlag, path: string, text: string): Promise<string | undefined> {
+  if (flag === "cert") return await findCertificateFault(text);
+  if (flag !== "tokens" || !/^\/run\/(user\/\d+\/)?credentials\//.test(path)) return undefined;
+  return "is a copy that systemd makes at the start, so a revoked token works until a restart; name the original file";
 }
 
 /** Finds a fault of a certificate that does not keep a server from listening. */
@@ -186,9 +208,7 @@ export function reloadOnChange(
   let pendingReload = Promise.resolve();
   const queueReload = () => {
     loadedVersions = polledVersions = readFileVersions(paths);
-    pendingReload = pendingReload.then(reload).catch((error) => {
-      logLine(commandName, `${errorMessage(error)}; the server keeps the old contents`);
-    });
+    pendingReload = pendingReload.then(reload).catch((error) => logReloadFailure(commandName, error));
   };
   const pollTimer = setInterval(() => {
     const currentVersions = readFileVersions(paths);

@@ -14,7 +14,7 @@ import { startTcpProxy } from "../../support/tcp_proxy.ts";
 async function startProxiedHub() {
   const resources = new AsyncDisposableStack();
   const store = resources.use(new MemoryBus());
-  const hub = resources.use(await serveHub(store, { port: 0, tokens: await Tokens.parse("s3cret ana\n") }));
+  const hub = resources.use(await serveHub(store, { port: 0, tokens: await Tokens.parse("s3cret ana all\n") }));
   let fault: number | ((request: string) => string) | undefined;
   const proxy = resources.use(
     await startTcpProxy(Number(new URL(hub.url).port), (client, server) => {

@@ -76,7 +76,7 @@ test("servers refuse restricted users while dead jobs fill a rule", async (fixtu
   await fixture.addJobs("job:1", 5, "fail");
   const bus = await fixture.limit({ rules: [{ filter: "other" }, { keep: 2 }] });
   const { log } = fixture;
-  const tokens = await Tokens.parse("1 eve pub=>\n2 admin");
+  const tokens = await Tokens.parse("1 eve pub=>\n2 admin all");
   await using hub = await serveHub(bus, { port: 0, tokens, dashboard: false });
   await using ntfy = await serveNtfy(bus, { port: 0, tokens });
   await using eve = new HubBus(hub.url, { token: "1" });

@@ -52,7 +52,7 @@ for (const scheme of ["dir:", "sqlite:"]) {
 Deno.test("ollie later cancel takes the key of a delayed event, also one that a token has scheduled", async () => {
   using directory = temporaryDirectory();
   await using bus = await openRawBus(`sqlite:${directory.path}/bus`);
-  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("1 ann\n2 bob") });
+  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("1 ann all\n2 bob all") });
   const options = { due: FAR, key: "k" };
   await using ann = new HubBus(hub.url, { token: "1" });
   await using bob = new HubBus(hub.url, { token: "2" });

@@ -44,7 +44,7 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
   await using stack = new AsyncDisposableStack();
   stack.defer(() => browser.close());
   const { path } = stack.use(temporaryDirectory());
-  await Deno.writeTextFile(`${path}/tokens`, "s3cret ana\n");
+  await Deno.writeTextFile(`${path}/tokens`, "s3cret ana all\n");
   const bus = stack.use(new DirectoryBus(`${path}/bus`));
   const jobs = stack.use(bus.work("resize", "image.*", { retries: 0 }));
   await jobs.ready;

@@ -12,7 +12,7 @@ Deno.test({ name: "the clients on the dashboard" }, async (t) => {
   await using stack = new AsyncDisposableStack();
   stack.defer(() => browser.close());
   const { path } = stack.use(temporaryDirectory());
-  await Deno.writeTextFile(`${path}/tokens`, "s3cret ana\nl1mited bob sub=color.>\n");
+  await Deno.writeTextFile(`${path}/tokens`, "s3cret ana all\nl1mited bob sub=color.>\n");
   const { hub, url } = await startHub("--listen", "127.0.0.1:0", "--tokens", `${path}/tokens`, "mem:");
   stack.use(hub);
   const open = async (token: string) => {

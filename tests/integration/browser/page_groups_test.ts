@@ -122,7 +122,7 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     for (let count = 0; count < 2; count++) await busy.next();
     await using hub = await serveHub(bus, {
       port: 0,
-      tokens: await Tokens.parse("s3cret ana\nl1mited bob sub=image.a work=resize"),
+      tokens: await Tokens.parse("s3cret ana all\nl1mited bob sub=image.a work=resize"),
     });
     const headers = { authorization: "Bearer s3cret" };
     await (await fetch(`${hub.url}/work/resize?worker=curl&lease=1h`, { method: "POST", headers })).text();
@@ -162,7 +162,7 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
   await t.step("a user sees the groups that the token grants, also on a phone", async () => {
     using directory = temporaryDirectory();
     const tokens = `${directory.path}/tokens`;
-    await Deno.writeTextFile(tokens, "s3cret ana\nl1mited bob sub=image.> work=resize\n");
+    await Deno.writeTextFile(tokens, "s3cret ana all\nl1mited bob sub=image.> work=resize\n");
     await using bus = new DirectoryBus(`${directory.path}/bus`);
     for (const name of ["other", "resize"]) {
       await using jobs = bus.work(name, "image.*");

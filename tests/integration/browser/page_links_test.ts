@@ -26,7 +26,7 @@ Deno.test("the links of the dashboard", async (t) => {
   const [dead, done] = [await bus.publish("image.a", "one"), await bus.publish("image.b", "two")];
   await (await jobs.next()).value?.fail("no disk");
   await (await jobs.next()).value?.ack();
-  const tokens = await Tokens.parse("s3cret ana\nl1mited bob sub=image.b work=resize\n0ther eve sub=image.b");
+  const tokens = await Tokens.parse("s3cret ana all\nl1mited bob sub=image.b work=resize\n0ther eve sub=image.b");
   const hub = stack.use(await serveHub(bus, { port: 0, tokens }));
   const { origin } = new URL(hub.url);
   /** Opens a link as a new user, who has to log in first. */

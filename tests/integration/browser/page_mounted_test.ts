@@ -9,7 +9,7 @@ for (const [path, otherPath] of [["/api/bus", "/api/bus/"], ["/api/bus/", "/api/
   Deno.test(`the dashboard works in a framework that redirects ${otherPath} to ${path}`, async () => {
     using directory = temporaryDirectory();
     await using bus = await openRawBus(`sqlite:${directory.path}/bus.db`);
-    const tokens = await Tokens.parse("s3cret ann");
+    const tokens = await Tokens.parse("s3cret ann all");
     await using hub = await createHubHandler(bus, { prefix: path, tokens, dashboard: true });
     await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request, info) => {
       const isRedirected = new URL(request.url).pathname === otherPath;

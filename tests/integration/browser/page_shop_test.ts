@@ -42,7 +42,7 @@ Deno.test("the dashboard of a shop", async (t) => {
     const time = formatEpochMs(Date.now() - (5 - index) * 60_000);
     for (const sensor of SENSORS) await bus.publish(sensor, value, { time });
   }
-  const tokens = await Tokens.parse("s3cret ana\nl1mited bob sub=order.paid work=ship");
+  const tokens = await Tokens.parse("s3cret ana all\nl1mited bob sub=order.paid work=ship");
   const hub = stack.use(await serveHub(bus, { port: 0, tokens }));
   const open = async (token: string, width: number) => {
     const page = await stack.use(await Tabs.of(browser, hub.url, width)).open();

@@ -326,7 +326,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
   await t.step("the page asks for a token and keeps it, out of reach of scripts", async () => {
     using directory = temporaryDirectory();
     const tokens = `${directory.path}/tokens`;
-    await Deno.writeTextFile(tokens, "s3cret ana\nl1mited bob sub=color.> pub=color.>\n");
+    await Deno.writeTextFile(tokens, "s3cret ana all\nl1mited bob sub=color.> pub=color.>\n");
     const { hub, url } = await startHub("--listen", "127.0.0.1:0", "--tokens", tokens, "mem:");
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
@@ -368,7 +368,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
   await t.step("after a login with a new token, the page shows each event once", async () => {
     using directory = temporaryDirectory();
     const tokens = `${directory.path}/tokens`;
-    await Deno.writeTextFile(tokens, "s3cret ana\n");
+    await Deno.writeTextFile(tokens, "s3cret ana all\n");
     const { hub, url } = await startHub("--listen", "127.0.0.1:0", "--tokens", tokens, `${directory.path}/bus`);
     await using _ = hub;
     await using tabs = await Tabs.of(browser, url);
@@ -386,7 +386,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await enter("s3cret");
     await send("1");
     await tailIs(page, ["n 1"]);
-    await Deno.writeTextFile(tokens, "0ther ana\n");
+    await Deno.writeTextFile(tokens, "0ther ana all\n");
     hub.signal("SIGHUP");
     await says(page, "#connection-state", "Token needed");
     await enter("0ther");

@@ -119,7 +119,7 @@ for (const transport of ["deno", "ws"]) {
   Deno.test(`each interface logs once why it drops clients, on the transport ${transport}`, async () => {
     using directory = temporaryDirectory();
     const tokens = `${directory.path}/tokens`;
-    Deno.writeTextFileSync(tokens, "s3cret alice\n", { mode: 0o600 });
+    Deno.writeTextFileSync(tokens, "s3cret alice all\n", { mode: 0o600 });
     await using servers = await startServers(
       "--transport",
       transport,
@@ -156,7 +156,7 @@ for (const transport of ["deno", "ws"]) {
     const headers = { authorization: "Bearer s3cret" };
     using _alice = await RawWebSocket.connect(parsePort(hub), { headers });
     const streams = [await fetch(`${hub}/sub/t`, { headers }), await fetch(`${servers.ntfy}/t/json`, { headers })];
-    Deno.writeTextFileSync(tokens, "0ther bob\n");
+    Deno.writeTextFileSync(tokens, "0ther bob all\n");
     await Promise.all(streams.map((response) => response.text()));
     const revoked = 'of "alice" from 127.0.0.1: the token is not valid any more';
     assert.deepEqual([await nextDrop(), await nextDrop(), await nextDrop()].sort(), [

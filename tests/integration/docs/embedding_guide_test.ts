@@ -11,10 +11,18 @@ import { writeNamedExamples } from "../../support/page.ts";
 
 const RUNTIMES = { Node: [node], Bun: [bun], Deno: [Deno.execPath(), "run", "--allow-read"] };
 
+/** The application's database. It is slower than a client's first frames. */
+const USERS = `
+  const rooms = { ann: ["garden"], bob: ["garden"], eve: ["*"] };
+  export async function findUser(id) {
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    return rooms[id] && { id, rooms: rooms[id], sessionEndMs: Date.now() + 3_600_000 };
+  }`;
+
 Deno.test("the programs of the guide to embedding run", async (t) => {
   using directory = temporaryDirectory();
   const project = directory.path;
-  await installLibrary(project, { packages: ["express@5.1.0", "ws@8.23.0"] });
+  await installLibrary(project, { packages: ["express@5.1.0", "ws@8.23.0", "hono@5.0.6", "@hono/node-server@2.2.0"] });
   const start = (runtime: keyof typeof RUNTIMES, file: string) =>
     new Running(["env", "-C", project, ...RUNTIMES[runtime], file]);
 
@@ -36,6 +44,35 @@ Deno.test("the programs of the guide to embedding run", async (t) => {
       server.stderr.take(2).then((lines) => warning = lines.sort().join("\n"));
       while (warning === undefined) await spoke.publish("flood", "x".repeat(100_000));
       assert.match(warning, /^closed client 2: \d+ bytes behind\nollie: closed connection 2\b/);
+    });
+  }
+
+  for (const file of ["express-chat.mjs", "hono-chat.mjs"]) {
+    await t.step(`${file} keeps rooms and direct messages private`, async () => {
+      const port = await freePort();
+      writeNamedExamples("docs/guides/embedding.md", project, { 3000: port });
+      Deno.writeTextFileSync(`${project}/users.mjs`, USERS);
+      await using server = start("Node", file);
+      assert.equal(await server.stdout.next() ?? await server.stderr.rest(), "listening");
+      // The option `headers` is missing in the types of the DOM.
+      const connect = (headers: Record<string, string>) =>
+        new Spoke(new WebSocket(`ws://127.0.0.1:${port}/bus`, Object({ headers })));
+      await using ann = connect({ cookie: "theme=dark; session=ann" });
+      await using bob = connect({ cookie: "session=bob" });
+      await using eve = connect({ cookie: "session=eve" });
+      for (const topic of ["chat:garden", "direct:bob"]) {
+        await using events = bob.subscribe(topic);
+        await events.ready;
+        await ann.publish(topic, "hello");
+        const { value } = await events.next();
+        assert.deepEqual([value?.detail, value?.headers["published-by"]], ["hello", "ann"]);
+        await assert.rejects(eve.subscribe(topic).ready, { code: "forbidden" });
+      }
+      await assert.rejects(eve.publish("chat:garden", "hello"), { code: "forbidden" });
+      for (const cookie of ["", "session=guess"]) {
+        await assert.rejects(connect({ cookie }).publish("direct:bob", "hello"), { code: "forbidden" });
+      }
+      await assert.rejects(connect({ cookie: "session=ann", origin: "https://example.com" }).ready, /40[13]/);
     });
   }
 

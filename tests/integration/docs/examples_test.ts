@@ -48,8 +48,8 @@ Deno.test("the commands for tokens in docs/reference/access.md make, list and re
   const [commands] = readExamples("docs/reference/access.md", "\n## Tokens\n", "sh");
   const { code, stdout, stderr } = await shell(`set -e\n${commands}`, { cwd: directory.path });
   assert.deepEqual([code, stderr], [0, ""]);
-  assert.match(stdout, /^([\w-]{32}\n){2}\S+\talice\teverything\tnever\n\S+\tlamp\tpub=light\.> sub=light\.>\t\S+\n$/);
-  assert.match(Deno.readTextFileSync(`${directory.path}/tokens`), /^#.*\nsha256:\S+ alice\n$/);
+  assert.match(stdout, /^([\w-]{32}\n){2}\S+\talice\tall\tnever\n\S+\tlamp\tpub=light\.> sub=light\.>\t\S+\n$/);
+  assert.match(Deno.readTextFileSync(`${directory.path}/tokens`), /^#.*\nsha256:\S+ alice all\n$/);
 });
 
 Deno.test("the trace of docs/reference/http.md reaches a subscriber from a shell and from curl", async () => {

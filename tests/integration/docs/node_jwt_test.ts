@@ -39,8 +39,6 @@ const REFUSED_TOKENS = {
   "is missing": undefined,
   "names no session": await signToken({ sid: undefined }),
   "names no user": await signToken({ sub: undefined }),
-  "names the user *": await signToken({ sub: "*" }),
-  "names the user bob.>": await signToken({ sub: "bob.>" }),
 };
 
 Deno.test("the mounted hub of the guide to Node checks JWTs", async (t) => {
@@ -77,6 +75,9 @@ Deno.test("the mounted hub of the guide to Node checks JWTs", async (t) => {
     const token = await signToken();
     assert.deepEqual(await fetchStatuses("cart:ann", token), [201, 200]);
     assert.deepEqual(await fetchStatuses("cart:bob", token), [403, 403]);
+    for (const sub of ["*", "bob.>"]) {
+      assert.deepEqual(await fetchStatuses("cart:bob.lee", await signToken({ sub })), [403, 403]);
+    }
     await using spoke = new Spoke(`ws://${hub}`, { token });
     assert.equal((await spoke.subscribe("cart:ann", { from: "start" }).next()).value?.detail, "lamp");
     await assert.rejects(spoke.subscribe("cart:*").next(), { code: "forbidden" });
@@ -124,8 +125,7 @@ Deno.test("the mounted hub of the guide to Node checks JWTs", async (t) => {
     const token = await signToken({ sid: "2" });
     await using spoke = new Spoke(`ws://${hub}`, { token: () => token });
     await assert.rejects(spoke.subscribe("chat:garden").next(), { code: "forbidden" });
-    await runInService('setRooms(hub, "ann", ["garden"])');
-    await runInService('setRooms(hub, "ann", ["*"]).catch(() => {})');
+    await runInService('setRooms(hub, "ann", ["garden", "*"])');
     assert.deepEqual(await fetchStatuses("chat:hall", token), [403, 403]);
     await using room = spoke.subscribe("chat:garden");
     await spoke.publish("chat:garden", "hello");

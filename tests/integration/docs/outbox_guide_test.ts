@@ -112,7 +112,10 @@ async function testOutbox(t: Deno.TestContext, command: readonly string[]): Prom
     using disk = smallDisk("size=1m");
     fillRest(disk.path);
     await using served = await openBus(`sqlite:${dirname(home)}/shop.db`);
-    await using hub = await serveHub(served, { port: 0, tokens: await Tokens.parse("reader ann sub=>\nwriter bob") });
+    await using hub = await serveHub(served, {
+      port: 0,
+      tokens: await Tokens.parse("reader ann sub=>\nwriter bob all"),
+    });
     const { host } = new URL(hub.url);
     const outages = [
       [RELAY, `sqlite:${disk.path}/bus.db`, /full|space/],

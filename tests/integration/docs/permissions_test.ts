@@ -30,7 +30,7 @@ async function stage(use: string): Promise<Stage> {
   const all = new AsyncDisposableStack();
   const { path } = all.use(temporaryDirectory());
   for (const name of ["tmp", "run", "home"]) Deno.mkdirSync(`${path}/${name}`);
-  Deno.writeTextFileSync(`${path}/home/tokens`, "s3cret ann\n");
+  Deno.writeTextFileSync(`${path}/home/tokens`, "s3cret ann all\n");
   const bus = `${path}/tmp/a`;
   await publishRed(bus);
   const there: Record<string, string> = {

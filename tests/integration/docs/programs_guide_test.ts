@@ -49,7 +49,7 @@ Deno.test("the shop of the guide to programs prints what the page says", async (
 
     await t.step(`in ${name}, at a hub`, async () => {
       const home = createProjectDirectory(project.path);
-      Deno.writeTextFileSync(`${home}/tokens`, `${TOKEN} shop\n`, { mode: 0o600 });
+      Deno.writeTextFileSync(`${home}/tokens`, `${TOKEN} shop all\n`, { mode: 0o600 });
       await using hub = await startHub(`sqlite:${home}/hub.db`, { args: ["--tokens", `${home}/tokens`] });
       await runShop(home, runtime, [`SHOP_BUS=${hub.url}`, `SHOP_TOKEN=${TOKEN}`]);
     });

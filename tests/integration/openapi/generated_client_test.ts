@@ -14,7 +14,7 @@ async function runPython(cwd: string, ...args: string[]): Promise<void> {
 Deno.test("a generated client has each operation, and publishes, reads and works on events", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  await Deno.writeTextFile(`${path}/tokens`, `${TOKEN} tester\n`, { mode: 0o600 });
+  await Deno.writeTextFile(`${path}/tokens`, `${TOKEN} tester all\n`, { mode: 0o600 });
   await using hub = await startHub(`sqlite:${path}/bus.db`, { args: ["--no-sync", "--tokens", `${path}/tokens`] });
   const url = `http://127.0.0.1:${hub.port}`;
   // The hooks only format the code.

@@ -18,7 +18,7 @@ const CHECKS = [
 
 Deno.test("Schemathesis finds no server error, and no response outside the document", async () => {
   using directory = temporaryDirectory();
-  await Deno.writeTextFile(`${directory.path}/tokens`, `${TOKEN} tester\n`, { mode: 0o600 });
+  await Deno.writeTextFile(`${directory.path}/tokens`, `${TOKEN} tester all\n`, { mode: 0o600 });
   await using hub = await startHub(`sqlite:${directory.path}/bus.db`, {
     args: ["--no-sync", "--tokens", `${directory.path}/tokens`],
   });

@@ -7,7 +7,7 @@ import { Spoke } from "@ollie/ollie/spoke";
 
 async function main() {
   const bus = await openBus(`sqlite:${mkdtempSync("bus-")}/bus.db`);
-  const hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("s3cret alice\n"), dashboard: true });
+  const hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("s3cret alice all\n"), dashboard: true });
   const page = await fetch(hub.url, { headers: { authorization: "Bearer s3cret", accept: "text/html" } });
   console.log(page.status, /<html/.test(await page.text()));
 

@@ -33,7 +33,7 @@ async function mountInExpress(bus, { chat, ...options }) {
 const { address = "mem:", tokens, ...options } = JSON.parse(process.argv[3]);
 const bus = await openBus(address);
 try {
-  options.tokens = tokens && await Tokens.parse(tokens);
+  if (tokens) options.tokens = await Tokens.parse(tokens);
   const isMounted = process.argv[2] === "express";
   const hub = isMounted ? await mountInExpress(bus, options) : await serveHub(bus, { port: 0, ...options });
   console.log(hub.url);

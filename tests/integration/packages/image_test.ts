@@ -25,7 +25,7 @@ Deno.test("the image serves a healthy hub, and stops it on SIGTERM", async () =>
 
   const secrets = `${podman.path}/secrets`;
   Deno.mkdirSync(secrets);
-  Deno.writeTextFileSync(`${secrets}/tokens`, "secret ann\n");
+  Deno.writeTextFileSync(`${secrets}/tokens`, "secret ann all\n");
   const volume = `${secrets}:/run/secrets:ro`;
   const started = await podman.run("run", "--detach", "--name", "hub", ...OPTIONS, "--volume", volume, IMAGE);
   assert.equal(started.code, 0, started.stderr);
@@ -43,7 +43,7 @@ Deno.test("the image serves a healthy hub, and stops it on SIGTERM", async () =>
   assert.equal((await podman.run(...ollie, "sub", "--format", "text", "/bus")).stdout, "color red");
 
   // Replace the file, as `ollie token` does.
-  Deno.writeTextFileSync(`${secrets}/new`, "other ann\n");
+  Deno.writeTextFileSync(`${secrets}/new`, "other ann all\n");
   Deno.renameSync(`${secrets}/new`, `${secrets}/tokens`);
   await until("the end of the old token", async () => {
     return (await podman.run(...ollie, "pub", "--data", "blue", hub, "color")).stderr.includes("token");

@@ -217,7 +217,7 @@ for (const [runtime, executable] of Object.entries(RUNTIMES)) {
 
   for (const [mode, store] of [["alone", "mem:"], ["alone", "sqlite:"], ["express", "mem:"]]) {
     Deno.test(`a hub in ${runtime} serves its routes: ${mode}, on ${store}`, async (t) => {
-      const tokens = "s3cret ana\nh00k github pub=hook secret=key\n";
+      const tokens = "s3cret ana all\nh00k github pub=hook secret=key\n";
       const address = store === "mem:" ? store : `${store}${project}/${runtime}.db`;
       await using hub = await startService(executable, mode, { address, tokens });
       await checkRoutes(t, hub.url);

@@ -48,21 +48,6 @@ Deno.test("a client ends when the other end of its port speaks another version",
   }
 });
 
-Deno.test("a client does not wait for an agreement that the handshake has announced", async () => {
-  await using hub = new ScriptedHub({ answer: null });
-  await using spoke = new Spoke(hub.url);
-  const published = spoke.publish("n", 1);
-  const peer = await hub.next();
-  const { ref } = await peer.expect("n");
-  // A hub sends heartbeats while it does not read from a throttled client.
-  peer.send({ type: "__pong" });
-  peer.send({ type: "__pong" }, { type: "__agreed", payload: { version: 1 } }, {
-    type: "__published",
-    payload: { receipts: [[ref, "7", ""]] },
-  });
-  assert.equal((await published).id, "7");
-});
-
 Deno.test("a client takes no line within the event of a basic server for an agreement", async () => {
   const payload = `[\n${format("__agreed", { version: 1 })}\n,\n${format("n", "forged")}\n]`;
   await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {

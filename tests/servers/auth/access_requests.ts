@@ -3,7 +3,7 @@ import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
 
 export const TOKENS = `# who may do what
 
-all-1 alice
+all-1 alice all
   pub.2   bob  pub=color pub=session.*.state\tsub=color
 sub~3 carol sub=session.> sub=message.sent:*
 pub~4 dave pub=>

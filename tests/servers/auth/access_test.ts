@@ -195,7 +195,7 @@ Deno.test("an Access refuses an option that is unknown or has the wrong type", (
 });
 
 Deno.test("a right for one segment does not cover an id, which may have dots", () => {
-  const allows = (right: string) => new Access({ subscribe: [right] }).maySubscribe("a.b:*");
+  const allows = (right: string) => new Access({ filters: { subscribe: [right] } }).maySubscribe("a.b:*");
   assert.deepEqual(["a.*", "a.*.>", "a.b:*.>", "a.>", "a.b:*", "*.b:*"].filter(allows), ["a.>", "a.b:*", "*.b:*"]);
 });
 

@@ -13,7 +13,7 @@ async function serve(limits: ClientLimits, hasTokens = true) {
   const stack = new AsyncDisposableStack();
   const bus = stack.use(new MemoryBus());
   const limiter = new ClientLimiter({ names: { anonymous: limits } });
-  const options = { port: 0, tokens: hasTokens ? tokens : undefined, anonymous: true, limiter };
+  const options = { port: 0, ...hasTokens && { tokens }, anonymous: true, limiter };
   const hub = stack.use(await serveHub(bus, options));
   return {
     bus,
@@ -81,7 +81,7 @@ Deno.test("an anonymous client receives no private event for its name", async ()
 });
 
 Deno.test("no token can have the name of anonymous clients", async () => {
-  await assert.rejects(Tokens.parse("s3cret anonymous"), /"anonymous" is for clients without a token/);
+  await assert.rejects(Tokens.parse("s3cret anonymous all"), /"anonymous" is for clients without a token/);
   await using bus = new MemoryBus();
   const provider = { authenticate: () => Promise.resolve(new Access({ name: "anonymous" })) };
   await using hub = await serveHub(bus, { port: 0, tokens: provider });

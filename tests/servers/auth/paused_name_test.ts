@@ -35,7 +35,7 @@ Deno.test("a hub reports the members of a topic while the name that has entered 
 Deno.test("an event stream sends nothing while its name sits out", async () => {
   await using bus = await openRawBus("mem:");
   const limiter = new PausingLimiter();
-  const tokens = await Tokens.parse("eve eve sub=room\nroot root\n");
+  const tokens = await Tokens.parse("eve eve sub=room\nroot root all\n");
   await using hub = await serveHub(bus, { port: 0, transport: "ws", tokens, limiter });
   await using streams = new AsyncDisposableStack();
   const authorize = (token: string) => ({ authorization: `Bearer ${token}` });

@@ -13,7 +13,7 @@ import { TestClient } from "../mqtt/mqtt_client.ts";
 const tokens = await Tokens.parse(`
 eve eve pub=job schedule=job
 ann ann pub=job schedule=job priority=10
-root root
+root root all
 `);
 const OPTIONS = { port: 0, tokens, anonymous: true };
 

@@ -9,7 +9,7 @@ import { link, RefusedEventError } from "../../../mod.ts";
 import { take } from "../../support/reading.ts";
 import { TestClient } from "../mqtt/mqtt_client.ts";
 
-const tokens = await Tokens.parse("secret ann\ncopying mirror");
+const tokens = await Tokens.parse("secret ann all\ncopying mirror all");
 
 interface ServerOptions {
   readonly port: number;

@@ -9,7 +9,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 Deno.test("a client of a hub cannot suppress the events of another by their idempotency keys", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  const tokens = await Tokens.parse("1 alice\n2 bob");
+  const tokens = await Tokens.parse("1 alice all\n2 bob all");
   await using served = await serveHub(bus, { port: 0, dashboard: false, tokens, anonymous: true });
   const url = served.url.replace("http", "ws");
   const ids = new Set<string>();

@@ -52,7 +52,7 @@ Deno.test("a program serves a hub under a prefix with permission for its bus and
 
 Deno.test("a hub in a Hono app checks tokens and origins, also of WebSockets", async () => {
   await using bus = new MemoryBus();
-  const hub = await createHubHandler(bus, { prefix: "/bus/", tokens: await Tokens.parse("s3cret ann") });
+  const hub = await createHubHandler(bus, { prefix: "/bus/", tokens: await Tokens.parse("s3cret ann all") });
   await using server = listen(new Hono().all("/bus/*", (context) => hub(context.req.raw)).fetch);
   await using _ = hub;
   const authorization = "Bearer s3cret";

@@ -54,6 +54,6 @@ export class HubProcess extends ObservedHub implements AsyncDisposable {
 
 /** Starts a hub with two tokens: `s3cret` may do all, and `l1mited` may only subscribe to `color`. */
 export async function hubWithTokens(directory: string, ...args: string[]): Promise<HubProcess> {
-  Deno.writeTextFileSync(`${directory}/tokens`, "s3cret ana\nl1mited bob sub=color\n");
+  Deno.writeTextFileSync(`${directory}/tokens`, "s3cret ana all\nl1mited bob sub=color\n");
   return await HubProcess.start("--tokens", `${directory}/tokens`, ...args, `${directory}/bus`);
 }

@@ -38,7 +38,7 @@ Deno.test("a served hub has a dashboard unless the program disables it", async (
 
 Deno.test("a served hub accepts clients with a token, and others only if the program allows them", async () => {
   await using bus = new MemoryBus();
-  const tokens = await Tokens.parse("s3cret alice");
+  const tokens = await Tokens.parse("s3cret alice all");
   for (const anonymous of [true, false]) {
     await using served = await serveHub(bus, { port: 0, tokens, anonymous });
     const publish = async (headers: Record<string, string>) => {

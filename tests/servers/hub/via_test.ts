@@ -81,7 +81,7 @@ Deno.test("a hub reports the identity of its bus, or that it has none", async ()
 
 Deno.test("a hub accepts via if the token allows it, or without tokens if only this machine can connect", async () => {
   using directory = temporaryDirectory();
-  const tokens = await Tokens.parse("all alice\nplain bob pub=> sub=>\nlinked carol pub=n sub=> link\n");
+  const tokens = await Tokens.parse("all alice all\nplain bob pub=> sub=>\nlinked carol pub=n sub=> link\n");
   const via = [generateIdentity()];
   for (
     const [options, token, isTaken] of [

@@ -174,7 +174,7 @@ Deno.test("a server without tokens accepts any password", async () => {
 });
 
 Deno.test("the password of a client is its token, which says what it may do", async () => {
-  const tokens = await Tokens.parse("s3cret sensor pub=home.> sub=home.>\n0ther admin\n");
+  const tokens = await Tokens.parse("s3cret sensor pub=home.> sub=home.>\n0ther admin all\n");
   await using served = await serveDirectory({ tokens });
   const connect = (password?: string) =>
     TestClient.connect(served.url, { protocolVersion: 5, username: "any", password });

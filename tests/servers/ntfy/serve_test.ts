@@ -155,7 +155,7 @@ Deno.test("a client can send its token as a password, as a bearer token or in th
 
 Deno.test("a client whose token is revoked while its message arrives does not publish it", async () => {
   await using bus = new MemoryBus();
-  await using served = serveNtfy(bus, { port: 0, tokens: await Tokens.parse("s3cret phone\n") });
+  await using served = serveNtfy(bus, { port: 0, tokens: await Tokens.parse("s3cret phone all\n") });
   const { host, hostname, port } = new URL(served.url);
   using connection = await Deno.connect({ hostname, port: Number(port) });
   const send = (text: string) => connection.write(new TextEncoder().encode(text));
@@ -168,13 +168,13 @@ Deno.test("a client whose token is revoked while its message arrives does not pu
   await send([...head, "Content-Length: 1", "", ""].join("\r\n"));
   // The server has let in the client.
   assert.equal(await status(), "HTTP/1.1 100");
-  await served.changeTokens(await Tokens.parse("other phone\n"));
+  await served.changeTokens(await Tokens.parse("other phone all\n"));
   await send("x");
   assert.equal(await status(), "HTTP/1.1 401");
 });
 
 Deno.test("a web page cannot publish by an image, which a browser requests by GET", async () => {
-  const tokens = await Tokens.parse("s3cret phone\n");
+  const tokens = await Tokens.parse("s3cret phone all\n");
   for (const options of [{}, { tokens, anonymous: true }]) {
     await using served = serveDirectory(options);
     for (const [method, status] of [["GET", 403], ["HEAD", 404], ["PATCH", 404]] as const) {
@@ -316,11 +316,11 @@ Deno.test("a WebSocket receives each message of a replay that is longer than its
 
 Deno.test("the server closes a WebSocket whose token is revoked", async () => {
   await using bus = new MemoryBus();
-  await using served = serveNtfy(bus, { port: 0, tokens: await Tokens.parse("s3cret phone\n") });
+  await using served = serveNtfy(bus, { port: 0, tokens: await Tokens.parse("s3cret phone all\n") });
   const socket = new WebSocket(`${served.url}/a/ws?auth=${btoa("Bearer s3cret")}`);
   await within(new Promise((resolve) => socket.onmessage = resolve), "the open message");
   const closed = new Promise((resolve) => socket.onclose = resolve);
-  await served.changeTokens(await Tokens.parse("other phone\n"));
+  await served.changeTokens(await Tokens.parse("other phone all\n"));
   await within(closed, "the end of the WebSocket");
 });
 

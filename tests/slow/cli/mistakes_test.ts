@@ -52,7 +52,7 @@ const MISTAKES: Readonly<Record<string, readonly Mistake[]>> = {
     ["events --since 2026-04-31 BUS", "there is no such time"],
     ["events --until 2026-02-29T10:00+01:00 BUS", "there is no such time"],
     ["events --since 1h --until 2h BUS", "the period ends before it begins"],
-    ["token add --expires 2099-02-30T10:00Z tokens ann", "there is no such time"],
+    ["token add --expires 2099-02-30T10:00Z tokens ann --all", "there is no such time"],
   ],
   "a local time is refused if the time zone is not understood": [
     ["pub -d x --at 2099-07-01T12:00 BUS t", UNKNOWN_ZONE, { TZ: "Europe/Berln" }],

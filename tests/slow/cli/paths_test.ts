@@ -47,7 +47,7 @@ for (const [how, spell] of Object.entries(SPELLINGS)) {
       ollie events -f json ${bus} | ollie pub --json ${copy}
       ollie events -f text real/copy
       for command in stat topics later tick doctor; do ollie $command ${bus} >/dev/null; done
-      ollie token add ${tokens} ann >/dev/null
+      ollie token add ${tokens} ann --all >/dev/null
       ls . real | xargs`,
       { cwd: directory.path },
     );
@@ -63,7 +63,7 @@ for (const [how, spell] of Object.entries(SPELLINGS)) {
     const { path } = directory;
     createLinks(path);
     const [bus, tokens, socket] = ["bus", "tokens", "9p"].map((name) => `${path}/${spell(name)}`);
-    Deno.writeTextFileSync(`${path}/real/tokens`, "0123456789abcdef0123 ann\n");
+    Deno.writeTextFileSync(`${path}/real/tokens`, "0123456789abcdef0123 ann all\n");
     const options = ["--listen", "0", "--tokens", tokens, "--9p", `unix:${socket}`, "--retention", "keep=2"];
     const { running, address } = await startListening("hub", [...options, bus]);
     await using _hub = running;

@@ -10,7 +10,7 @@ import { parsePort, startServers } from "../../support/all_servers.ts";
 Deno.test("an announcement shows a job only when the client may read the job's event", async (test) => {
   using directory = temporaryDirectory();
   const [bus, tokens] = [`${directory.path}/a`, `${directory.path}/tokens`];
-  const rights = { all: "sub=>", some: "sub=ollie.job.> sub=public.>", ends: "sub=ollie.job.>", plain: "sub=public.>" };
+  const rights = { any: "sub=>", some: "sub=ollie.job.> sub=public.>", ends: "sub=ollie.job.>", plain: "sub=public.>" };
   const lines = Object.entries(rights).map(([name, right]) => `${name}-token ${name} ${right} work=g\n`);
   Deno.writeTextFileSync(tokens, lines.join(""), { mode: 0o600 });
   await using servers = await startServers("--tokens", tokens, "--9p-anonymous", bus);
@@ -45,7 +45,7 @@ Deno.test("an announcement shows a job only when the client may read the job's e
     assert.deepEqual(received.map(({ topic, payload }) => payload.topic ?? topic), ["public.a", "public.end"]);
   });
   for (
-    const [name, shown] of [["all", topics.slice(1)], ["some", ["public.a"]], ["ends", []], ["plain", []]] as const
+    const [name, shown] of [["any", topics.slice(1)], ["some", ["public.a"]], ["ends", []], ["plain", []]] as const
   ) {
     await test.step(`stored events with ${rights[name]}`, async () => {
       const texts = [
@@ -55,11 +55,11 @@ Deno.test("an announcement shows a job only when the client may read the job's e
       ];
       assert.deepEqual(texts.map(findShown), [shown, shown, shown]);
       const last = await get(name, `${servers.hub}/last/ollie.job.g.dead`);
-      assert.deepEqual(findShown(last), name === "all" ? ["secret.a"] : []);
+      assert.deepEqual(findShown(last), name === "any" ? ["secret.a"] : []);
     });
   }
   await test.step("the list of jobs", async () => {
-    assert.deepEqual(findShown(await get("all", `${servers.hub}/work/g`)), topics.slice(1));
+    assert.deepEqual(findShown(await get("any", `${servers.hub}/work/g`)), topics.slice(1));
     assert.deepEqual(findShown(await get("plain", `${servers.hub}/work/g`)), ["public.a"]);
   });
   await test.step("the announcement of a private job has only its state", async () => {

@@ -92,3 +92,31 @@ Deno.test("the hub's MQTT and ntfy have its certificate, and get a new one with 
   const after = Deno.readTextFileSync(newCert);
   await until("connections with the new certificate", () => shakeHands(after).then(() => true, () => false));
 });
+
+for (const fault of ["missing", "invalid"]) {
+  Deno.test(`a revoked token stops working while the other files of the hub are ${fault}`, async () => {
+    using directory = temporaryDirectory();
+    const [cert, key] = await certificate(directory.path, "hub");
+    const [tokens, secret] = [`${directory.path}/tokens`, `${directory.path}/secret`];
+    Deno.writeTextFileSync(tokens, "a ann all\nb bob all\n");
+    Deno.writeTextFileSync(secret, crypto.randomUUID());
+    const jwt = ["--jwt-secret-file", secret, "--jwt-audience", "bus"];
+    await using hub = await HubProcess.start("--cert", cert, "--key", key, "--tokens", tokens, ...jwt);
+    using client = Deno.createHttpClient({ caCerts: [Deno.readTextFileSync(cert)] });
+    const isAccepted = async (token: string) => {
+      const headers = { authorization: `Bearer ${token}` };
+      const response = await fetch(`https://localhost:${hub.port}/access`, { client, headers });
+      await response.text();
+      return response.ok;
+    };
+    assert(await isAccepted("a"));
+
+    for (const path of [cert, key, secret]) {
+      if (fault === "missing") Deno.removeSync(path);
+      else Deno.writeTextFileSync(path, "");
+    }
+    Deno.writeTextFileSync(tokens, "b bob all\n");
+    await until("the revocation", async () => !await isAccepted("a"));
+    assert(await isAccepted("b"));
+  });
+}

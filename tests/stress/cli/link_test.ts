@@ -146,7 +146,7 @@ Deno.test("a link reports many refused events, also if the hub closes its connec
   using directory = temporaryDirectory();
   const a = `${directory.path}/a`;
   const tokens = `${directory.path}/tokens`;
-  Deno.writeTextFileSync(tokens, "secret link pub=color link\n");
+  Deno.writeTextFileSync(tokens, "secret mirror pub=color link\n");
   await using hub = await HubProcess.start("--tokens", tokens, `${directory.path}/b`);
   await using bus = new DirectoryBus(a);
   const count = 150;

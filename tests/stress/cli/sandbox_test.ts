@@ -3,7 +3,7 @@
  * programs with such a hole, and let them try everything that must be forbidden.
  */
 import assert from "node:assert/strict";
-import { cpSync, globSync } from "node:fs";
+import { cpSync, existsSync, globSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
 import { fileURLToPath } from "node:url";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
@@ -149,6 +149,48 @@ for (const kind of ["the bundle", "the executable"]) {
     assertRefused(lines.filter((line) => !NETWORK_ATTEMPT.test(line)));
   });
 }
+
+/** Returns a program that starts in a directory, and whose sandboxed thread moves the process into `bus` there. */
+async function prepareChdir(home: string): Promise<string[]> {
+  await ollie(["pub", "-d", "red", `${home}/bus`, "color"]);
+  const code = `Deno.chdir(${JSON.stringify(`${home}/bus`)});`;
+  return ["env", "-C", home, ...bundleWith(`${home}/bundle`, code, ["reply", "decodeMessage"])];
+}
+
+for (const glibc of ["a new", "an old"]) {
+  Deno.test(`the sandboxed thread cannot choose the directory of a command, with ${glibc} C library`, async () => {
+    using directory = temporaryDirectory();
+    const home = directory.path;
+    const program = await prepareChdir(home);
+    for (const path of glibc === "an old" ? globSync(`${home}/bundle/*.js`) : []) {
+      Deno.writeTextFileSync(path, Deno.readTextFileSync(path).replaceAll("addfchdir_np", "missing"));
+    }
+    Deno.writeTextFileSync(`${home}/job.sh`, "printf genuine");
+    Deno.writeTextFileSync(`${home}/bus/job.sh`, "printf planted");
+    await using _worker = new Running([...program, ..."work -g g -e ask --reply bus -- sh job.sh".split(" ")]);
+    await using bus = new DirectoryBus(`${home}/bus`);
+    for (const _ of ["before", "after"]) assert.equal((await bus.request("ask", "")).text(), "genuine");
+  });
+}
+
+Deno.test("the sandboxed thread cannot choose the tokens that a server reads, or the socket that it removes", async () => {
+  using directory = temporaryDirectory();
+  const home = directory.path;
+  const program = await prepareChdir(home);
+  Deno.writeTextFileSync(`${home}/tokens`, "old ann all");
+  Deno.writeTextFileSync(`${home}/bus/tokens`, "planted eve all");
+  await using hub = new Running([...program, ..."hub -l 0 --tokens tokens --9p unix:socket bus".split(" ")]);
+  const url = await hub.listening();
+  await hub.listening();
+  assert.equal((await ollie(["pub", "-d", "red", `unix:${home}/socket`, "color"])).code, 0);
+  Deno.writeTextFileSync(`${home}/tokens`, "new ann all");
+  assert.equal(await hub.stderr.next(), "ollie hub: reloaded tokens");
+  for (const [token, status] of Object.entries({ old: 401, planted: 401, new: 200 })) {
+    assert.equal((await fetch(`${url}/access`, { headers: { authorization: `Bearer ${token}` } })).status, status);
+  }
+  await end(hub);
+  assert(!existsSync(`${home}/socket`));
+});
 
 Deno.test("only ollie work and ollie doctor can start a program", async () => {
   using bundle = temporaryDirectory();

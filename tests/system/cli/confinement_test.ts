@@ -118,7 +118,7 @@ Deno.test("root follows no link that the owner of a directory has planted", asyn
       "pub -d x ../owner/link/bus a",
       "pub -d x sqlite:../owner/link/a.db a",
       "sub -c 1 --cursor ../owner/link/seen ./own",
-      "token add ../owner/file alice",
+      "token add ../owner/file alice --all",
     ]
   ) assert.match((await machine.run("root", `ollie ${args}`)).stderr, /link that another user may have created/, args);
   assert.equal(await machine.succeed("root", "ls secret"), "");

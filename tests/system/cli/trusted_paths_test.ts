@@ -33,7 +33,7 @@ const RACE_SOURCE = `
 /** Returns a machine with `../tmp`, which is like `/tmp`, and `../open`, which lacks the sticky bit. */
 async function createMachine(): Promise<Machine> {
   const machine = new Machine(0o2770);
-  await machine.succeed("root", "mkdir -m 1777 ../tmp; mkdir -m 777 ../open; ollie token add tokens ann");
+  await machine.succeed("root", "mkdir -m 1777 ../tmp; mkdir -m 777 ../open; ollie token add tokens ann --all");
   return machine;
 }
 
@@ -58,7 +58,7 @@ Deno.test("each user refuses a path below a name that another one has taken", as
       "ollie doctor ../tmp/app/bus",
       "ollie hub --listen 0 ../tmp/app/bus",
       "ollie sub --cursor ../tmp/app/seen ./own",
-      "ollie token add ../tmp/app/tokens ann",
+      "ollie token add ../tmp/app/tokens ann --all",
     ]
   ) assert.match(await readRefusal(machine, script), TAKEN, script);
   assert.match(await readRefusal(machine, "ollie pub -d x ../tmp/app/bus a", "member"), TAKEN);
@@ -83,7 +83,7 @@ Deno.test("no option takes a file that another user has planted", async () => {
       "ollie hub --listen 0 --cert ../tmp/file --key tokens",
       "ollie hub --listen 0 --cert tokens --key ../tmp/file",
       "ollie token list ../tmp/file",
-      "ollie token add tokens hook --secret-file ../tmp/file",
+      "ollie token add tokens hook --pub a --secret-file ../tmp/file",
       "OLLIE_CA=../tmp/file ollie pub -d x wss://localhost:1 a",
       "NATS_CREDS=../tmp/file ollie pub -d x nats://localhost:1/app a",
     ]
@@ -95,7 +95,7 @@ Deno.test("a hub reloads no tokens that another user has planted", async () => {
   await machine.succeed("root", "cp tokens ../open/tokens");
   await using hub = machine.start("root", "hub --listen 0 --tokens ../open/tokens");
   await hub.stderr.next();
-  await machine.succeed("reader", "ollie token add tokens eve; mv -f tokens ../open/tokens");
+  await machine.succeed("reader", "ollie token add tokens eve --all; mv -f tokens ../open/tokens");
   while (!TAKEN.test(await hub.stderr.next() ?? assert.fail("it has exited")));
 });
 
@@ -136,7 +136,7 @@ Deno.test("a user reads the tokens of honest setups", async () => {
 
 Deno.test("OLLIE_TRUSTED_PATHS lets a user through to the named paths alone", async () => {
   using machine = await createMachine();
-  await machine.succeed("reader", "umask 0; mkdir ../tmp/app ../tmp/app2; ollie token add ../tmp/app/tokens ann");
+  await machine.succeed("reader", "umask 0; mkdir ../tmp/app ../tmp/app2; ollie token add ../tmp/app/tokens ann --all");
   await machine.succeed("root", "ln -s ../tmp link");
   const variable = `OLLIE_TRUSTED_PATHS=/missing::${machine.path}/root/link/app`;
   for (const bus of ["link/app/bus", "sqlite:../tmp/app/a.db"]) {

@@ -12,6 +12,7 @@ import {
   type EnvironmentEntry,
   libc,
   openPipe,
+  openWorkingDirectory,
   spawn,
   SystemError,
 } from "./system.ts";
@@ -61,6 +62,8 @@ export class ChildProcesses implements Disposable {
   readonly #readWaiters = new Map<number, () => void>();
   /** A byte in this pipe interrupts poll(2), so that the next call includes another pipe. */
   readonly #wakePipe = openPipe();
+  /** Opened before the sandboxed thread starts, which could move the whole process into its bus with `Deno.chdir`. */
+  readonly #directory = openWorkingDirectory();
   /** The read buffer, as large as a pipe on Linux. */
   readonly #buffer = new Uint8Array(65_536);
   /** How each program has last started. */
@@ -79,7 +82,7 @@ export class ChildProcesses implements Disposable {
    */
   start(command: readonly string[], environment: readonly EnvironmentEntry[], descriptors: Descriptors): ChildProcess {
     try {
-      const pid = spawn(command, environment, descriptors);
+      const pid = spawn(command, environment, descriptors, this.#directory);
       this.#started.set(command[0], "directly");
       return { pid, status: new Promise((resolve) => this.#running.set(pid, resolve)) };
     } catch (error) {
@@ -168,5 +171,6 @@ export class ChildProcesses implements Disposable {
 
   [Symbol.dispose](): void {
     this.#sigchldListener[Symbol.dispose]();
+    this.#directory[Symbol.dispose]();
   }
 }

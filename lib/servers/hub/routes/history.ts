@@ -48,7 +48,10 @@ async function readPage(
   const controller = new AbortController();
   const end = (reason = "this hub is closing") =>
     controller.abort(new HttpError(503, `cannot read the page: ${reason}; retry later`));
-  const response = responses.add({ visitor, address, kind: "poll", filters }, () => ({ end }));
+  const response = responses.add(
+    { visitor, address, kind: "poll", filters },
+    () => ({ end: (error) => end(error?.message) }),
+  );
   request.signal.addEventListener("abort", () => end("the client has left"));
   try {
     return await readHistoryPage(bus, {

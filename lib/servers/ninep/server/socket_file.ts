@@ -6,7 +6,7 @@
  * @module
  */
 import { BusError, wrapError } from "../../../platform/errors/bus_error.ts";
-import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
+import { getParentDirectory, ignoreNotFound, toAbsolutePath } from "../../../platform/files/paths.ts";
 import { isSameInode } from "../../../platform/files/regular_file.ts";
 import { resolveTrustedSymlink } from "../../../platform/files/trust.ts";
 import { generateTemporaryPath } from "../../../platform/files/writer.ts";
@@ -18,6 +18,9 @@ const MAX_SOCKET_PATH_BYTES = 100;
 
 /** The file of one socket. Disposing of it removes the socket. */
 export class SocketFile implements Disposable {
+  /** The temporary path at which the server listens. It may be relative, since its length is limited. */
+  readonly path: string;
+  /** This path and the directory are absolute, since a sandboxed thread can change the working directory. */
   readonly #path: string;
   readonly #mode: number;
   /** The directory that the socket is made in. `linkIntoPlace()` removes it. */
@@ -30,9 +33,10 @@ export class SocketFile implements Disposable {
 
   private constructor(path: string, mode: number, directory: string, staleIno: number | null | undefined) {
     this.#directoryInfo = Deno.lstatSync(directory);
-    this.#path = path;
+    this.path = `${directory}/s`;
+    this.#path = toAbsolutePath(path);
     this.#mode = mode;
-    this.directory = directory;
+    this.directory = toAbsolutePath(directory);
     this.#staleInode = staleIno;
   }
 
@@ -59,11 +63,6 @@ export class SocketFile implements Disposable {
     }
   }
 
-  /** The temporary path at which the server listens. */
-  get path(): string {
-    return `${this.directory}/s`;
-  }
-
   /**
    * Links the socket to its path, once a server listens on it. This replaces a socket that a killed server has left
    * behind, and no other.
@@ -71,11 +70,12 @@ export class SocketFile implements Disposable {
    * @throws {BusError} If another server has taken the path since, or the link cannot be made.
    */
   linkIntoPlace(): void {
+    const temporaryPath = `${this.directory}/s`;
     try {
-      const inode = this.#verifySocket().ino;
-      Deno.chmodSync(this.path, this.#mode);
+      const inode = this.#verifySocket(temporaryPath).ino;
+      Deno.chmodSync(temporaryPath, this.#mode);
       if (this.#staleInode !== undefined) moveStaleSocket(this.#path, `${this.directory}/stale`, this.#staleInode);
-      Deno.linkSync(this.path, this.#path);
+      Deno.linkSync(temporaryPath, this.#path);
       this.#inode = inode;
     } catch (error) {
       throw toListenError(
@@ -88,8 +88,8 @@ export class SocketFile implements Disposable {
   }
 
   /** Checks the socket before its mode is set: a symbolic link in its place would set the mode of another file. */
-  #verifySocket(): FileInfo {
-    const socket = Deno.lstatSync(this.path);
+  #verifySocket(path: string): FileInfo {
+    const socket = Deno.lstatSync(path);
     if (socket.isSocket && isSameInode(Deno.lstatSync(this.directory), this.#directoryInfo)) return socket;
     throw new Error(`another process has replaced the socket in ${this.directory}`);
   }

@@ -39,7 +39,7 @@ Deno.test("a hub with tokens names the publisher on a stream, and publishes with
   await using server = await TestRedis.start();
   for (const [address, name] of [[server.url(), "ann"], [server.url(""), undefined]] as const) {
     await using bus = new RedisBus(address);
-    await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("secret ann") });
+    await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("secret ann all") });
     await using client = new HubBus(hub.url.replace("http", "ws"), { token: "secret" });
     await using events = client.subscribe("chat");
     await events.ready;

@@ -7,7 +7,7 @@ import { serveNinep } from "@ollie/ollie/ninep";
 const [path = ""] = Deno.args;
 await using bus = await openBus(path, { retention: { keep: 100_000 }, log: console.error });
 await using files = await serveNinep(bus, { listen: "tcp:0" });
-await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("s3cret alice") });
+await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("s3cret alice all") });
 
 await using remote = await openBus(files.addresses[0] ?? "");
 await using browsers = await openBus(`ws://:s3cret@${new URL(hub.url).host}`);

@@ -71,7 +71,7 @@ function testBehind(name: WebServerName): void {
     await using server = await WebServer.start(name, directory.path, await certificate(directory.path, "site"));
     const site = `https://example.org:${server.port}`;
     const tokens = `${directory.path}/tokens`;
-    Deno.writeTextFileSync(tokens, "s3cret ana\n");
+    Deno.writeTextFileSync(tokens, "s3cret ana all\n");
     const options = ["--tokens", tokens, "--allow-origin", site, ...TRUST];
     await using _ = await HubProcess.start("--listen", `${server.hubPort}`, ...options, `${directory.path}/bus`);
     const browser = await startBrowser(

@@ -54,7 +54,10 @@ for (const [name, settings] of Object.entries(SETTINGS)) {
 
 Deno.test("a bridge with a token brings the message that mosquitto has retained before, without an echo", async () => {
   const refused = Promise.withResolvers<string>();
-  await using served = await serveDirectory({ tokens: await Tokens.parse("0ther admin\n"), onReport: refused.resolve });
+  await using served = await serveDirectory({
+    tokens: await Tokens.parse("0ther admin all\n"),
+    onReport: refused.resolve,
+  });
   await using events = served.bus.subscribe("there");
   await events.ready;
   const login = "\nremote_username bridge\nremote_password s3cret\nrestart_timeout 1";

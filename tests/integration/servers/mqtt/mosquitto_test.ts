@@ -82,7 +82,7 @@ Deno.test("ollie hub --mqtt accepts its tokens as passwords", async () => {
     await running.stderr.next(),
     "ollie hub: MQTT: closed a connection from 127.0.0.1: this server does not know that password",
   );
-  Deno.writeTextFileSync(tokens, "0ther sensor\n");
+  Deno.writeTextFileSync(tokens, "0ther sensor all\n");
   for (let line; (line = await running.stderr.next()) !== `ollie hub: reloaded ${tokens}`;) {
     assert(line !== undefined);
   }

@@ -208,7 +208,7 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
 Deno.test("a hub that was behind reports a gap only to the clients that would have received a removed event", async () => {
   using directory = temporaryDirectory();
   await using bus = new HeldBus(directory.path);
-  const tokens = await Tokens.parse("all alice\n");
+  const tokens = await Tokens.parse("all alice all\n");
   await using hub = await serveHub(bus, { port: 0, tokens });
   const url = hub.url.replace("http", "ws");
   await using open = new HubBus(url, { token: "all" });

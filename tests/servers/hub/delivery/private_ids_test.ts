@@ -8,7 +8,7 @@ import { EventStream } from "../event_stream.ts";
 import { LocalHub } from "../local_hub.ts";
 import { RawWebSocket } from "../raw_websocket.ts";
 
-const TOKENS = "reads-x carol sub=x\nreads-all alice\nis-bob bob sub=x\n";
+const TOKENS = "reads-x carol sub=x\nreads-all alice all\nis-bob bob sub=x\n";
 
 const bearer = (token: string) => ({ Authorization: `Bearer ${token}` });
 

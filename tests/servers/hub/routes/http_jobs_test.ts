@@ -266,7 +266,7 @@ Deno.test("a wrong request for a group is answered with the reason", async () =>
 });
 
 Deno.test("a token without a grant cannot list, join or answer by HTTP", async () => {
-  const tokens = await Tokens.parse("s3cret alice\nl1mited bob sub=image.> work=g\nr3ad carol sub=>\n");
+  const tokens = await Tokens.parse("s3cret alice all\nl1mited bob sub=image.> work=g\nr3ad carol sub=>\n");
   await using hub = await Served.start({ tokens });
   await hub.publishTo("g", "x");
   await hub.publishTo("other");
@@ -295,7 +295,7 @@ Deno.test("a token without a grant cannot list, join or answer by HTTP", async (
 
 Deno.test("a client over HTTP loses its job at once when its token no longer allows it", async () => {
   await using bus = new MemoryBus();
-  const tokensWith = (line: string) => Tokens.parse(`s3cret alice\n${line}\n`);
+  const tokensWith = (line: string) => Tokens.parse(`s3cret alice all\n${line}\n`);
   await using hub = await serveHub(bus, {
     port: 0,
     dashboard: false,

@@ -81,7 +81,7 @@ const tokens = await Tokens.parse(`
 ann ann pub=chat sub=chat schedule=chat
 bob bob pub=chat sub=chat schedule=chat
 eve eve pub=chat sub=chat
-root root
+root root all
 `);
 
 Deno.test("a restricted token schedules only with the right to", async () => {

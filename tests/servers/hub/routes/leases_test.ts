@@ -10,7 +10,7 @@ Deno.test("a hub with tokens refuses a lease beyond its limit, until one ends", 
   await using bus = new MemoryBus();
   await using resources = new AsyncDisposableStack();
   const policy = new OriginPolicy({ loopback: false, addressesOnly: false, allowed: [] });
-  const server = new HubServer(bus, policy, { tokens: await Tokens.parse("s3cret alice\n"), maxLeases: 2 });
+  const server = new HubServer(bus, policy, { tokens: await Tokens.parse("s3cret alice all\n"), maxLeases: 2 });
   resources.defer(() => server.close());
   await server.hub.ready;
   const post = (path: string) => {

@@ -18,7 +18,7 @@ plain+t0ken plain pub=hook.>
 other-t0ken other pub=hook.>
 github-t0ken github pub=hook.> secret=${encodeURIComponent(SECRET)}
 shop-t0ken shop pub=hook.> secret=whsec_${btoa(STANDARD_KEY)}
-all-t0ken alice
+all-t0ken alice all
 sub-t0ken reader pub=hook.> sub=hook.>
 work-t0ken worker pub=hook.> work=g
 link-t0ken linker pub=hook.> link
@@ -345,7 +345,7 @@ Deno.test("a hub behind a tunnel names the options that let the tunnel's request
 Deno.test("a line with a wrong secret is refused without quoting the secret", async () => {
   for (
     const [words, message] of [
-      ["secret=s3cret", /^line 1: a token with a secret may only publish; /],
+      ["all secret=s3cret", /^line 1: a token with a secret may only publish; /],
       ["pub=a sub=a secret=s3cret", /^line 1: a token with a secret may only publish; /],
       ["pub=a secret=", /^line 1: the secret is empty; /],
       ["pub=a secret=s3cret%", /^line 1: the secret is not in percent-encoding; /],

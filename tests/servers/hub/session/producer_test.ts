@@ -19,7 +19,7 @@ for (const bus of ["a database", "another hub"]) {
     using directory = temporaryDirectory();
     const database = `sqlite:${directory.path}/bus`;
     await using upstream = bus === "a database" ? undefined : await LocalHub.start(database);
-    const tokens = await Tokens.parse("1 alice\n2 bob");
+    const tokens = await Tokens.parse("1 alice all\n2 bob all");
     await using hub = await LocalHub.start(upstream?.wsUrl ?? database, { tokens, anonymous: true });
     const ids = new Set<string>();
     for (const token of ["1", "2", undefined]) {

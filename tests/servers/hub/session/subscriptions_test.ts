@@ -116,7 +116,7 @@ Deno.test("a replay does not report the lost events of a filter that was revoked
   await using _closing = { [Symbol.asyncDispose]: () => hub.close() };
   await hub.ready;
   const socket = new ManualSocket();
-  const access = new Access({ name: "ana", subscribe: [">"] });
+  const access = new Access({ name: "ana", filters: { subscribe: [">"] } });
   hub.addConnection(socket, { access, renewToken: () => Promise.resolve(access) });
   hub.receive(socket, '{"type":"__authenticate","payload":{"token":"t"}}');
   hub.receive(socket, '{"type":"__subscribe","payload":{"topic":["garden","hr.>"],"replay":"all"},"ref":1}');

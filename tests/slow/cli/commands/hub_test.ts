@@ -192,7 +192,7 @@ Deno.test("a hub reports to all clients that the server of its bus is gone, also
 
 Deno.test("--verbose logs clients that connect, leave or are refused, and escapes their names", async () => {
   using directory = temporaryDirectory();
-  Deno.writeTextFileSync(`${directory.path}/tokens`, "t al\x1b[31mice");
+  Deno.writeTextFileSync(`${directory.path}/tokens`, "t al\x1b[31mice all");
   await using hub = await HubProcess.start("-v", "--tokens", `${directory.path}/tokens`);
   {
     using _ = await RawWebSocket.connect(hub.port, { protocols: ["ollie.token.t"] });

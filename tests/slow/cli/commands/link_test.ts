@@ -93,7 +93,7 @@ Deno.test("a link reports events that its target refuses, and copies the next on
   using directory = temporaryDirectory();
   const a = `${directory.path}/a`;
   const tokens = `${directory.path}/tokens`;
-  Deno.writeTextFileSync(tokens, "secret link pub=color.> link\n");
+  Deno.writeTextFileSync(tokens, "secret mirror pub=color.> link\n");
   await using hub = await HubProcess.start("--max-message", "1K", "--tokens", tokens, `${directory.path}/b`);
   const address = `ws://:secret@127.0.0.1:${hub.port}`;
   await using link = await Running.link(a, address);
@@ -108,7 +108,7 @@ Deno.test("a link reports events that its target refuses, and copies the next on
     said[0],
     /^ollie link: the event "\S+_color\.a" is not copied: ws:\S+: this message is too large: 1024 bytes/,
   );
-  assert.match(said[1], /^ollie link: the event "\S+_number" is not copied: ws:\S+: link may not publish "number"$/);
+  assert.match(said[1], /^ollie link: the event "\S+_number" is not copied: ws:\S+: mirror may not publish "number"$/);
   assert(!said.join().includes("secret"));
 });
 

@@ -70,7 +70,7 @@ for (const kind of ["a directory", "mem:"]) {
 Deno.test("a revoked token ends its connections to the hub, MQTT and ntfy", async () => {
   using directory = temporaryDirectory();
   const file = `${directory.path}/tokens`;
-  Deno.writeTextFileSync(file, "a alice\nb bob\n");
+  Deno.writeTextFileSync(file, "a alice all\nb bob all\n");
   await using all = await startAll(`unix:${directory.path}/s`, "--tokens", file);
   const [alice, bob] = ["a", "b"].map((token) => ({ Authorization: `Bearer ${token}` }));
   await assert.rejects(TestClient.connect(all.mqtt));
@@ -80,7 +80,7 @@ Deno.test("a revoked token ends its connections to the hub, MQTT and ntfy", asyn
   const ntfy = await followNtfy(all.ntfy, bob);
   const closing = awaitClose(mqtt);
 
-  Deno.writeTextFileSync(file, "a alice\n");
+  Deno.writeTextFileSync(file, "a alice all\n");
   all.running.signal("SIGHUP");
   assert.equal((await socket.ending())?.code, 4401);
   await closing;

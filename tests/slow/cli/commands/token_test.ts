@@ -15,7 +15,7 @@ Deno.test("an added token opens a hub with its permissions until it is revoked",
     assert.match(stdout, /^[\w-]{32}\n$/);
     return stdout.trim();
   };
-  const alice = await add("alice");
+  const alice = await add("alice", "--all");
   const lamp = await add("lamp", "--topics", "light.>", "--pub", "alarm", "--groups", "resize", "--expires", "90d");
   assert.equal(Deno.statSync(file).mode! & 0o777, 0o600);
   const text = Deno.readTextFileSync(file);
@@ -34,7 +34,7 @@ Deno.test("an added token opens a hub with its permissions until it is revoked",
   const { stdout } = await callOllie(["token", "list", file]);
   const rows = stdout.trim().split("\n").map((line) => line.split("\t"));
   assert.deepEqual(rows.map(([, name, may]) => [name, may]), [
-    ["alice", "everything"],
+    ["alice", "all"],
     ["lamp", "pub=light.> pub=alarm sub=light.> work=resize"],
   ]);
   assert.equal(rows[0][3], "never");
@@ -53,22 +53,25 @@ Deno.test("an added token opens a hub with its permissions until it is revoked",
 Deno.test("ollie token keeps plain tokens, comments and the mode of a file, but no write permission of others", async () => {
   using directory = temporaryDirectory();
   const file = `${directory.path}/tokens`;
-  Deno.writeTextFileSync(file, "# by hand\nplain alice\n\nother bob");
+  Deno.writeTextFileSync(file, "# by hand\nplain alice all\n\nother bob all");
   Deno.chmodSync(file, 0o646);
-  await ollie(["token", "add", file, "carol"]);
-  assert.match(Deno.readTextFileSync(file), /^# by hand\nplain alice\n\nother bob\nsha256:[0-9a-f]{64} carol\n$/);
+  await ollie(["token", "add", file, "carol", "--all"]);
+  assert.match(
+    Deno.readTextFileSync(file),
+    /^# by hand\nplain alice all\n\nother bob all\nsha256:[0-9a-f]{64} carol all\n$/,
+  );
   assert.equal(Deno.statSync(file).mode! & 0o777, 0o644);
   await ollie(["token", "revoke", file, "alice"]);
-  assert.match(Deno.readTextFileSync(file), /^# by hand\n\nother bob\nsha256:[0-9a-f]{64} carol\n$/);
+  assert.match(Deno.readTextFileSync(file), /^# by hand\n\nother bob all\nsha256:[0-9a-f]{64} carol all\n$/);
   assert.deepEqual(Array.from(Deno.readDirSync(directory.path), ({ name }) => name), ["tokens"]);
 });
 
 Deno.test("a file has all tokens that several processes add at once", async () => {
   using directory = temporaryDirectory();
   const file = `${directory.path}/tokens`;
-  Deno.writeTextFileSync(file, "plain alice\n");
+  Deno.writeTextFileSync(file, "plain alice all\n");
   const names = ["b", "c", "d", "e"];
-  const results = await Promise.all(names.map((name) => ollie(["token", "add", file, name])));
+  const results = await Promise.all(names.map((name) => ollie(["token", "add", file, name, "--all"])));
   const added = names.filter((_, i) => results[i].code === 0);
   assert(added.length > 0);
   const { stdout } = await ollie(["token", "list", file]);
@@ -89,9 +92,9 @@ Deno.test("ollie token reports a wrong command line, and changes nothing", async
       [["add", file], 2, "name the client: add FILE NAME"],
       [["list", file, "alice"], 2, 'unexpected argument "alice"'],
       [["revoke", file, "alice", "--link"], 2, "the options for permissions go with add, not revoke"],
-      [["add", file, "alice", "--expires", "2020-01-01"], 2, "--expires takes a time in the future"],
+      [["add", file, "alice", "--all", "--expires", "2020-01-01"], 2, "--expires takes a time in the future"],
       [["add", file, "alice", "--topics", "a..b"], 1, 'the filter "a..b" has an empty segment'],
-      [["add", file, "a:b"], 1, 'the name "a:b" has one of :*>; use another name'],
+      [["add", file, "a:b", "--all"], 1, 'the name "a:b" has one of :*>; use another name'],
       [["add", file, "ann sub=>", "--topics", "color"], 1, '"ann sub=>" is not one word; write it without spaces'],
       [["add", file, "ann", "--topics", "color\nplain bob"], 1, '"pub=color\\nplain bob" is not one word'],
       [["add", file, "", "--link"], 1, '"" is not one word'],

@@ -21,7 +21,7 @@ Deno.test("the first line of each server reports that mem: keeps no events", asy
 Deno.test("the first line of a server names its bus without the login, and whether that keeps events", async () => {
   using directory = temporaryDirectory();
   const [bus, tokens] = [`${directory.path}/bus`, `${directory.path}/tokens`];
-  Deno.writeTextFileSync(tokens, "s3cret all\nlimited some sub=color\n");
+  Deno.writeTextFileSync(tokens, "s3cret ann all\nlimited some sub=color\n");
   await using stored = await HubProcess.start("--tokens", tokens, bus);
   await using memory = await HubProcess.start("--tokens", tokens);
   const at = ({ port }: HubProcess, login = "") => `ws://${login}127.0.0.1:${port}`;

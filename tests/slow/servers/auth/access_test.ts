@@ -26,18 +26,18 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
     const [text, reason] of [
       ["\n\n", "the file is empty; add a token with ollie token add, or write a comment, which begins with #"],
       [
-        "a alice\n\nb",
-        "line 3: the name after the token is missing; write TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]... [priority=N] [work=GROUP]... [link] [expires=TIME]",
+        "a alice all\n\nb",
+        "line 3: the name after the token is missing; write TOKEN NAME PERMISSION... [expires=TIME]",
       ],
       [
         "a pub=color",
-        "line 1: the name after the token is missing; write TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]... [priority=N] [work=GROUP]... [link] [expires=TIME]",
+        "line 1: the name after the token is missing; write TOKEN NAME PERMISSION... [expires=TIME]",
       ],
-      ["a/b alice", "line 1: a token has only letters, digits and -._~!#$%&'*+^`|"],
-      ["é alice", "line 1: a token has only letters, digits and -._~!#$%&'*+^`|"],
-      ["a alice:b", 'line 1: the name "alice:b" has one of :*>; use another name'],
-      ["a *", 'line 1: the name "*" has one of :*>; use another name'],
-      ["a alice\r\n# between\r\na bob", "line 3: an earlier line has the same token; remove one"],
+      ["a/b alice all", "line 1: a token has only letters, digits and -._~!#$%&'*+^`|"],
+      ["é alice all", "line 1: a token has only letters, digits and -._~!#$%&'*+^`|"],
+      ["a alice:b all", 'line 1: the name "alice:b" has one of :*>; use another name'],
+      ["a * all", 'line 1: the name "*" has one of :*>; use another name'],
+      ["a alice all\r\n# between\r\na bob all", "line 3: an earlier line has the same token; remove one"],
       [
         "a alice read=color",
         'line 1: "read=color" is not a permission; write pub=FILTER, sub=FILTER, schedule=FILTER, priority=N, work=GROUP or link',
@@ -46,9 +46,9 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
         "a alice color",
         'line 1: "color" is not a permission; write pub=FILTER, sub=FILTER, schedule=FILTER, priority=N, work=GROUP or link',
       ],
-      ["a alice expires=soon", 'line 1: "soon" is not a time; write one such as 2099-12-24T18:00Z'],
+      ["a alice all expires=soon", 'line 1: "soon" is not a time; write one such as 2099-12-24T18:00Z'],
       [
-        "a alice expires=2027-01-01 expires=2028-01-01",
+        "a alice all expires=2027-01-01 expires=2028-01-01",
         "line 1: there are two times at which the token expires; remove one",
       ],
       ["a alice pub=", 'line 1: the filter "" is empty: to match every event, use >'],
@@ -66,7 +66,7 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
   ) {
     await assert.rejects(Tokens.parse(text), { message: reason });
   }
-  Deno.writeTextFileSync(path, "a/b alice");
+  Deno.writeTextFileSync(path, "a/b alice all");
   const refused = await ollie(["hub", "--listen", "0", "--tokens", path]);
   assert.deepEqual([refused.code, refused.stderr.split(": ", 3)], [1, ["ollie hub", `--tokens ${path}`, "line 1"]]);
   const { code, stderr } = await ollie(["hub", "--listen", "0", "--tokens", `${path}.none`]);

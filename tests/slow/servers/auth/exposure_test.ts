@@ -21,8 +21,8 @@ async function upgrade(url: string, protocols: string[]): Promise<void> {
 
 Deno.test("a hub on loopback refuses a proxy unless it trusts one, even with a valid token", async () => {
   await using bus = new MemoryBus();
-  for (const tokens of [undefined, await Tokens.parse("s3cret ann")]) {
-    await using hub = await serveHub(bus, { port: 0, tokens });
+  for (const tokens of [undefined, await Tokens.parse("s3cret ann all")]) {
+    await using hub = await serveHub(bus, { port: 0, ...tokens && { tokens } });
     for (const name of ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip"]) {
       assert.match(
         await post(`${hub.url}/pub/a`, { [name]: "", authorization: "Bearer s3cret" }),

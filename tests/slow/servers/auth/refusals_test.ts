@@ -21,10 +21,12 @@ import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 type Outcome = ErrorCode | "allowed";
 
 /** Serves one bus on all interfaces. The token `eve` has the permissions. */
-async function serve(permissions: AccessOptions, limits?: ClientLimits) {
+async function serve(permissions: AccessOptions, limits?: ClientLimits, hasName = true) {
   const stack = new AsyncDisposableStack();
   const bus = stack.use(new SqliteBus(`${stack.use(temporaryDirectory()).path}/bus.db`));
-  const tokens = { authenticate: (name: string) => Promise.resolve(new Access({ name, ...permissions })) };
+  const tokens = {
+    authenticate: (name: string) => Promise.resolve(new Access({ ...hasName && { name }, ...permissions })),
+  };
   const options = { port: 0, tokens, limiter: new ClientLimiter(limits) };
   const hub = stack.use(await serveHub(bus, options)).url;
   const address = hub.replace("http", "ws");
@@ -118,6 +120,7 @@ const PUBLISHERS: Record<string, Publisher> = {
 
 interface PublishRule {
   readonly permissions: AccessOptions;
+  readonly hasName?: boolean;
   /** An allowed event that the client publishes first. */
   readonly earlier?: Pick<BatchEvent, "options"> & { readonly payload: string };
   readonly payload?: string;
@@ -130,7 +133,7 @@ interface PublishRule {
 
 const CHAT = { publish: ["chat"] };
 const REMINDERS = { publish: ["chat"], schedule: ["chat"] };
-const GUEST = { ...REMINDERS, subscribe: ["door.>"] };
+const GUEST = { ...REMINDERS, filters: { subscribe: ["door.>"] } };
 const replyTo = (topic: string, name = "reply-to") => ({ headers: { [name]: topic } });
 const LATER = { due: new Date(Math.floor(Date.now() / 1000) * 1000 + 3_600_000).toISOString() };
 const recur = (cron: string) => ({ cron, timeZone: "UTC" });
@@ -141,7 +144,7 @@ const PUBLISH_RULES: Record<string, PublishRule> = {
   "another topic": { permissions: { publish: ["news"] }, outcome: "forbidden" },
   "no permission": { permissions: {}, outcome: "forbidden" },
   "only other kinds of permission": {
-    permissions: { subscribe: [">"], schedule: [">"], work: ["*"] },
+    permissions: { filters: { subscribe: [">"], schedule: [">"] }, work: true },
     outcome: "forbidden",
   },
   "expired permissions": { permissions: { ...CHAT, expires: 1 }, outcome: "forbidden" },
@@ -149,7 +152,8 @@ const PUBLISH_RULES: Record<string, PublishRule> = {
   "a listed schedule": { permissions: REMINDERS, options: LATER, outcome: "allowed" },
   "an unlisted schedule": { permissions: CHAT, options: LATER, outcome: "forbidden" },
   "a schedule without an author": {
-    permissions: { ...REMINDERS, name: undefined },
+    permissions: REMINDERS,
+    hasName: false,
     options: LATER,
     outcome: "forbidden",
   },
@@ -200,7 +204,8 @@ const PUBLISH_RULES: Record<string, PublishRule> = {
     limits: { bytes: 1 },
   },
   "payloads beyond the rate and no name": {
-    permissions: { ...CHAT, name: undefined },
+    permissions: CHAT,
+    hasName: false,
     earlier: { payload: "x".repeat(4000) },
     outcome: "overloaded",
     limits: { bytes: 1 },
@@ -221,7 +226,7 @@ for (
     if (!names.every((name) => protocol.options.some((known) => known === name))) continue;
     if (expected.limits?.bytes !== undefined && protocol.isThrottled) continue;
     Deno.test(`an event with ${rule} is ${expected.outcome} by ${way}`, async () => {
-      await using servers = await serve(permissions, expected.limits);
+      await using servers = await serve(permissions, expected.limits, expected.hasName);
       const { bus } = servers;
       if (expected.isRuleFull) bus.upkeep.findFullRule = () => "unfinished jobs fill the retention limit";
       if (earlier) assert.equal(await publish(servers, "chat", earlier.payload, earlier.options ?? {}), "allowed");
@@ -253,9 +258,9 @@ const READ_RULES: Record<string, [permissions: AccessOptions, topic: string, out
   "a listed topic": [{ subscribe: ["chat"] }, "chat", "allowed"],
   "its own private topic": [{}, "direct:eve", "allowed"],
   "another topic": [{ subscribe: ["news"] }, "chat", "forbidden"],
-  "a topic that it may only publish": [{ publish: [">"], work: ["*"] }, "chat", "forbidden"],
-  "another's private topic": [{ subscribe: [">"] }, "direct:ann", "forbidden"],
-  "another's inbox": [{ subscribe: [">"] }, "reply.1", "forbidden"],
+  "a topic that it may only publish": [{ filters: { publish: [">"] }, work: true }, "chat", "forbidden"],
+  "another's private topic": [{ filters: { subscribe: [">"] } }, "direct:ann", "forbidden"],
+  "another's inbox": [{ filters: { subscribe: [">"] } }, "reply.1", "forbidden"],
 };
 
 for (const [rule, [permissions, topic, outcome]] of Object.entries(READ_RULES)) {
@@ -280,7 +285,7 @@ const WORKERS: Record<string, (servers: Servers) => Promise<Outcome>> = {
 const WORK_RULES: Record<string, [permissions: AccessOptions, outcome: Outcome]> = {
   "a listed group": [{ subscribe: ["chat"], work: ["mail"] }, "allowed"],
   "another group": [{ subscribe: ["chat"], work: ["print"] }, "forbidden"],
-  "only other kinds of permission": [{ subscribe: [">"], publish: [">"] }, "forbidden"],
+  "only other kinds of permission": [{ filters: { subscribe: [">"], publish: [">"] } }, "forbidden"],
 };
 
 for (const [rule, [permissions, outcome]] of Object.entries(WORK_RULES)) {

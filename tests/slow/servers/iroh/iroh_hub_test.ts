@@ -30,7 +30,7 @@ Deno.test("a subscriber over Iroh receives the same events as one over WebSocket
 Deno.test("a hub with tokens refuses a client over Iroh that has none, or a wrong one", async () => {
   using directory = temporaryDirectory();
   const tokens = `${directory.path}/tokens`;
-  Deno.writeTextFileSync(tokens, "s3cret alice\nread bob sub=>\n");
+  Deno.writeTextFileSync(tokens, "s3cret alice all\nread bob sub=>\n");
   await using hub = await startIrohHub(["--tokens", tokens, "mem:"]);
   const withToken = (token: string) => hub.address.replace("@", `:${token}@`);
   const publish = async (address: string) => {

@@ -15,7 +15,7 @@ import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
 
 const RIGHTS = "pub=chat sub=chat sub=chat.* schedule=chat";
-const TOKENS = `eve eve ${RIGHTS}\neve2 eve ${RIGHTS}\nann ann ${RIGHTS}\nroot root\n`;
+const TOKENS = `eve eve ${RIGHTS}\neve2 eve ${RIGHTS}\nann ann ${RIGHTS}\nroot root all\n`;
 const LATER = { due: "2999-01-01" };
 
 /** At one byte a second, this takes longer than any test. */
@@ -302,7 +302,7 @@ Deno.test("a waiting event keeps neither its batch nor the objects of its ref in
     const hub = new Hub(new MemoryBus(), { limiter: new ClientLimiter({ events: 0.01 }) });
     await hub.ready;
     const socket = { send() {}, close() {}, bufferedAmount: 0, readyState: 1 };
-    hub.addConnection(socket, { access: new Access({ name: "eve", publish: [">"] }) });
+    hub.addConnection(socket, { access: new Access({ name: "eve", filters: { publish: [">"] } }) });
     hub.receive(socket, '${OFFER}');
     const event = '{"type":"chat","payload":1.00000000000000000000,"ref":${JSON.stringify(Array(330).fill({}))}}';
     const before = await heldBytes();

@@ -27,7 +27,7 @@ Deno.test("a command gets the address of a hub without the token that the worker
   const { path } = directory;
   await using bus = new DirectoryBus(`${path}/bus`);
   await bus.publish("color", "red");
-  Deno.writeTextFileSync(`${path}/tokens`, "s3cret ann\n", { mode: 0o600 });
+  Deno.writeTextFileSync(`${path}/tokens`, "s3cret ann all\n", { mode: 0o600 });
   await using hub = await HubProcess.start("--tokens", `${path}/tokens`, `${path}/bus`);
   const env = { OLLIE_BUS: `ws://:s3cret@127.0.0.1:${hub.port}` };
   const { code, stdout, stderr } = await ollie(["work", "-g", "g", "--drain", "--", "env"], { env });

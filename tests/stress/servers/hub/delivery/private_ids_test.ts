@@ -6,7 +6,7 @@ import { within } from "../../../../support/deadline.ts";
 import { freePort } from "../../../../support/ports.ts";
 import { temporaryDirectory } from "../../../../support/temporary.ts";
 
-const TOKENS = "reads-x carol sub=x\nreads-all alice\nis-bob bob sub=x\n";
+const TOKENS = "reads-x carol sub=x\nreads-all alice all\nis-bob bob sub=x\n";
 
 Deno.test("a client without an event resumes at the next hub, and receives each event once", async () => {
   using directory = temporaryDirectory();

@@ -1,0 +1,23 @@
+/** A login that never ends holds neither a connection nor unlimited memory. */
+import assert from "node:assert/strict";
+import { MemoryBus } from "../../../../lib/backends/mod.ts";
+import { Hub } from "../../../../lib/servers/hub/mod.ts";
+
+for (
+  const [megabytes, reason] of [[0, /^1013 the login cannot be checked/], [
+    512,
+    /^1013 messages are sent faster/,
+  ]] as const
+) {
+  Deno.test(`the hub disconnects a client that sends ${megabytes} MB during a login that never ends`, async () => {
+    await using bus = new MemoryBus();
+    const hub = new Hub(bus, { log() {}, memoryBytes: 512 * 1024 * 1024 });
+    const closed = Promise.withResolvers<string>();
+    const socket = { send() {}, close: (code?: number, reason?: string) => closed.resolve(`${code} ${reason}`) };
+    hub.addConnection(socket, { access: new Promise(() => {}) });
+    const frame = JSON.stringify({ type: "chat", payload: "x".repeat(1_000_000) });
+    for (let i = 0; i < megabytes; i++) hub.receive(socket, frame);
+    assert.match(await closed.promise, reason);
+    await hub.close();
+  });
+}
