@@ -93,7 +93,7 @@ export class ServerFileReader {
     for (const flag of ["cert", "key", "tokens", ...JWT_KEY_FLAGS] as const) {
       const file = flags[flag];
       if (file === undefined || (flag === "jwks" && isUrl(file))) continue;
-      this.#files.set(flag, { path: toAbsolutePath(file) });
+      this.#files.set(flag, { path: file && toAbsolutePath(file) });
     }
   }
 

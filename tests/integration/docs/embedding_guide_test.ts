@@ -47,7 +47,7 @@ Deno.test("the programs of the guide to embedding run", async (t) => {
     });
   }
 
-  for (const file of ["express-chat.mjs", "hono-chat.mjs"]) {
+  for (const file of ["express_chat.mjs", "hono_chat.mjs"]) {
     await t.step(`${file} keeps rooms and direct messages private`, async () => {
       const port = await freePort();
       writeNamedExamples("docs/guides/embedding.md", project, { 3000: port });

@@ -25,6 +25,7 @@ const MISTAKES: Record<string, unknown> = {
   "an empty object": {},
   "unset variables": { cert: undefined, key: undefined },
   "an array of an unset variable": [undefined],
+  "the wrapper of a socket": { send() {}, close() {} },
   "the row of a user": { id: 7, subscribe: [">"] },
   "a function that is not called": () => Access.full(),
   "tokens that are not awaited": Promise.resolve(tokens),
@@ -138,11 +139,16 @@ for (const [call, attempt] of Object.entries(ATTEMPTS)) {
   });
 }
 
-Deno.test("addConnection admits a client without options, and refuses options that are not awaited", async () => {
+Deno.test("addConnection admits a client without options, and refuses options that are undefined or not awaited", async () => {
   await using bus = new MemoryBus();
   await publishAfter(bus, (hub, port) => hub.addConnection(port));
   const options = Object(Promise.resolve({ access: Access.full() }));
   await assert.rejects(publishAfter(bus, (hub, port) => hub.addConnection(port, options)), /a promise; await it/);
+  await assert.rejects(
+    publishAfter(bus, (hub, port) => assert.throws(() => hub.addConnection(port, undefined), /write { access }/)),
+    /login cannot be checked/,
+  );
+  assert.throws(() => Access.full(undefined), { code: "invalid" });
 });
 
 Deno.test("an unset variable is neither a token nor a secret", async () => {

@@ -1,5 +1,5 @@
 /**
- * The login of one connection: waits for its first permissions, reports the client to the hub's caller, and ends the
+ * The login of one connection: waits for its first permissions, reports the client to the hub's caller, and closes the
  * connection when its permissions expire.
  *
  * @module
@@ -7,6 +7,7 @@
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../../platform/network/response_timeout.ts";
+import { runGuarded } from "../../../platform/runtime/callbacks.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import { LOGIN_REFUSED_REASON } from "../../../protocols/hub/close_codes.ts";
 import {
@@ -43,10 +44,14 @@ export class SessionLogin {
   async waitFor(login: PromiseLike<unknown>): Promise<void> {
     const { promise: cancelled, resolve } = Promise.withResolvers<void>();
     this.cancelWait = resolve;
+    const { log } = this.#context.options;
     let access: Access | undefined;
     const settled = Promise.resolve(login)
-      .then((result) => access = validateAccess(result, "the result of a login") ?? NO_ACCESS)
-      .catch((error) => this.#context.options.log(`a login failed: ${errorStack(error)}`));
+      .then((result) => {
+        // Unlike a rejection, a wrong result would be the same at a retry.
+        access = runGuarded(log, () => validateAccess(result, "the result of a login")) ?? NO_ACCESS;
+      })
+      .catch((error) => log(`a login failed: ${errorStack(error)}`));
     await waitAtMost(RESPONSE_TIMEOUT_MS, Promise.race([settled, cancelled]));
     if (access === undefined || this.#isClosed) return this.#revoke(createLoginFailure());
     const { visitor } = this.#session;

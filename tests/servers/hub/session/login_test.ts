@@ -71,6 +71,7 @@ const FAILURES: Record<
   [number, (login: ReturnType<typeof startLogin>, hub: Hub, socket: WebSocket) => unknown]
 > = {
   "its login is refused": [4401, (login) => login.resolve(undefined)],
+  "its login returns the row of a user": [4401, (login) => login.resolve(Object({ name: "ann" }))],
   "its login throws": [1013, (login) => login.reject(new Error("no database"))],
   "the hub closes during its login": [1013, (_, hub) => hub.close()],
   "it is logged out during its login": [

@@ -1,7 +1,8 @@
 /** A login that never ends holds neither a connection nor unlimited memory. */
 import assert from "node:assert/strict";
 import { MemoryBus } from "../../../../lib/backends/mod.ts";
-import { Hub } from "../../../../lib/servers/hub/mod.ts";
+import { Hub, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 
 for (
   const [megabytes, reason] of [[0, /^1013 the login cannot be checked/], [
@@ -21,3 +22,11 @@ for (
     await hub.close();
   });
 }
+
+Deno.test("changeTokens disconnects a client whose check never ends", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("a ann all"), log() {} });
+  using client = await RawWebSocket.connect(Number(new URL(hub.url).port), { headers: { authorization: "Bearer a" } });
+  await hub.changeTokens({ authenticate: () => new Promise(() => {}) });
+  assert.equal((await client.ending())?.code, 1013);
+});
