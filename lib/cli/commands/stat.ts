@@ -13,7 +13,7 @@ import { parseBusArgs, parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
 import { resolveBus } from "../options/resolve_bus.ts";
-import { countByReplay, EventCounts, readSummary } from "../output/event_counts.ts";
+import { countByReplay, type EventCounts } from "../output/event_counts.ts";
 import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
 import { ProgressBar } from "../output/terminal.ts";
@@ -64,18 +64,13 @@ export async function run(args: readonly string[]): Promise<number> {
     return undefined;
   };
   requireBus(resolved.location);
-  const summary = await readSummary(bus, bar);
+  const totals = await bus.totals?.().finally(() => bar[Symbol.dispose]());
   const description: Description = {
     bus: redactSecrets(address),
     kind: resolved.backend.name,
     // Do not create the identity, as the first request for it would.
     identity: resolved.location?.hasIdentity() === false ? undefined : await bus.identity(),
-    ...describeCounts(
-      summary === undefined
-        ? await countByReplay(bus, [">"], onMissing).catch(reportBusError)
-        : new EventCounts(summary.topics),
-    ),
-    pruned: summary?.pruned,
+    ...totals ?? describeCounts(await countByReplay(bus, [">"], onMissing).catch(reportBusError)),
     cursors: bus.listCursors?.(),
   };
   const lines = Object.entries(description).flatMap(([name, value]) => formatMember(name, value));

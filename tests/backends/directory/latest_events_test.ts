@@ -124,7 +124,7 @@ Deno.test("a new process does not count an event that was removed while another 
     await bus.summary();
   }
   await using bus = new DirectoryBus(path);
-  assert.deepEqual((await bus.summary()).topics.map(({ topic }) => topic), ["other"]);
+  assert.deepEqual((await bus.summary()).map(({ topic }) => topic), ["other"]);
 });
 
 Deno.test("a busy shared bus does not list its directory for each query of the last events", async () => {

@@ -68,7 +68,7 @@ for (const [store, scheme, pruneStore] of STORES) {
     }
     await prune(path, { maxBytes: 2000 });
     assert.equal(await readTopics(bus, "start"), "");
-    assert.deepEqual((await bus.summary?.())?.topics, []);
+    assert.deepEqual(await bus.summary?.(), []);
   });
 
   test("removes no retained event because of unfinished jobs", async (bus, prune, path) => {

@@ -81,13 +81,23 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
       }
       starts.push({ since: time }, { after: second.id });
       await bus.prune?.({ filter: "a", keep: 1 });
-      return { answers: await ask(bus), identity: await bus.identity(), summary: await bus.summary?.() };
+      return {
+        answers: await ask(bus),
+        identity: await bus.identity(),
+        summary: await bus.summary?.(),
+        totals: await bus.totals?.(),
+      };
     });
     assert(JSON.stringify(before.answers).includes('"gap"') && starts.length > 15);
     assert.equal(await move(from, to), 6);
     await use(to, async (bus) => {
       assert.deepEqual(
-        { answers: await ask(bus), identity: await bus.identity(), summary: await bus.summary?.() },
+        {
+          answers: await ask(bus),
+          identity: await bus.identity(),
+          summary: await bus.summary?.(),
+          totals: await bus.totals?.(),
+        },
         before,
       );
       const last = (await read(bus, ">", { from: "start", resumable: true })).positions.at(-1) ?? "";

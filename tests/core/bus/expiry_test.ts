@@ -41,7 +41,7 @@ for (const { name, open, prune } of STORES) {
         assert.deepEqual(await readStored(bus, from), []);
       }
       const { time } = first;
-      assert.deepEqual((await bus.summary()).topics, [{ topic: "a", events: 1, bytes: 5, first: time, last: time }]);
+      assert.deepEqual(await bus.summary(), [{ topic: "a", events: 1, bytes: 5, first: time, last: time }]);
       assert.equal(await bus.catalog.read({ ...last, topic: "b" }), undefined);
       const listed = await Array.fromAsync(bus.catalog.listEvents(first.time.slice(0, 10)));
       assert.deepEqual(listed.flat().map(({ id }) => id), [first.id]);
@@ -118,10 +118,10 @@ for (const { name, open, prune } of STORES) {
     await using bus = open(path);
     await using jobs = bus.work("g", "ask");
     await Promise.all([bus.request("ask", ""), takeJob(jobs).then((job) => reply(bus, job, "42"))]);
-    assert.equal((await bus.summary()).topics.length, 2);
+    assert.equal((await bus.summary()).length, 2);
     using _ = secondsLater(100);
     assert.equal((await prune(path, {})).events, 2);
-    assert.deepEqual(await bus.summary(), { topics: [], pruned: undefined });
+    assert.deepEqual([await bus.summary(), (await bus.totals()).pruned], [[], undefined]);
   });
 }
 

@@ -63,5 +63,5 @@ Deno.test("the summary names the last arrival as pruned when an earlier one was 
     await pruneDirectory(path, { keep: 0 });
   }
   await using bus = new DirectoryBus(path);
-  assert.equal((await bus.summary()).pruned, parseNameTime(nameAt(0)));
+  assert.equal((await bus.totals()).pruned, parseNameTime(nameAt(0)));
 });

@@ -88,7 +88,7 @@ Deno.test("a reader of a large, shared directory asks its follower instead of li
   });
   for (const query of ["the first query", "a query after a barrier"]) {
     await using reader = new DirectoryBus(path);
-    const { topics } = await within(reader.summary(), query);
+    const topics = await within(reader.summary(), query);
     assert.equal(topics[0].events, 20_001);
   }
 });

@@ -31,7 +31,7 @@ async function openFullBus(address: string, rules: PruneRule[], { isServed = tru
   }
   const bus = await openRawBus(address, { retention: { rules }, sync: false, log: assert.fail });
   if (isServed) bus.upkeep?.addServer();
-  const count = async () => (await bus.summary?.())?.topics[0].events ?? 0;
+  const count = async () => (await bus.summary?.())?.[0].events ?? 0;
   await until("the first run", async () => await count() === LIMIT);
   return { bus, count, [Symbol.asyncDispose]: () => bus.close() };
 }

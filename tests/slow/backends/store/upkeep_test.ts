@@ -33,7 +33,7 @@ for (const scheme of ["dir", "sqlite"]) {
       const server = bus.upkeep.addServer();
       await bus.publish("a", "", { due: "2999-01-01" });
       for (const text of "123") await bus.publish("a", text);
-      while ((await bus.summary()).topics[0].events > 1) await new Promise((resolve) => setTimeout(resolve, 10));
+      while ((await bus.summary())[0].events > 1) await new Promise((resolve) => setTimeout(resolve, 10));
       server[Symbol.dispose]();`;
     assert.equal(await runProgram(["--allow-all"], source), "");
   });

@@ -111,6 +111,6 @@ Deno.test("topics counts the events of a subscription as it counts those of an i
   await using bus = new DirectoryBus(directory.path);
   const missing: string[] = [];
   const sent = await countByReplay(bus, [">"], ({ message }) => missing.push(message));
-  const listed = new EventCounts((await bus.summary()).topics);
+  const listed = new EventCounts(await bus.summary());
   assert.deepEqual([sent.topics, sent.total, missing], [listed.topics, listed.total, []]);
 });

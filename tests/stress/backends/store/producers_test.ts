@@ -16,5 +16,5 @@ Deno.test("a retry whose producer a flood of others has pushed out is not stored
   }
   const results = await bus.publishBatch(["first", "50.0"].map((id) => createEvent(id, firstSentAt)));
   assert.deepEqual(results.map((result) => Object(result).code), ["unknown-outcome", undefined]);
-  assert.equal((await bus.summary?.())?.topics[0].events, 110_001);
+  assert.equal((await bus.summary?.())?.[0].events, 110_001);
 });

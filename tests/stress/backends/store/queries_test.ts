@@ -17,7 +17,11 @@ const sortByDate = (events: readonly StoredEvent[]) => events.toSorted((a, b) =>
 /** Publishes events on frequent and rare topics. Some are copies, each with a time of its own. */
 function publishRound(bus: RawBus, random: Random, round: number, startedAt: number): Promise<StoredEvent[]> {
   return Promise.all(Array.from({ length: 1700 }, async (_, n) => {
-    const topic = random.chance(0.01) ? `rare.${random.between(0, 30)}` : `busy.${random.between(0, 5)}`;
+    const topic = random.chance(0.01)
+      ? `rare.${random.between(0, 30)}`
+      : random.chance(round % 3 === 0 ? 0.7 : 0.01)
+      ? `id.${round}.${n}`
+      : `busy.${random.between(0, 5)}`;
     const date = new Date(random.between(startedAt - 100, Date.now() - 5)).toISOString();
     const time = random.chance(0.1) ? date.replace("Z", `${500_000 + round * 2000 + n}Z`) : undefined;
     const bytes = random.between(0, 20);
@@ -33,7 +37,7 @@ async function checkQueries(bus: RawBus, stored: readonly StoredEvent[], { time 
   const byId = new Map(stored.map((event) => [event.id, event]));
   const arrived = (await readIds(bus, ">", { from: "start", resumable: true })).flatMap((id) => byId.get(id) ?? []);
   assert.equal(arrived.length, stored.length);
-  for (const filter of ["busy.1", "rare.*", "*.2"]) {
+  for (const filter of ["busy.1", "rare.*", "*.2", "id.>", "id.*.7"]) {
     const check = async (options: RawSubscribeOptions, events: readonly StoredEvent[]) =>
       assert.deepEqual([options, await readIds(bus, filter, options)], [options, events.map(({ id }) => id)]);
     const matches = compileFilters([filter]);
@@ -50,7 +54,10 @@ async function checkQueries(bus: RawBus, stored: readonly StoredEvent[], { time 
     const bytes = events.reduce((sum, { bytes }) => sum + bytes, 0);
     return { topic, events: events.length, bytes, first: events[0].time, last: events.at(-1)?.time };
   });
-  assert.deepEqual(new Set((await bus.summary?.())?.topics), new Set(counts));
+  assert.deepEqual(new Set(await bus.summary?.()), new Set(counts));
+  const { events, topics, first, last } = await bus.totals?.() ?? {};
+  const dates = sortByDate(stored).map(({ time }) => time);
+  assert.deepEqual([events, topics, first, last], [stored.length, counts.length, dates[0], dates.at(-1)]);
 }
 
 for (const store of ["directory", "database"]) {

@@ -22,6 +22,6 @@ for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) 
       ...texts.map((text) => bus.publish("a", text)),
     ]);
     assert.deepEqual(received, texts);
-    await until("five events", async () => (await bus.summary?.())?.topics[0].events === 5);
+    await until("five events", async () => (await bus.summary?.())?.[0].events === 5);
   });
 }

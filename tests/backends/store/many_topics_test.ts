@@ -1,0 +1,96 @@
+/** On a bus with thousands of topics, the cost of a request follows its answer. */
+import assert from "node:assert/strict";
+import { openRawBus, type RawBus, type RawSubscribeOptions } from "../../../lib/backends/mod.ts";
+import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { replaceMethod } from "../../support/replace.ts";
+import { callOllie } from "../../support/shared_process.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+const IDS = 1500;
+
+/** Checks the result of a request, and that its statements and their rows are far fewer than the topics. */
+async function assertCheap(request: () => Promise<unknown> | undefined, expected: unknown): Promise<void> {
+  let cost = 0;
+  const { all, get } = Sqlite.prototype;
+  using _all = replaceMethod(Sqlite.prototype, "all", function <Row>(this: Sqlite, ...query: Parameters<typeof all>) {
+    const rows = (all<Row>).apply(this, query);
+    cost += 1 + rows.length;
+    return rows;
+  });
+  using _get = replaceMethod(Sqlite.prototype, "get", function <Row>(this: Sqlite, ...query: Parameters<typeof get>) {
+    cost++;
+    return (get<Row>).apply(this, query);
+  });
+  assert.deepEqual(await request(), expected);
+  assert(cost < IDS / 2, `${cost} statements and rows`);
+}
+
+function publishMany(bus: RawBus, length: number, toTopic: (n: number) => string) {
+  return bus.publishBatch(Array.from({ length }, (_, n) => ({ topic: toTopic(n), payload: "x" })));
+}
+
+for (const scheme of ["sqlite", "dir"]) {
+  Deno.test(`requests to a ${scheme}: bus with many topics read few rows`, async (t) => {
+    using directory = temporaryDirectory();
+    await using bus = await openRawBus(`${scheme}:${directory.path}/bus`, { sync: false });
+    const read = (filter: string, from: RawSubscribeOptions["from"]) =>
+      Array.fromAsync(bus.subscribe(filter, { from, until: "now" }), ({ topic }) => topic);
+    const first = await bus.publish("import:first", "kept", { headers: { retain: "true" } });
+    await publishMany(bus, IDS, (n) => `import:${n}`);
+    const middle = await bus.publish("door.1.status", "x");
+    await publishMany(bus, 2 * IDS, (n) => `metrics.${n % 5}`);
+    const last = await bus.publish("door.2.status", "x");
+    await bus.summary?.();
+
+    await t.step(
+      "the last events of a quiet type",
+      () => assertCheap(() => read("import:*", { last: 2 }), [`import:${IDS - 2}`, `import:${IDS - 1}`]),
+    );
+    await t.step("a resume of a quiet type", () => assertCheap(() => read("import:*", { after: middle.id }), []));
+    await t.step(
+      "a filter without a prefix",
+      () => assertCheap(() => read("*.*.status", "start"), ["door.1.status", "door.2.status"]),
+    );
+    await t.step("retained events", () => assertCheap(() => read("import:*", "retained"), ["import:first"]));
+    await t.step(
+      "the counts of one topic",
+      () =>
+        assertCheap(() => bus.summary?.(["door.1.>"]), [{
+          topic: "door.1.status",
+          events: 1,
+          bytes: 1,
+          first: middle.time,
+          last: middle.time,
+        }]),
+    );
+    await t.step(
+      "the totals",
+      () =>
+        assertCheap(() => bus.totals?.(), {
+          events: 3 * IDS + 3,
+          topics: IDS + 8,
+          bytes: 3 * IDS + 6,
+          first: first.time,
+          last: last.time,
+          pruned: undefined,
+        }),
+    );
+    await t.step("a file in topics/", async () => {
+      await using served = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
+      const cat = async (name: string) =>
+        (await callOllie(["9p", "-a", served.addresses[0], "read", `topics/${name}`])).stdout;
+      await assertCheap(() => Promise.all(["import:first", "import:*", ".git"].map(cat)), ["kept", "", ""]);
+    });
+    await t.step("keep-latest with nothing to remove", async () => {
+      const prune = async (olderThanMs: number) => (await bus.prune?.({ olderThanMs, keepLatest: true }))?.events;
+      await assertCheap(() => prune(86_400_000), 0);
+      assert.equal(await prune(0), 2 * IDS - 5);
+      await assertCheap(() => prune(0), 0);
+    });
+    await t.step("the latest events among emptied topics", async () => {
+      await bus.prune?.({ keep: 1 });
+      await assertCheap(() => read("import:*", "latest"), ["import:first"]);
+    });
+  });
+}
