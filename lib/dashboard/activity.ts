@@ -106,9 +106,9 @@ export class Activity {
    *
    * @throws {BusError} If the hub refuses.
    */
-  async readStored(read: ReadStored, signal: AbortSignal): Promise<void> {
+  async readStored(read: ReadStored, signal: AbortSignal, maxEvents = MAX_STORED_EVENTS): Promise<void> {
     const { events, characters } = this.#received;
-    const last = Math.min(MAX_STORED_EVENTS, Math.ceil(MAX_STORED_CHARACTERS * (events || 1) / (characters || 1)));
+    const last = Math.min(maxEvents, Math.ceil(MAX_STORED_CHARACTERS * (events || 1) / (characters || 1)));
     for (const counts of [this.#countsBySecond, this.#countsByMinute, this.#topicCountsBySecond]) counts.clear();
     this.#countedIds.clear();
     [this.#firstEventAt, this.#lastEventAt, this.#completeSince, this.#gaps] = [Infinity, -Infinity, Date.now(), []];

@@ -13,7 +13,7 @@ import { createUrlTransport } from "../backends/hub/transport.ts";
 import type { Published, RawSubscribeOptions } from "../core/bus/bus.ts";
 import { GapError } from "../core/event/errors.ts";
 import { checkTopic } from "../core/event/topic.ts";
-import { filterCovers } from "../core/filter/filter.ts";
+import { filterCovers, isLiteral } from "../core/filter/filter.ts";
 import { BusError, classifyHttpStatus } from "../platform/errors/bus_error.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
 import { formatJsonEnvelope } from "../protocols/hub/envelope.ts";
@@ -117,7 +117,8 @@ export class Connection {
    */
   readonly read: ReadStored = (request, onEvent, signal) => {
     const mayRead = (filter: string) => this.#filters.some((allowed) => filterCovers(allowed, filter));
-    const filters = request.filters.every(mayRead) ? request.filters : this.#filters;
+    const wanted = request.filters.filter((filter) => !isLiteral(filter) || mayRead(filter));
+    const filters = wanted.every(mayRead) ? wanted : this.#filters;
     return readStored(HUB_ADDRESS, { ...request, filters }, onEvent, signal);
   };
 
@@ -230,6 +231,12 @@ export interface AccessInfo {
   readonly clients?: number;
   /** Why the hub cannot use its bus; `undefined` if it can. */
   readonly outage?: string;
+}
+
+/** Returns whether the user may read too many topics to load them all; `false` if the hub does not answer. */
+export function fetchHasManyTopics(): Promise<boolean> {
+  return fetch(`${resolveHubPath(HUB_ADDRESS, "access")}?include=topics`)
+    .then((response) => response.json()).then(({ hasManyTopics }) => hasManyTopics === true, () => false);
 }
 
 /**

@@ -10,17 +10,20 @@ import { isExpired } from "../core/event/headers.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
 import { parseEpochMs } from "../platform/time/clock.ts";
 import { Activity } from "./activity.ts";
-import { Connection, type ConnectionState } from "./connection.ts";
+import { Connection, type ConnectionState, fetchHasManyTopics } from "./connection.ts";
 import { HistoryPager } from "./events/history_pager.ts";
 import type { PageEvent } from "./events/ring.ts";
+import type { ReadStored } from "./events/stored.ts";
 import { Tail } from "./events/tail.ts";
-import { isFiltered, period, search, selection, view } from "./events/view.ts";
+import { isFiltered, period, search, searchText, selection, view } from "./events/view.ts";
 import { formatEventTime, formatLocalTime } from "./format.ts";
 import { throttleRender } from "./throttle_render.ts";
 import { Topics } from "./topics.ts";
 
 /** Maximum number of topics: with their last events, they take 80 MB at most, and usually a tenth of that. */
 const MAX_TOPICS = 20_000;
+/** Number of stored events that the page loads from a bus with many topics. */
+const LARGE_BUS_EVENTS = 3000;
 /** Maximum number of topics whose stored events a search asks for by name. */
 const MAX_CANDIDATE_TOPICS = 100;
 /** Time between the last key that the user types and the request for stored events, in milliseconds. */
@@ -57,10 +60,16 @@ export const activity = new Activity(Date.now());
 export const recentSeconds = computed(() => activity.listRecentSeconds(topicsClock.value.getTime()));
 /** The last event of each topic. */
 export const topics = new Topics(MAX_TOPICS);
+/** Whether {@linkcode topics} began with only the recently active topics of a large bus. */
+export const hasOnlyRecentTopics = signal(false);
+/** The results of the search on a large bus. They are separate, so that they do not displace the recent topics. */
+export const foundTopics = signal<Topics | undefined>(undefined);
+/** Whether the hub is still sending {@linkcode foundTopics}. */
+export const isSearchingTopics = signal(false);
 /** The topics that match the search, as of the last second. */
 export const matchingTopics = computed(() => {
   topicsClock.value;
-  return topics.listMatching(search.value);
+  return (foundTopics.value ?? topics).listMatching(search.value);
 });
 
 /** When the connection was lost last, in milliseconds. */
@@ -77,6 +86,7 @@ export const connection: Connection = new Connection({
   onSubscribed: () => loginCount.value++,
   onEvent(event, isLive) {
     topics.add(event);
+    addFoundTopic(event);
     if (isExpired(event)) return;
     activity.add(event, isLive);
     tail.add(event);
@@ -108,27 +118,45 @@ const drawTopics = throttleRender(() => topicsClock.value = new Date());
 effect(() => {
   if (loginCount.value === 0 || !storesEvents.value) return;
   const readController = new AbortController();
-  const { signal } = readController;
-  const activityLoaded = activity.readStored(connection.read, signal).then(draw, (error) => {
-    notice.value = `Cannot load stored events: ${errorMessage(error)}. The chart counts only new events.`;
-  });
-  // Without its last stored event, a quiet topic would be missing from the table.
-  const add = (event: PageEvent) => {
-    topics.add(event);
-    return true;
-  };
-  const topicsLoaded = connection.read({ filters: [">"], from: "latest" }, add, signal).then(draw, (error) => {
-    notice.value = `Cannot load the list of topics: ${errorMessage(error)}. Each topic appears with its next event.`;
-  });
-  Promise.all([activityLoaded, topicsLoaded]).then(() => loadCount.value++);
+  loadStored(readController.signal).then(() => loadCount.value++);
   return () => readController.abort();
+});
+
+// On a large bus, asks the hub for the topics that match the search.
+effect(() => {
+  if (!hasOnlyRecentTopics.value || searchText.value === "") return;
+  const { filters, texts } = search.value;
+  const found = foundTopics.value = new Topics(MAX_TOPICS);
+  for (const topic of topics.listMatching(search.value)) found.add({ ...topic, topic: topic.name, id: undefined });
+  isSearchingTopics.value = true;
+  const readController = new AbortController();
+  const timer = setTimeout(async () => {
+    // A search without wildcards may be the name of a topic. If it is not a valid one, the read fails.
+    const request = { filters: filters.length > 0 ? filters : [searchText.value], texts, from: "latest" } as const;
+    try {
+      await connection.read(request, addFoundTopic, readController.signal);
+      draw();
+    } catch (error) {
+      if (filters.length > 0) notice.value = `Cannot search all topics: ${errorMessage(error)}.`;
+    }
+    if (!readController.signal.aborted) isSearchingTopics.value = false;
+  }, SEARCH_DEBOUNCE_MS);
+  return () => {
+    clearTimeout(timer);
+    readController.abort();
+    foundTopics.value = undefined;
+    isSearchingTopics.value = false;
+  };
 });
 
 // Updates the lists of events when the search, the topic or the period changes.
 effect(() => {
   const [selected, selectedPeriod, isHistory] = [selection.value, period.value, showsHistory.value];
   const addsStored = canReadHistory.value && !isHistory && isFiltered.value;
+  // A search for text reads the events of the matching topics, so it waits until the hub has found them.
+  const awaitsTopics = addsStored && search.value.filters.length === 0 && isSearchingTopics.value;
   untracked(() => tail.filter(selected.matches, addsStored));
+  if (awaitsTopics) return;
   const readController = new AbortController();
   const timer = setTimeout(() => {
     if (isHistory) historyPager.show(selectedPeriod, selected);
@@ -143,12 +171,44 @@ effect(() => {
 
 tick();
 
+/** Fills the chart and the table of topics. On a large bus, the table has only the topics of the chart's events. */
+async function loadStored(signal: AbortSignal): Promise<void> {
+  const isLarge = await fetchHasManyTopics();
+  if (signal.aborted) return;
+  hasOnlyRecentTopics.value = isLarge;
+  const readTopics: ReadStored = (request, onEvent) =>
+    connection.read(request, (event) => {
+      // The chart also probes for the oldest event, which may not be the last of its topic.
+      if (request.from !== "start") topics.add(event);
+      return onEvent(event);
+    }, signal);
+  const counted = isLarge
+    ? activity.readStored(readTopics, signal, LARGE_BUS_EVENTS)
+    : activity.readStored(connection.read, signal);
+  const activityLoaded = counted.then(draw, (error) => {
+    notice.value = `Cannot load stored events: ${errorMessage(error)}. The chart counts only new events.`;
+  });
+  if (isLarge) return await activityLoaded;
+  // Without its last stored event, a quiet topic would be missing from the table.
+  await readTopics({ filters: [">"], from: "latest" }, () => true, signal).then(draw, (error) => {
+    notice.value = `Cannot load the list of topics: ${errorMessage(error)}. Each topic appears with its next event.`;
+  });
+  await activityLoaded;
+}
+
+function addFoundTopic(event: PageEvent): true {
+  // An event that does not match still replaces the earlier one of its topic.
+  const found = foundTopics.value;
+  if (found && (found.has(event.topic) || search.value.matches(event.topic, event.line))) found.add(event);
+  return true;
+}
+
 /** Returns the view's filters. A search for text has none: this then returns the latest topics that match the text. */
 function listCandidateFilters(): readonly string[] {
   const hasFilters = view.value.topic !== undefined || search.value.filters.length > 0;
   return hasFilters
     ? selection.value.filters
-    : matchingTopics.value.slice(-MAX_CANDIDATE_TOPICS).map(({ name }) => name);
+    : (foundTopics.value ?? topics).listMatching(search.value).slice(-MAX_CANDIDATE_TOPICS).map(({ name }) => name);
 }
 
 function draw(): void {
@@ -159,6 +219,7 @@ function draw(): void {
 /** Draws the parts that change with time, at the start of every second. */
 function tick(): void {
   topics.dropExpired();
+  foundTopics.value?.dropExpired();
   draw();
   setTimeout(tick, 1010 - Date.now() % 1000);
 }

@@ -11,7 +11,7 @@ import { formatPayloadPreview } from "./events/payload.ts";
 import { navigate, search, selectedTopic } from "./events/view.ts";
 import { formatAge, formatCount, formatEventTime, formatRate } from "./format.ts";
 import { computeTopicRates, formatSparklinePath, SPARKLINE_HEIGHT, SPARKLINE_SECONDS } from "./rates.ts";
-import { matchingTopics, recentSeconds, topics } from "./state.ts";
+import { foundTopics, hasOnlyRecentTopics, isSearchingTopics, matchingTopics, recentSeconds, topics } from "./state.ts";
 import { createTopicOrder, selectTopTopics, type SortColumn, type Topic } from "./topics.ts";
 import { Button, NameCell, Panel } from "./widgets/controls.tsx";
 import { Scroller, useStableOrder, useViewport } from "./widgets/scroller.tsx";
@@ -99,7 +99,7 @@ function Row({ topic, index }: { topic: Topic; index: number }) {
   // Rows count from 1, and the head of the table is the first.
   return (
     <tr aria-rowindex={index + 2} class={rate === 0 ? "quiet" : ""} onClick={toggleSelection}>
-      <NameCell name={name} shared={topics.getSharedLength(name)} aria-pressed={isSelected} />
+      <NameCell name={name} shared={(foundTopics.value ?? topics).getSharedLength(name)} aria-pressed={isSelected} />
       <td class="payload code cut">{useMemo(() => formatPayloadPreview(line), [line])}</td>
       <td class="number rate">
         <svg viewBox={`0 0 ${SPARKLINE_SECONDS} ${SPARKLINE_HEIGHT}`} aria-hidden="true">
@@ -116,7 +116,14 @@ function Row({ topic, index }: { topic: Topic; index: number }) {
 
 function formatTopicCount(matching: number): string {
   const { size, overflowed } = topics;
+  if (foundTopics.value !== undefined) {
+    if (isSearchingTopics.value) return "searching…";
+    if (foundTopics.value.overflowed) return `the last ${formatCount(matching)} found; narrow the search for others`;
+    if (search.value.filters.length > 0) return `${formatCount(matching)} of all topics`;
+    return `${formatCount(matching)} found; a filter searches all topics`;
+  }
   if (size === 0) return "";
+  if (hasOnlyRecentTopics.value) return `${formatCount(size)} recently active; a filter searches all topics`;
   const all = overflowed ? `the ${formatCount(size)} most recently active` : formatCount(size);
   return search.value.filters.length === 0 && !search.value.hasText ? all : `${formatCount(matching)} of ${all}`;
 }
