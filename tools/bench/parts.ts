@@ -2,6 +2,7 @@
  * The parts of the benchmarks, one for each table of docs/benchmarks.md. As a program, `parts.ts NAME DIRECTORY` runs
  * one part and prints its table.
  */
+import { benchAged } from "./aged.ts";
 import { benchApplication } from "./application/mod.ts";
 import { benchDashboard } from "./dashboard.ts";
 import { benchDirectory } from "./directory.ts";
@@ -30,6 +31,7 @@ export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>
   durable: benchDurable,
   sqlite: benchSqlite,
   questions: benchSqliteQueries,
+  aged: benchAged,
   million: benchMillion,
   retention: benchRetention,
   home: benchHome,

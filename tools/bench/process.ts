@@ -13,6 +13,12 @@ export function readCpuMs(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS;
 }
 
+/** Returns the processor time of the current threads of a process in milliseconds, finer than a tick. */
+export function readPreciseCpuMs(pid: number): number {
+  const readNs = ({ name }: Deno.DirEntry) => parseInt(Deno.readTextFileSync(`/proc/${pid}/task/${name}/schedstat`));
+  return Array.from(Deno.readDirSync(`/proc/${pid}/task`), readNs).reduce((a, b) => a + b) / 1e6;
+}
+
 /** Runs a function, and returns the percent of a core that a process has used meanwhile. */
 export async function measureCpuPercent(pid: number, work: () => unknown): Promise<number> {
   const before = readCpuMs(pid);
