@@ -58,7 +58,7 @@ const topicsClock = signal(new Date());
 export const activity = new Activity(Date.now());
 /** The events of each second of the last minute, by topic. */
 export const recentSeconds = computed(() => activity.listRecentSeconds(topicsClock.value.getTime()));
-/** The last event of each topic. */
+/** The last event of each topic that the page has loaded. */
 export const topics = new Topics(MAX_TOPICS);
 /** Whether {@linkcode topics} began with only the recently active topics of a large bus. */
 export const hasOnlyRecentTopics = signal(false);

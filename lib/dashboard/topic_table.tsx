@@ -120,7 +120,7 @@ function formatTopicCount(matching: number): string {
     if (isSearchingTopics.value) return "searching…";
     if (foundTopics.value.overflowed) return `the last ${formatCount(matching)} found; narrow the search for others`;
     if (search.value.filters.length > 0) return `${formatCount(matching)} of all topics`;
-    return `${formatCount(matching)} found; a filter searches all topics`;
+    return `${formatCount(matching)} found among recent topics; for older ones, enter a whole name or a filter`;
   }
   if (size === 0) return "";
   if (hasOnlyRecentTopics.value) return `${formatCount(size)} recently active; a filter searches all topics`;

@@ -94,3 +94,11 @@ for (const scheme of ["sqlite", "dir"]) {
     });
   });
 }
+
+Deno.test("a wildcard reads no events of the topics below its segment", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openRawBus(`sqlite:${directory.path}/bus`, { sync: false });
+  await publishMany(bus, IDS, (n) => n === 0 ? "session.count" : `session.${n}.state`);
+  const events = () => bus.subscribe("session.*", { from: { last: 2 }, until: "now" });
+  await assertCheap(() => Array.fromAsync(events(), ({ topic }) => topic), ["session.count"]);
+});
