@@ -7,10 +7,11 @@
  */
 import { type Signal, useComputed, useSignal } from "@preact/signals";
 import uPlot from "uplot";
+import type { StorageUsage } from "../core/bus/catalog.ts";
 import { parseEpochMs } from "../platform/time/clock.ts";
 import type { Bar } from "./activity.ts";
 import { navigate, view } from "./events/view.ts";
-import { formatCount, formatDuration, formatLocalTime, pluralize } from "./format.ts";
+import { formatCount, formatDuration, formatLocalTime, formatSize, pluralize } from "./format.ts";
 import { activity, canReadHistory, currentTime, showsHistory } from "./state.ts";
 import { DescriptionList, RadioGroup } from "./widgets/controls.tsx";
 import { bindColor, Plot, type PlotOptions } from "./widgets/plot.tsx";
@@ -19,7 +20,7 @@ import { bindColor, Plot, type PlotOptions } from "./widgets/plot.tsx";
 const TIME_SPANS = [[120_000, "2 min"], [3_600_000, "1 h"], [Infinity, "All"]] as const;
 
 /** The chart, with a line that says what it covers. The peak and the total are those of its bars. */
-export function Chart() {
+export function Chart({ storage = {} }: { storage: StorageUsage | undefined }) {
   const span = useSignal<number>(Infinity);
   const bars = useComputed(() => activity.bars(currentTime.value.getTime(), span.value));
   const pointer = useSignal<Pointer>();
@@ -42,6 +43,8 @@ export function Chart() {
             ["now", <b key="now" id="rate-now">{formatCount(rate)}/s</b>],
             ["peak", <span key="peak" id="peak">{formatCount(peak)} in {barDuration}</span>],
             ["total", <span key="total" id="total">{formatCount(total)}</span>],
+            ...toSizeFacts("bus size", "bus-size", storage.bytes),
+            ...toSizeFacts("disk free", "disk-free", storage.freeBytes),
           ]}
         />
       </div>
@@ -132,4 +135,9 @@ function createPlotOptions(bars: () => readonly Bar[], pointer: Signal<Pointer>)
       }],
     },
   };
+}
+
+/** Returns the row of a size, or none if the hub does not report it. */
+function toSizeFacts(name: string, id: string, bytes: number | undefined) {
+  return bytes === undefined ? [] : [[name, <span key={id} id={id}>{formatSize(bytes)}</span>] as const];
 }

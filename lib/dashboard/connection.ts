@@ -11,6 +11,7 @@ import { HubClient } from "../backends/hub/hub_client.ts";
 import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import { createUrlTransport } from "../backends/hub/transport.ts";
 import type { Published, RawSubscribeOptions } from "../core/bus/bus.ts";
+import type { StorageUsage } from "../core/bus/catalog.ts";
 import { GapError } from "../core/event/errors.ts";
 import { checkTopic } from "../core/event/topic.ts";
 import { filterCovers, isLiteral } from "../core/filter/filter.ts";
@@ -229,6 +230,8 @@ export interface AccessInfo {
   readonly subscribe: readonly string[];
   /** Number of connected clients; `undefined` if the user may not see them. */
   readonly clients?: number;
+  /** The size of the bus, if it is on the disk of the hub, and the user may read all topics. */
+  readonly storage?: StorageUsage;
   /** Why the hub cannot use its bus; `undefined` if it can. */
   readonly outage?: string;
 }

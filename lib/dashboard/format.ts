@@ -65,7 +65,8 @@ export function formatDuration(milliseconds: number): string {
 export function formatSize(bytes: number): string {
   if (bytes < 1024) return pluralize(bytes, "byte");
   if (bytes < 1024 * 1024) return `${(bytes / 1024).toFixed(1)} KiB`;
-  return `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
+  if (bytes < 1024 ** 3) return `${(bytes / 1024 ** 2).toFixed(1)} MiB`;
+  return `${(bytes / 1024 ** 3).toFixed(1)} GiB`;
 }
 
 /** Formats a time in milliseconds since 1970 as a local time, to the second. It has the date unless that is today. */

@@ -19,7 +19,7 @@ import { Groups } from "./work/groups.tsx";
 
 function Page() {
   const showsClients = useSignal(false);
-  const { clients, outage } = useAccessInfo(showsClients.value) ?? {};
+  const { clients, storage, outage } = useAccessInfo(showsClients.value) ?? {};
   return (
     <>
       <header>
@@ -40,7 +40,7 @@ function Page() {
       <Notice />
       <SearchBar />
       <main>
-        <Chart />
+        <Chart storage={storage} />
         <div class="hub">
           <Groups />
           <Scheduled />

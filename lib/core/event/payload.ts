@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { refuseEvent } from "../../platform/errors/bus_error.ts";
 import { OversizedEventError } from "./errors.ts";
 import type { RawEvent } from "./event.ts";
@@ -61,4 +62,9 @@ export function enforcePayloadLimit(busName: string, event: RawEvent): RawEvent 
 function describeType(value: unknown): string {
   const name = Object.prototype.toString.call(value).slice("[object ".length, -1);
   return value === null || value === undefined ? String(value) : `${/^[AEIO]/.test(name) ? "an" : "a"} ${name}`;
+}
+
+/** Returns the bytes of a payload, without encoding a text. */
+export function measurePayload(payload: Uint8Array | string): number {
+  return typeof payload === "string" ? measureUtf8(payload) : payload.length;
 }

@@ -246,3 +246,10 @@ function toCivilDate(days: number): [year: number, month: number, day: number] {
   const day = dayOfYear - Math.floor((153 * monthFromMarch + 2) / 5) + 1;
   return [era * 400 + yearOfEra + (month <= 2 ? 1 : 0), month, day];
 }
+
+/** Returns the earliest of some times of events, without those that are empty or `undefined`. */
+export function findEarliestTime(times: Iterable<string | undefined>): string | undefined {
+  let earliest: string | undefined;
+  for (const time of times) if (time && (earliest === undefined || time < earliest)) earliest = time;
+  return earliest;
+}

@@ -29,8 +29,6 @@ const FORBIDDEN_JOB_DELAY_MS = { first: 10, longest: 10_000 };
 export interface JobClient {
   /** Name of the worker, unless the request has one. */
   readonly name: string;
-  /** IP address of the client, if it is known. */
-  readonly address?: string;
   /** Decides what the client may do; `undefined` on 9P, which has no authentication. */
   readonly visitor: Visitor | undefined;
   /** Returns the number of jobs that the client wants to have at once. The bus may prefetch up to that many. */
@@ -68,7 +66,7 @@ export class JobSession {
     client.visitor?.checkJoin(request);
     const { group, filters, options } = request;
     const worker = [client.visitor?.name, options.worker ?? client.name].filter(Boolean).join(" ");
-    this.#jobs = bus.work(group, filters, { ...options, worker, address: client.address, proxy: true });
+    this.#jobs = bus.work(group, filters, { ...options, worker, address: client.visitor?.record.address, proxy: true });
     const { capacity } = client;
     if (capacity && this.#jobs instanceof WorkerJobs) this.#jobs.countSpareCapacity = () => capacity() - this.size - 1;
   }

@@ -1,11 +1,13 @@
-/** The dashboard of docs/grafana.json, on a real Prometheus that reads a real hub. */
+/** The dashboard of docs/grafana.json and the alerts of monitoring.md, on a real Prometheus. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
+import { shell } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { readExamples } from "./examples.ts";
 
 /** A part of the dashboard. */
 interface Panel {
@@ -16,6 +18,8 @@ interface Panel {
 const { panels }: { panels: readonly Panel[] } = JSON.parse(
   Deno.readTextFileSync(new URL("../../../docs/grafana.json", import.meta.url)),
 );
+
+const [ALERT_RULES] = readExamples("docs/reference/monitoring.md", "\n## Alerts\n", "yaml");
 
 /** A Prometheus that reads a hub five times a second. */
 class Prometheus implements AsyncDisposable {
@@ -92,11 +96,47 @@ Deno.test("every expression of the dashboard has a value on a real Prometheus", 
   }
 });
 
-Deno.test("the expressions of the dashboard name only metrics that the hub has", async () => {
-  await using hub = await HubProcess.start();
-  const metrics = await (await fetch(`${hub.url}/metrics`)).text();
-  const named = JSON.stringify(panels).matchAll(/\bollie_(?!group_)\w+/g);
+Deno.test("the dashboard and the alerts name only metrics that the hub has", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await using jobs = bus.work("resize", "color");
+  await jobs.ready;
+  await using hub = await HubProcess.start(directory.path);
+  let metrics = "";
+  await until(
+    "the counts of the group",
+    async () => (metrics = await (await fetch(`${hub.url}/metrics`)).text()).includes("resize"),
+  );
+  const named = (JSON.stringify(panels) + ALERT_RULES).matchAll(/\bollie_\w+/g);
   for (const name of new Set(Array.from(named, ([name]) => name))) {
     assert.match(metrics, new RegExp(`^${name}[ {]`, "m"));
   }
+});
+
+Deno.test("each alert fires for a hub in trouble, and none for a healthy one", async () => {
+  using directory = temporaryDirectory();
+  const samples = {
+    ollie_max_lag_seconds: { healthy: "0x28 90 90", troubled: "0+60x30" },
+    ollie_disk_available_bytes: { healthy: "50000000000-1000x30", troubled: "50000000000-500000000x30" },
+    ollie_group_dead: { healthy: "0x30", troubled: "1x30" },
+    ollie_group_waiting: { healthy: "5x30", troubled: "5x30" },
+    ollie_group_retrying: { healthy: "0x30", troubled: "0x30" },
+    ollie_group_workers: { healthy: "1x30", troubled: "0x30" },
+  };
+  const test = {
+    interval: "1m",
+    input_series: Object.entries(samples).flatMap(([name, hubs]) =>
+      Object.entries(hubs).map(([hub, values]) => ({ series: `${name}{instance="${hub}"}`, values }))
+    ),
+    promql_expr_test: [{
+      expr: 'count by (instance) (ALERTS{alertstate="firing"})',
+      eval_time: "30m",
+      exp_samples: [{ labels: '{instance="troubled"}', value: 4 }],
+    }],
+  };
+  Deno.writeTextFileSync(`${directory.path}/rules.yml`, ALERT_RULES);
+  Deno.writeTextFileSync(`${directory.path}/test.yml`, JSON.stringify({ rule_files: ["rules.yml"], tests: [test] }));
+  const script = "promtool check rules rules.yml && promtool test rules test.yml";
+  const { code, stdout, stderr } = await shell(script, { cwd: directory.path });
+  assert.equal(code, 0, stdout + stderr);
 });

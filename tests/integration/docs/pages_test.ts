@@ -7,7 +7,7 @@ import { parseExamples, runPage, runsHere } from "../../support/page.ts";
 
 /** Pages with tests of their own: they need events, servers or handlers that they do not make. */
 const TESTED_ELSEWHERE =
-  /\/(9p|access|files|history|home-server|http|hub|install|iroh|monitoring|mqtt|ntfy|redis|scale|webhooks|work|\w+-protocol|systemd\/README)\.md$/;
+  /\/(9p|access|files|history|home-server|http|hub|install|iroh|monitoring|mqtt|ntfy|redis|scale|troubleshooting|webhooks|work|\w+-protocol|systemd\/README)\.md$/;
 
 /** Debian's NATS is too old for a move. */
 const CURRENT_NATS = `nats-server() { ${NatsServer.program} "$@"; }\n`;

@@ -52,7 +52,7 @@ Deno.test("an event stream sends nothing while its name sits out", async () => {
     await bus.publish("room", "1");
     await root.event();
     const metrics = await (await fetch(`${hub.url}/metrics`, { headers: authorize("root") })).text();
-    assert.match(metrics, /^ollie_events_delivered_total\{.*stream.*\} 1$/m);
+    assert.match(metrics, /^ollie_events_delivered_total\{interface="http"\} 1$/m);
   }
   assert.equal(JSON.parse((await eve.event()).data).payload, 1);
 });

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { MemoryBudget } from "../../../lib/platform/runtime/memory_budget.ts";
 import { formatMessage } from "../../../lib/protocols/ninep/format.ts";
 import type { OpenMode } from "../../../lib/servers/ninep/tree/file.ts";
+import { ClientRecord, Traffic } from "../../../lib/servers/shared/clients.ts";
 import { Conversation, parseMessage } from "./transcript.ts";
 
 export async function attached(path: string, msize = 8192, version = "9P2000.u"): Promise<Conversation> {
@@ -26,5 +27,13 @@ export async function write(conversation: Conversation, fid: number, data: Uint8
 
 /** Returns how a client has opened a file for writing, and perhaps for reading. */
 export function openMode({ read }: { readonly read: boolean }): OpenMode {
-  return { read, write: true, dialect: "9P2000", iounit: 100, isCloned: false, memory: new MemoryBudget(1e6) };
+  return {
+    read,
+    write: true,
+    dialect: "9P2000",
+    client: new ClientRecord(new Traffic("9p")),
+    iounit: 100,
+    isCloned: false,
+    memory: new MemoryBudget(1e6),
+  };
 }

@@ -37,6 +37,7 @@ import {
 import { listen } from "../../../lib/servers/ninep/server/listen.ts";
 import { NinepServer, type NinepServerOptions } from "../../../lib/servers/ninep/server/server.ts";
 import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
+import { getTraffic } from "../../../lib/servers/shared/clients.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { encodeMessage } from "./encode_message.ts";
@@ -65,7 +66,11 @@ export function serve(
     : kind;
   const log: string[] = [];
   const tree: EventTree = new EventTree(bus, { stats: () => ({ connections: server.connections, fids: server.fids }) });
-  const server: NinepServer = new NinepServer(tree.root, { log: (line) => log.push(line), ...options });
+  const server: NinepServer = new NinepServer(tree.root, {
+    traffic: getTraffic(bus, "9p"),
+    log: (line) => log.push(line),
+    ...options,
+  });
   const path = `${directory.path}/s`;
   const listening = listen({ transport: "unix", path });
   const accepting = (async () => {

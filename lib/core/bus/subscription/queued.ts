@@ -14,6 +14,7 @@ import {
   estimateQueuedBytes,
   EVENT_OVERHEAD_BYTES,
   type EventOrError,
+  findEventTime,
   PullSubscription,
   type ReaderOptions,
 } from "./subscription.ts";
@@ -146,6 +147,10 @@ export class QueuedSubscription extends PullSubscription implements BudgetedQueu
 
   get bufferedBytes(): number {
     return this.#bytes;
+  }
+
+  get unreadTime(): string | undefined {
+    return findEventTime(this.#queue.first?.content);
   }
 
   /**

@@ -283,3 +283,9 @@ export abstract class PullSubscription<Event extends EventKey = RawEvent> {
     return this;
   }
 }
+
+/** Returns the time of an event, or of the event for which an error stands. */
+export function findEventTime(content: EventKey | GapError | UnreadableEventError | undefined): string | undefined {
+  if (content instanceof GapError) return content.until.time;
+  return content instanceof UnreadableEventError ? content.event?.time : content?.time;
+}

@@ -41,7 +41,7 @@ export async function serveHistory(
 async function readPage(
   filter: string,
   range: Pick<HistoryQuery, "before" | "limit">,
-  { request, bus, visitor, address, responses }: RequestContext,
+  { request, bus, visitor, responses }: RequestContext,
 ): Promise<HistoryPage> {
   const filters = toFilterList(filter);
   visitor.checkSubscribe(filter);
@@ -49,7 +49,7 @@ async function readPage(
   const end = (reason = "this hub is closing") =>
     controller.abort(new HttpError(503, `cannot read the page: ${reason}; retry later`));
   const response = responses.add(
-    { visitor, address, kind: "poll", filters },
+    { visitor, kind: "poll", filters },
     () => ({ end: (error) => end(error?.message) }),
   );
   request.signal.addEventListener("abort", () => end("the client has left"));

@@ -62,7 +62,7 @@ export class HttpJobs {
    * @throws {BusError} If the client may not join the group, or the group refuses the worker.
    */
   async take(context: GroupRequest, { query }: Input<typeof TAKE_JOB>): Promise<Response> {
-    const { request, group, address, bus, visitor, responses } = context;
+    const { request, group, bus, visitor, responses } = context;
     const { filter: filters, wait, lease: leaseMs, format: named, payload: encoding, ...fields } = query;
     const { backoff: backoffMs, grace: graceMs, "limit-per-id": limitPerId, ...options } = fields;
     const workRequest = { group, filters, options: { ...options, backoffMs, graceMs, limitPerId } };
@@ -73,7 +73,7 @@ export class HttpJobs {
     // It takes a millisecond to open a group.
     if (isTurnOver()) await waitForTurn();
 
-    const session = new JobSession(bus, workRequest, { name: "HTTP client", address, visitor });
+    const session = new JobSession(bus, workRequest, { name: "HTTP client", visitor });
     this.#waitingSessions.add(session);
     try {
       await session.ready;
@@ -82,7 +82,7 @@ export class HttpJobs {
       await visitor.refresh();
       visitor.checkJoin(workRequest);
       const isPermitted = () => visitor.findJoinRefusal(workRequest) === undefined;
-      const reader = { request, visitor, address, kind: "worker", filters: filters ?? [], group, isPermitted } as const;
+      const reader = { request, visitor, kind: "poll", filters: filters ?? [], group, isPermitted } as const;
       const secret = crypto.randomUUID();
       const job = await responses.waitForEvent(reader, wait * 1000, async (signal) => {
         const taken = await session.take(signal);

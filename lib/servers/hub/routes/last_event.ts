@@ -40,7 +40,7 @@ export const PAYLOAD_SECURITY_HEADERS = {
  * @throws {BusError} If it cannot be read, or the client may not read it.
  */
 export async function serveLastEvent(
-  { request, address, bus, visitor, responses }: RequestContext,
+  { request, bus, visitor, responses }: RequestContext,
   { params: { topic }, query, headers }: Input<typeof GET_LAST_EVENT>,
 ): Promise<Response> {
   visitor.checkSubscribe(topic);
@@ -54,7 +54,7 @@ export async function serveLastEvent(
   const mayReceive = ({ payload }: RawEvent) => visitor.mayReceive(topic, payload);
   const last = stored !== undefined && mayReceive(stored) ? stored : undefined;
   const isModified = last !== undefined && !matchesEtag(last, ifNoneMatch);
-  const client = { request, visitor, address, kind: "poll", filters: [topic] } as const;
+  const client = { request, visitor, kind: "poll", filters: [topic] } as const;
   const next = isModified || waitMs === 0 ? undefined : await responses.waitForEvent(client, waitMs, async (signal) => {
     // The subscription replays the latest event, so an event published since `findLastEvent` returned is not missed.
     for await (const event of bus.subscribe(topic, { from: "latest", signal, ...REJECT_ON_LOSS })) {

@@ -40,8 +40,6 @@ const READY_TIMEOUT_MS = 1000;
 /** The hub and the client, for one response. */
 export interface RequestContext {
   readonly request: Request;
-  /** The IP address of the client, if it is known. */
-  readonly address: string | undefined;
   /** The bus that has the events. */
   readonly bus: RawBus;
   /** Decides what the client may do. */
@@ -59,7 +57,7 @@ export interface RequestContext {
  * @throws {FilterError} If one of the filters is not a filter.
  */
 export async function serveEventStream(
-  { request, address, bus, visitor, responses }: RequestContext,
+  { request, bus, visitor, responses }: RequestContext,
   { query, headers }: Input<typeof SUBSCRIBE_MANY>,
   filter?: string,
 ): Promise<Response> {
@@ -73,7 +71,7 @@ export async function serveEventStream(
 
   const open = async (from: typeof streamRequest.from, warning?: string) => {
     const kind = isBounded(streamRequest) ? "poll" : "stream";
-    const client = { visitor, address, kind } as const;
+    const client = { visitor, kind } as const;
     const stream = openEventStream(responses, client, { ...streamRequest, bus, from, format, warning });
     // A client that has the head of the response must not miss an event.
     let position: Position | undefined;

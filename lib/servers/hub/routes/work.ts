@@ -103,7 +103,7 @@ export class WorkRoutes {
     const workers = await this.#singleFlight.runShared(`${group}/workers`, () => requireGroups(context).workers(group));
     return createJsonResponse<typeof WORKER>(workers.map((worker) => ({
       ...worker,
-      address: visitor.mayReadAddresses(context.address) ? worker.address : undefined,
+      address: visitor.mayReadAddresses ? worker.address : undefined,
       jobs: worker.jobs.filter(({ topic }) => visitor.mayRead(topic)),
     })));
   }

@@ -93,7 +93,6 @@ export class SessionJobs {
     }
     const client = {
       name: `connection ${this.#session.id}`,
-      address: this.#session.address,
       visitor: this.#session.visitor,
       capacity: () => worker.capacity,
     };

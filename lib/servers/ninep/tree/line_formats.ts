@@ -11,9 +11,8 @@ import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_l
 import { limitProducer } from "../../../core/bus/publish/options.ts";
 import { adaptTextMark } from "../../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
-import { validatePayload } from "../../../core/event/payload.ts";
+import { measurePayload, validatePayload } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
-import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { decodeClientText, REFUSED_PREFIX } from "../../../protocols/ninep/bus_error.ts";
@@ -111,7 +110,7 @@ export function parseJsonLine(line: Uint8Array, capabilities: Capabilities): Ser
 function checkEvent(event: SeriesEvent): SeriesEvent {
   const { topic, payload } = event;
   checkTopic(topic);
-  const bytes = typeof payload === "string" ? measureUtf8(payload) : payload.length;
+  const bytes = measurePayload(payload);
   try {
     if (bytes > MAX_PAYLOAD_BYTES) validatePayload(topic, payload);
   } catch (error) {

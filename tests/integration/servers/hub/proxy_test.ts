@@ -112,7 +112,7 @@ function testBehind(name: WebServerName): void {
     for (const url of [`http://127.0.0.1:${server.port}/ollie`, hub.url]) {
       const stream = await fetch(`${url}/sub/color`, { client, headers: { "x-forwarded-for": "192.0.2.7" } });
       const { stdout } = await ollie(["clients", hub.url.replace("http:", "ws:")]);
-      assert.match(stdout, /^http-\d+\tstream\t\t127\.0\.0\.2\t[^\n]*\n$/);
+      assert.match(stdout, /^http-\d+\thttp\t\t127\.0\.0\.2\t[^\n]*\n$/);
       await stream.body?.cancel();
       await hub.untilMetric("streams", 0);
     }

@@ -9,6 +9,7 @@ import type { Directory, File, OpenFile, OpenMode } from "../../../../lib/server
 import { PublishResults } from "../../../../lib/servers/ninep/tree/pub.ts";
 import { RecordReads } from "../../../../lib/servers/ninep/tree/records.ts";
 import { createStat } from "../../../../lib/servers/ninep/tree/stat.ts";
+import { ClientRecord, Traffic } from "../../../../lib/servers/shared/clients.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { event } from "../scripted.ts";
@@ -17,6 +18,7 @@ const how = (memory: MemoryBudget): OpenMode => ({
   read: true,
   write: false,
   dialect: "9P2000",
+  client: new ClientRecord(new Traffic("9p")),
   iounit: 100,
   isCloned: false,
   memory,

@@ -8,6 +8,7 @@ import { realTime } from "../../../../lib/platform/time/clock.ts";
 import { NinepServer } from "../../../../lib/servers/ninep/server/server.ts";
 import { NinepSession } from "../../../../lib/servers/ninep/server/session.ts";
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";
+import { ClientRecord, Traffic } from "../../../../lib/servers/shared/clients.ts";
 import type { Published } from "../../../../mod.ts";
 import { encodeMessage } from "../../../servers/ninep/encode_message.ts";
 import { event, ScriptedBus } from "../../../servers/ninep/scripted.ts";
@@ -231,6 +232,7 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
   const connect = (bytes: Uint8Array) => {
     const stream = new Sent(encoded('Tversion tag NOTAG msize 1000000 version "9P2000"'), bytes);
     const session = new NinepSession(stream, {
+      client: new ClientRecord(new Traffic("9p")),
       root: new EventTree(new ScriptedBus()).root,
       maxMessageBytes: 1_000_000,
       maxFids: 1,
@@ -272,6 +274,7 @@ Deno.test("if unread replies take too much memory, the server closes the connect
     const stream = new Sent(...requests.map((message) => encodeMessage(message, "9P2000")));
     stream.write = ({ length }) => length < 1000 ? Promise.resolve(length) : new Promise(() => {});
     const session = new NinepSession(stream, {
+      client: new ClientRecord(new Traffic("9p")),
       root: new EventTree(new ScriptedBus([[event("1", new Uint8Array(200_000))]])).root,
       maxMessageBytes: 1_000_000,
       maxFids: 2,
@@ -309,6 +312,7 @@ Deno.test("fids, filters and requests that wait count for the memory of a connec
   const memory = new MemoryBudget(1000);
   let received = 0;
   const session = new NinepSession(stream, {
+    client: new ClientRecord(new Traffic("9p")),
     root: new EventTree(new ScriptedBus()).root,
     maxMessageBytes: 8192,
     maxFids: 10,

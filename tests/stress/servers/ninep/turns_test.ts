@@ -8,6 +8,7 @@ import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts"
 import { EventTree } from "../../../../lib/servers/ninep/tree/event_tree.ts";
 import type { File, OpenFile, OpenMode } from "../../../../lib/servers/ninep/tree/file.ts";
 import { SubscribedCatalog } from "../../../../lib/servers/ninep/tree/subscribed_catalog.ts";
+import { ClientRecord, Traffic } from "../../../../lib/servers/shared/clients.ts";
 import { BusError } from "../../../../mod.ts";
 import { event } from "../../../servers/ninep/scripted.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -19,6 +20,7 @@ const how: OpenMode = {
   read: true,
   write: true,
   dialect: "9P2000",
+  client: new ClientRecord(new Traffic("9p")),
   iounit: 1_000_000,
   isCloned: false,
   memory: new MemoryBudget(1_000_000_000),

@@ -1,0 +1,63 @@
+/** An incident drill with the commands of docs/guides/troubleshooting.md: a job hangs, and a device fills the disk. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { existsSync } from "node:fs";
+import { openBus } from "../../../mod.ts";
+import { ROOT } from "../../../tools/release/program.ts";
+import { PacketClient } from "../../servers/mqtt/packet_client.ts";
+import { startServers } from "../../support/all_servers.ts";
+import { until, within } from "../../support/deadline.ts";
+import { Running, shell, succeed } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+const PAGE = Deno.readTextFileSync(new URL("docs/guides/troubleshooting.md", ROOT));
+
+/** Hangs in its first attempt, and appends each later payload to a file. */
+const HANDLER = 'cd "$0"; [ -e hung ] || { touch hung; exec sleep 600; }; cat >>handled';
+
+for (const store of ["dir:", "sqlite:"]) {
+  Deno.test(`an operator with only the troubleshooting guide ends an incident on ${store}, and loses no job`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    const [BUS, tokens] = [`${store}${path}/bus`, `${path}/tokens`];
+    const addToken = async (...args: string[]) => (await succeed("token", "add", tokens, ...args)).trim();
+    const fullToken = await addToken("ops", "--all");
+    const password = Buffer.from(await addToken("porch", "--pub", "camera.>"));
+    await using servers = await startServers("--9p-anonymous", "--tokens", tokens, BUS);
+    const HUB = servers.hub.replace("http://", `ws://:${fullToken}@`);
+    const run = async (command: string, values: Readonly<Record<string, string>> = {}) => {
+      assert(PAGE.includes(command), `the guide lacks: ${command}`);
+      const script = command.replace(/\b(ID|NAME|TOKEN_FILE)\b/g, (name) => `'${values[name]}'`);
+      const { stdout, stderr } = await shell(script, { env: { BUS, HUB } });
+      return stdout + stderr;
+    };
+
+    await using bus = await openBus(HUB);
+    await using stuck = bus.subscribe("camera.clip");
+    await stuck.ready;
+    const { id } = await bus.publish("camera.clip", "a");
+    for (const payload of "bc") await bus.publish("camera.clip", payload);
+    const workOptions = ["-g", "resize", "-e", "camera.clip", "--order", "topic", "--retries", "0", "--drain"];
+    await using worker = new Running(["work", ...workOptions, BUS, "--", "sh", "-c", HANDLER, path]);
+    await until("the hung job", () => existsSync(`${path}/hung`));
+    using device = await PacketClient.connect(servers.mqtt, { clientId: "cam7", username: "u", password });
+    for (let count = 0; count < 120; count++) await device.publish("camera/frame", "x".repeat(1000));
+
+    assert.match(await run(`ollie events --last 10 "$BUS"`), /camera\.frame/);
+    await until("the lag", async () => /\t[1-9]\d*\tcamera\.clip$/m.test(await run('ollie clients "$HUB"')));
+    assert.match(await run('ollie clients "$HUB"'), /^mqtt-1:cam7\tmqtt\tporch\t127\.0\.0\.1\t\S+\t120\t120000\t/m);
+    assert.match(await run('ollie topics "$BUS" | sort -rnk 4 | head'), /^camera\.frame\t/);
+    assert.match(await run('ollie doctor "$BUS"'), /free/);
+    // The hub is confined, and must still measure its memory and its disk.
+    const metrics = await fetch(`${servers.hub}/metrics`, { headers: { authorization: `Bearer ${fullToken}` } });
+    assert.match(await metrics.text(), /^ollie_disk_available_bytes \d{6}.*^process_resident_memory_bytes \d{8}/ms);
+
+    await run("ollie token revoke TOKEN_FILE NAME", { TOKEN_FILE: tokens, NAME: "porch" });
+    await device.next("disconnect");
+    assert.match(await run(`ollie prune -e 'camera.>' --keep 100 "$BUS"`), /removed 20 events.*resize/s);
+    assert((await run('ollie jobs -g resize "$BUS"')).includes(id));
+    await run('ollie jobs retry -g resize "$BUS" ID', { ID: id });
+    assert.equal((await within(worker.status, "the last job")).code, 0);
+    assert.equal(Deno.readTextFileSync(`${path}/handled`), "abc");
+  });
+}
