@@ -94,7 +94,7 @@ function truncateStart(text: string, characters: number): string {
 /** The output of an attempt that has logged nothing. */
 export const NO_OUTPUT: JobOutput = { text: "", skipped: 0 };
 
-/** The reason with which the `signal` of a job is aborted when an operator cancels the job. */
+/** The reason with which the `signal` of a job is aborted when an operator cancels or restarts the job. */
 export class JobCancelledError extends BusError {
   /** Name of the class. */
   override name = "JobCancelledError";
@@ -198,8 +198,8 @@ export class RawJob extends RawEvent {
 
   /**
    * Aborted when the worker should stop. If the reason is a {@linkcode JobCancelledError}, an operator has cancelled
-   * the job, and the worker answers once it has stopped. Otherwise, the job is not this worker's any more, for example
-   * because its connection has closed.
+   * or restarted the job, and the worker answers once it has stopped. Otherwise, the job is not this worker's any more,
+   * for example because its connection has closed.
    */
   get signal(): AbortSignal {
     return this.#owner.signal;

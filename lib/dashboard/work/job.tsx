@@ -22,6 +22,7 @@ const ENDED_POLL_INTERVAL_MS = 5000;
 /** The buttons, and the states in which each is shown. */
 const BUTTONS: readonly (readonly [OperatorAction, string, readonly JobState[]])[] = [
   ["cancel", "Cancel job", ["waiting", "running", "retrying"]],
+  ["retry", "Restart", ["running"]],
   ["retry", "Retry", ["retrying", "dead", "cancelled"]],
   ["drop", "Drop", ["waiting", "retrying", "dead"]],
 ];
@@ -60,7 +61,7 @@ export function Job({ group, result: { value: job, error }, onChange }: JobProps
   const { id, topic, time, state, due, reason, attempts } = job;
   const emptyMessage = lacksAttempts(job) ? "The attempts of this job are not stored." : "No attempts.";
   // An attempt shows the first line of its reason, and the rest is usually the end of its output.
-  const showsReason = reason && !attempts.at(-1)?.output;
+  const showsReason = reason && (state === "running" || !attempts.at(-1)?.output);
   return (
     <>
       <div class="line">

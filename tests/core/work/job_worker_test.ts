@@ -181,6 +181,16 @@ test("a handler that throws because its job is cancelled has not failed", async 
   assert.deepEqual([state, failures], ["cancelled", 0]);
 });
 
+test("a requester gets no result from the attempt that a restart has stopped", async (bus, store) => {
+  const results = ["partial", "whole"];
+  await using worker = bus.work("g", "n", async ({ id, signal }) => {
+    if (results.length === 2 && await store.groups.retry("g", [id])) await until("the signal", () => signal.aborted);
+    return results.shift();
+  }, { reply: true });
+  await worker.ready;
+  assert.equal((await bus.request("n", "x")).detail, "whole");
+});
+
 test("a worker that cannot join rejects ready and closed, and one of them is enough to handle", async (bus) => {
   await using first = bus.work("g", "n", () => {});
   await first.ready;

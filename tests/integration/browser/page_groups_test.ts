@@ -111,6 +111,26 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     assert(await page.locator("#groups button").evaluate((button) => button === document.activeElement));
   });
 
+  await t.step("a user restarts a running job", async () => {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(directory.path);
+    await bus.publish("image.a", "x");
+    await using jobs = bus.work("resize");
+    const job = (await jobs.next()).value ?? assert.fail("no job");
+    job.log("hangs");
+    await using hub = await serveHub(bus, { port: 0 });
+    await using tabs = await Tabs.of(browser, hub.url);
+    const page = await tabs.openConnected();
+    await page.locator("#groups button").click();
+    await says(page, "#attempts pre", "hangs");
+    await click(page, "Restart");
+    await says(page, "#job", /restarts once its worker has stopped it/);
+    await until("the signal", () => job.signal.aborted);
+    await job.release();
+    assert.equal((await jobs.next()).value?.id, job.id);
+    await says(page, "#attempts", /restarted by an operator/);
+  });
+
   await t.step("a user sees each worker, with the jobs that the token may read", async () => {
     using directory = temporaryDirectory();
     await using bus = new DirectoryBus(directory.path);

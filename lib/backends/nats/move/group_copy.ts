@@ -17,7 +17,7 @@ import type { Row } from "../../store/event_table.ts";
 import type { MoveSource } from "../../store/move/source.ts";
 import { selectNewEvents } from "../../store/work/backlog.ts";
 import { GroupPosition } from "../../store/work/group_position.ts";
-import type { Group, JobRow, StoredWorkerOptions } from "../../store/work/job_tables.ts";
+import { type Group, type JobRow, RESTART_REASON, type StoredWorkerOptions } from "../../store/work/job_tables.ts";
 import { type ConsumerConfig, errors, type Msg } from "../library.ts";
 import { readMessage } from "../message.ts";
 import { MISSING_FEATURES } from "../missing_features.ts";
@@ -51,7 +51,8 @@ type OpenJob =
 
 const SELECT_OPEN_JOBS = `SELECT jobs.*, options, secret, duration AS leaseMs, leases.expires AS leaseEnd FROM jobs
   LEFT JOIN workers ON workers.number = jobs.worker LEFT JOIN leases ON leases.worker = jobs.worker
-  WHERE jobs.name = ? AND state IN ('blocked', 'waiting', 'retrying', 'running', 'dead')`;
+  WHERE jobs.name = ? AND (state IN ('blocked', 'waiting', 'retrying', 'running', 'dead')
+    OR state = 'cancelling' AND reason = '${RESTART_REASON}')`;
 
 /** The answer to a delivery that stays with the consumer. */
 interface Requeue {
@@ -224,8 +225,13 @@ function convertJob(delivered: AttemptedJob, old: OpenJob | undefined): JobRecor
   if (old === undefined) return toRecord(delivered, 0);
   const job = { ...delivered, failures: old.failures, reason: old.reason || undefined };
   if (old.state === "dead") return toRecord(job, undefined, old.at);
-  if (old.state !== "running") return toRecord(job, old.state === "retrying" ? Math.max(0, old.at - Date.now()) : 0);
+  if (old.worker === null) return toRecord(job, old.state === "retrying" ? Math.max(0, old.at - Date.now()) : 0);
   const options: StoredWorkerOptions = JSON.parse(old.options ?? "{}");
+  if (old.state === "cancelling") {
+    // NATS cannot stop the attempt, so the restart waits until its worker must have noticed the loss of the job.
+    const leaseMs = old.secret === null ? 0 : Math.max(0, old.leaseEnd - Date.now());
+    return toRecord(delivered, leaseMs + (options.graceMs ?? 0));
+  }
   if (old.secret === null) {
     return applyAnswer(job, { type: options.proxy ? "release" : "abandon", reason: WORKER_LOST_REASON }, options);
   }

@@ -36,7 +36,7 @@ const ACTIONS = {
   show: "print a job with its payload and attempts (default: the newest)",
   logs: "print the output of a job (default: the newest)",
   cancel: "cancel a waiting or running job",
-  retry: "retry a job now (default: all dead jobs)",
+  retry: "retry a job now, or restart a running one (default: all dead jobs)",
   drop: "discard a job, but keep its event (default: all dead jobs)",
   pause: "stop starting jobs of the group, and let running ones finish",
   resume: "start jobs again after a pause",
@@ -51,7 +51,7 @@ const CHANGE_LABELS = { cancel: "cancelled", retry: "trying again", drop: "dropp
 /** For each action that changes jobs, the reason why it skips an existing job. */
 const SKIP_REASONS = {
   cancel: "they have ended",
-  retry: "they are waiting, running or done, or their events have expired",
+  retry: "they are waiting or done, or their events have expired or were removed",
   drop: "a worker has them, or none has tried them yet",
 } as const;
 

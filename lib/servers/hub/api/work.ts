@@ -298,7 +298,7 @@ function defineJobAction(
       ...BUS_ERRORS,
       ...BODY_ERRORS,
       404: "The lease has ended: the job has been answered, or its time was up.",
-      410: "From `extend` and `log`: an operator has cancelled the job. Stop it, and then release it.",
+      410: "From `extend` and `log`: an operator has cancelled or restarted the job. Stop it, and then release it.",
     },
   } as const;
 }
@@ -425,7 +425,7 @@ export const GET_JOB_PAYLOAD = {
 
 /** `POST /work/GROUP/retry`, `drop` and `cancel`. */
 export const JOB_CHANGES = ([
-  ["retry", "Try dead, cancelled or retrying jobs again at once"],
+  ["retry", "Try dead, cancelled or retrying jobs again at once, or restart running ones"],
   ["drop", "Forget jobs that no worker has"],
   ["cancel", "Cancel waiting, running or retrying jobs"],
 ] as const).map(([action, summary]) => ({

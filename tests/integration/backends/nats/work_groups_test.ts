@@ -328,6 +328,27 @@ testOnNats("an operator cannot cancel a job that is running, or that no worker h
   }
 });
 
+testOnNats("an operator cannot restart a running job", STREAM, async (bus) => {
+  await using jobs = bus.work("g");
+  await bus.publish("a", "");
+  const { id } = await take(jobs);
+  await assert.rejects(async () => await bus.groups?.retry("g", [id]), {
+    code: "unsupported",
+    message: /kill its worker/,
+  });
+});
+
+testOnNats("a retry fails for a job whose event was removed", STREAM, async (bus, server) => {
+  await using jobs = bus.work("g");
+  const { id } = await bus.publish("a", "1");
+  for (const payload of "23") await bus.publish("a", payload);
+  for (let count = 0; count < 3; count++) await (await take(jobs)).fail();
+  for (const sequence of [1, 3]) await server.administer(({ streams }) => streams.deleteMessage("EVENTS", sequence));
+  await assert.rejects(async () => await bus.groups?.retry("g", [id]), /the event was removed/);
+  await assert.rejects(async () => await bus.groups?.retry("g"), /\(retried: 1\): the event was removed/);
+  assert.equal((await take(jobs)).text(), "2");
+});
+
 testOnNats("an operator pauses a group if the server can do that", STREAM, async (bus, server) => {
   await using jobs = bus.work("g");
   await jobs.ready;

@@ -94,6 +94,16 @@ Deno.test("an HTTP client logs output, and learns of a cancel when it logs or ex
   assert.deepEqual([state, attempts[0].output], ["cancelled", "one\ntwo\n"]);
 });
 
+Deno.test("an HTTP client learns of a restart, and takes the job again", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "x");
+  const job = await hub.take();
+  assert.equal((await hub.ask("POST", "/g/retry", { body: "1\n" })).text, '{"jobs":1}\n');
+  await until("the stop", async () => (await hub.ask("POST", `/g/${job}/extend`)).status === 410);
+  await hub.ask("POST", `/g/${job}/release`);
+  assert.equal((await hub.ask("POST", `/g/${await hub.take()}/extend`)).status, 204);
+});
+
 Deno.test("the payload of a job is a download, whatever type its event declares", async () => {
   await using hub = await Served.start();
   await hub.publishTo("g");

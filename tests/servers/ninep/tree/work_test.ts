@@ -40,3 +40,17 @@ Deno.test("a 9P worker's answer fails when the group has taken the job back", as
   await served.bus.close();
   await assert.rejects(file.write(new TextEncoder().encode("done")), /lost job: /);
 });
+
+Deno.test("a 9P worker learns of a restart, and reads the job again", async () => {
+  await using served = serve();
+  await using client = await NinepClient.connect(`unix:${served.path}`);
+  const file = await client.open("work/g", "readwrite");
+  const write = (line: string) => file.write(new TextEncoder().encode(line));
+  await write("retries=0");
+  const { id } = await served.bus.publish("n", "x");
+  await file.read();
+  assert.equal(await served.bus.groups?.retry("g", [id]), 1);
+  await until("the stop", () => write("extend").then(() => false, ({ message }) => /^cancelled job/.test(message)));
+  await write("release");
+  assert.equal(new TextDecoder().decode(await file.read()), "n x\n");
+});

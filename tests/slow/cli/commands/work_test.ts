@@ -77,6 +77,34 @@ Deno.test("the command of a cancelled job is ended, and the worker takes the nex
   assert.equal(await running.stdout.next(), "1");
 });
 
+Deno.test("ollie jobs retry ends the command of a running job, and starts it again", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const { id } = await bus.publish("color", "red");
+  await using running = await startWork(directory.path, ["--retries", "0"], ENDLESS);
+  const pids = await readPids(running);
+  assert.equal((await ollie(["jobs", "retry", directory.path, id])).stdout, "trying again: 1\n");
+  await readPids(running);
+  assert.deepEqual(pids.filter(isRunning), []);
+  running.signal("SIGKILL");
+});
+
+Deno.test("a restarted job keeps its place when its frozen worker is killed", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const { id } = await bus.publish("color", "red\n");
+  await bus.publish("color", "blue\n");
+  await using frozen = await startWork(directory.path, ["--retries", "0", "--order", "topic"], ENDLESS);
+  await readPids(frozen);
+  await using other = await startWork(directory.path, [], "cat");
+  frozen.signal("SIGSTOP");
+  await bus.groups.retry("g", [id]);
+  const { stdout } = await ollie(["jobs", "-g", "g", directory.path]);
+  frozen.signal("SIGKILL");
+  assert.match(stdout, /^running\t.*kill the worker\nwaiting\t/);
+  assert.deepEqual([await other.stdout.next(), await other.stdout.next()], ["red", "blue"]);
+});
+
 Deno.test("--drain waits for retries, and exits with status 1 only if a job has died in this run", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

@@ -161,3 +161,18 @@ testMove("an unpublished announcement is published once, for the groups that ask
   assert.deepEqual(await drain(bus, "all", "n"), []);
   assert.deepEqual(await drain(bus, "audit", "ollie.job.end"), ["published 1", "new 1"]);
 });
+
+testMove("a job that is being restarted waits for the end of its lease", async (old, server) => {
+  await old.use(async (bus) => {
+    const { id } = await bus.publish("n", "hung");
+    await using jobs = bus.work("g", "n", { retries: 0 });
+    await (await takeJob(jobs)).perform({ type: "lease", secret: "s3cret", leaseMs: HOUR_MS });
+    await bus.groups?.retry("g", [id]);
+  });
+  await old.moveTo(server.url());
+  await using bus = await NatsBus.open(server.url());
+  const [{ id, state, failures }] = await bus.groups?.jobs("g") ?? [];
+  assert.deepEqual([state, failures], ["retrying", 0]);
+  await bus.groups?.retry("g", [id]);
+  assert.deepEqual(await drain(bus, "g", "n"), ["hung 1"]);
+}, FROM_BOTH);
