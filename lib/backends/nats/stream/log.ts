@@ -15,8 +15,8 @@ import {
   type Page,
 } from "../../../core/bus/subscription/log.ts";
 import type { Tails } from "../../../core/bus/subscription/tail.ts";
-import type { GapError } from "../../../core/event/errors.ts";
-import type { RawEvent } from "../../../core/event/event.ts";
+import { GapError } from "../../../core/event/errors.ts";
+import { RawEvent } from "../../../core/event/event.ts";
 import { isExpired } from "../../../core/event/headers.ts";
 import { formatEpochMs, parseEpochMs } from "../../../platform/time/clock.ts";
 import {
@@ -78,6 +78,8 @@ export class NatsLog implements Log<Offset> {
   #lastStored = 0;
   /** Whether a scan has begun. The tail has watched the ranges of all later ones. */
   #hasScanned = false;
+  /** Whether the first scan of a subscription from the start has yet to find an event. */
+  #mayBeginLater = false;
   /** The start of the subscription, if that is on the bus that has moved here. */
   #movedReplay: MovedReplay | undefined;
 
@@ -110,11 +112,13 @@ export class NatsLog implements Log<Offset> {
   async *#scanStream(after: Offset, end: Offset, hadEvents: boolean): AsyncGenerator<Page<Offset>> {
     const wasWatched = this.#hasScanned;
     this.#hasScanned = true;
+    this.#mayBeginLater = !wasWatched && this.#query.from === "start";
     // The tail also drops its entries when the stream has lost events.
     let unchecked = hadEvents ? after : yield* this.#scanRange(after, end, wasWatched);
     while (unchecked !== undefined) {
       const state = await this.#readState(unchecked);
       const { after, gap } = await findResumption(this.#stream, state, unchecked, this.#query.signal);
+      this.#mayBeginLater &&= gap === undefined;
       yield this.#toGapPage(after, gap);
       // The old end may be lost, too, so its time does not count.
       end = gap === undefined && end.passed < state.last ? createOffset(this.#stream.id, end.passed) : state.head;
@@ -143,13 +147,24 @@ export class NatsLog implements Log<Offset> {
       const arrivals = batch.arrivals.filter((arrival) => arrival instanceof Error ? !ignoresGaps : isInRange(arrival));
       const purges = ignoresGaps ? undefined : batch.purges;
       const scannedSequence = batch.isLast ? last : batch.last;
-      const page = toPage(this.#stream, after, { subjects, arrivals, scannedSequence, purges });
+      let page = toPage(this.#stream, after, { subjects, arrivals, scannedSequence, purges });
+      if (this.#mayBeginLater) page = this.#skipInitialGaps(page);
       yield emptyOnRelease(page, arrivals, batch.arrivals, batch.messages);
       after = page.reached;
     }
     // Prefer the time of the newer event, which the stream keeps for longer.
     const isEndNewer = after.passed === end.passed && end.sequence > after.sequence && end.storedAt !== undefined;
     if (isEndNewer) yield { entries: [], reached: { ...end, purges: after.purges } };
+  }
+
+  /** Drops the gaps before the first event, unless they include an event from after the subscription began. */
+  #skipInitialGaps(page: Page<Offset>): Page<Offset> {
+    const entries = page.entries.filter(({ offset, content }) => {
+      if (content instanceof RawEvent && this.#query.matches(content.topic)) this.#mayBeginLater = false;
+      if (!(this.#mayBeginLater && content instanceof GapError)) return true;
+      return Math.max(offset.passed, parseEventId(content.until.id).sequence) > this.#lastStored;
+    });
+    return { ...page, entries };
   }
 
   #toGapPage(after: Offset, gap?: GapError, purges?: Purges): Page<Offset> {

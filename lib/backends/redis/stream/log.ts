@@ -107,6 +107,7 @@ export class RedisLog implements Log<string> {
   }
 
   async *scan(after: string, end: string): AsyncGenerator<Page<string>> {
+    const { from, matches } = this.#query;
     let isNew = this.#ignoresInitialGap;
     this.#ignoresInitialGap = false;
     const isPastEnd = ({ offset }: Entry<string>) =>
@@ -124,9 +125,11 @@ export class RedisLog implements Log<string> {
         const inRange = entries.slice(0, entries.findIndex(isPastEnd));
         return yield { entries: inRange, reached: inRange.at(-1)?.offset ?? gap?.offset ?? after };
       }
+      // The first event of a subscriber from the start may follow pages of other topics.
+      isNew &&= from === "start" && !entries.some(({ content }) => content !== undefined && matches(content.topic));
       yield emptyOnRelease({ entries, reached });
       if (isLast) return;
-      [after, isNew] = [reached, false];
+      after = reached;
     }
   }
 }

@@ -257,3 +257,28 @@ testOnNats("a stream refuses a prune whose gaps it cannot record", STREAM, async
   await bus.publish(topics[0], "");
   assert.equal((await bus.prune({ filter: "room.*", keep: 0 })).events, 2);
 });
+
+for (
+  const [cause, filter, later, expected] of [
+    ["no gap for older events", undefined, undefined, "b2"],
+    ["no gap for older events of a filter", "b", undefined, "a1 b2"],
+    ["a gap that includes an event from after its start", "b", "b3 b4", "GAP a1"],
+  ] as const
+) {
+  testOnNats(`a first read from the start gets ${cause}`, STREAM, async (bus, server) => {
+    await publish(bus, "a1 b1 b2");
+    using proxy = await startTcpProxy(server.port, (client, nats) => {
+      nats.pipe(client);
+      client.on("data", async (bytes) => {
+        if (!bytes.includes("CONSUMER.CREATE")) return void nats.write(bytes);
+        client.pause();
+        if (later !== undefined) await publish(bus, later);
+        await bus.prune({ filter, keep: 1 });
+        nats.write(bytes);
+        client.resume();
+      });
+    });
+    await using reader = new NatsBus(`nats://127.0.0.1:${proxy.port}/ollie`, STREAM);
+    assert.equal(await read(reader, ">", { from: "start" }), expected);
+  });
+}

@@ -289,3 +289,23 @@ Deno.test("a read of the latest events gets no gap for those that another progra
   await server.run("XDEL", "ollie", published[2].id);
   assert.equal(await read(bus, "latest"), "a b d");
 });
+
+Deno.test("a read from the start gets no gap while it passes other topics before its first event", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url());
+  await bus.publishBatch(Array(2000).fill({ topic: "other", payload: "" }));
+  await bus.publish("n", "kept");
+  let reads = 0;
+  using proxy = await startTcpProxy(server.port, (client, redis) => {
+    redis.pipe(client);
+    client.on("data", async (bytes) => {
+      client.pause();
+      if (bytes.includes("XREAD") && ++reads === 2) await server.run("XTRIM", "ollie", "MAXLEN", "1");
+      redis.write(bytes);
+      client.resume();
+    });
+  });
+  await using reader = new RedisBus(`redis://127.0.0.1:${proxy.port}/ollie`);
+  await using events = reader.subscribe("n", { ...REJECT_ON_LOSS, from: "start", until: "now" });
+  assert.deepEqual([await takeTexts(events, 1), reads], [["kept"], 2]);
+});
