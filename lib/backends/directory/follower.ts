@@ -38,7 +38,7 @@ import { ignoreNotFound } from "../../platform/files/paths.ts";
 import type { PinnedPath } from "../../platform/files/pinned_path.ts";
 import { errorReason, isOutOfDescriptors, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import type { FileInfo } from "../../platform/runtime/system.ts";
-import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError, suggestDiskRemedy } from "../../platform/sqlite/sqlite.ts";
 import { realTime } from "../../platform/time/clock.ts";
 import { type Row, ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
 import { type Offset, readNewRows } from "../store/log.ts";
@@ -502,5 +502,5 @@ function pauseAfterListing(state: keyof typeof LISTING_PAUSES, listingMs: number
 function describeStall(error: unknown): string | undefined {
   if (isLocked(error)) return INDEX_LOCKED_MESSAGE;
   if (isOutOfDescriptors(error)) return "this process has too many open files";
-  if (isOutOfSpaceError(error)) return "its index cannot be written; if the disk is full, make room with ollie prune";
+  if (isOutOfSpaceError(error)) return `its index cannot be written; ${suggestDiskRemedy(error)}`;
 }

@@ -59,6 +59,7 @@ import {
   CorruptDatabaseError,
   DISK_ERROR_REMEDY,
   isCorrupt,
+  isFailedOpen,
   isIoError,
   isLocked,
   isOutOfSpaceError,
@@ -262,7 +263,10 @@ function checkSideFile(path: string, database: FileInfo, kind: "isFile" | "isDir
   const info = system.lstatSync(path);
   if (!info[kind]) throw new Error(`a link or another kind of file is in the place of ${path}; remove it`);
   if (!isOwnedByWriter(info, database)) {
-    throw new Error(`the user ${info.uid}, who may not write the database, owns ${path}; change its owner`);
+    throw new Error(
+      `the user ${info.uid}, who may not write the database, owns ${path}; ` +
+        `change its owner, or that of the database, which belongs to the user ${database.uid}`,
+    );
   }
 }
 
@@ -287,10 +291,11 @@ export function describeError(error: unknown): string {
     return `it is damaged, or not a bus (${errorMessage(error)}); ${remedy}`;
   }
   if (isLocked(error)) return "another process holds its lock; if that process is stopped, continue or kill it";
+  const ownerRemedy = "check the owner and the mode of the file, of its directory, and of the files beside it";
+  if (isSystemError(error, "PermissionDenied")) return `permission denied; ${ownerRemedy}`;
+  // Ollie creates all files before SQLite opens them, so a full disk is not the cause.
+  if (isFailedOpen(error)) return `one of its files cannot be read (${errorMessage(error)}); ${ownerRemedy}`;
   if (isOutOfSpaceError(error)) return `${errorReason(error)}; if the disk is full, make room with ollie prune`;
-  if (isSystemError(error, "PermissionDenied")) {
-    return "permission denied; check the owner and the mode of the file, of its directory, and of the files beside it";
-  }
   return errorReason(error);
 }
 

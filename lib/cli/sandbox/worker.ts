@@ -12,7 +12,7 @@ import { isSameInode } from "../../platform/files/regular_file.ts";
 import { type Caller, caller } from "../../platform/files/trust.ts";
 import { cacheProxyVariables, type ProxyVariables } from "../../platform/network/proxy.ts";
 import { delegateSocketCalls } from "../../platform/network/socket_calls.ts";
-import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { declareLastingThread } from "../../platform/runtime/system.ts";
 import { CommandError } from "../errors.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
@@ -123,19 +123,26 @@ export function serveSandboxed<Settings, Ready = void>(
 }
 
 /**
- * Reports if the directory is removed or replaced. Landlock allows only the old inode, so a new one would be unusable.
- * A directory that was moved away may still come back.
+ * Reports if the directory is no longer at its path. Landlock allows only the old inode, so a new one would be unusable.
+ *
+ * @throws {CommandError} If the directory cannot be read.
  */
 function watchPinnedDirectory(path: string, onFailure: (error: Error) => void): void {
   // The supervisor ends this worker, and with it the descriptor and the timer.
-  const directory = Deno.openSync(path);
+  let directory: Deno.FsFile;
+  try {
+    directory = Deno.openSync(path);
+  } catch (cause) {
+    throw new CommandError(`cannot read ${path}: ${errorReason(cause)}; check its owner and its mode`, { cause });
+  }
   const isLost = () => {
-    const pinned = directory.statSync();
-    return pinned.nlink === 0 || !isSameInode(pinned, lstatIfExists(path) ?? pinned);
+    const current = lstatIfExists(path);
+    return current === undefined || !isSameInode(directory.statSync(), current);
   };
   setInterval(() => {
     if (!tryOrUndefined(isLost)) return;
-    onFailure(new CommandError(`cannot use ${path}: it was removed or replaced; start this command again`));
+    const reason = "it was removed, moved, replaced or mounted over";
+    onFailure(new CommandError(`cannot use ${path}: ${reason}; start this command again`));
   }, DIRECTORY_POLL_MS);
 }
 

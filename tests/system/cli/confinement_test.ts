@@ -286,13 +286,21 @@ Deno.test("a server on a private bus starts where Landlock refuses it", async ()
   assert.equal(await machine.succeed("member", script), "red");
 });
 
-Deno.test("a confined server exits when its directory is removed, or replaced", async () => {
+Deno.test("a confined server exits when its directory is removed, replaced, moved or mounted over", async () => {
   using machine = new Machine(0o2770);
-  for (const change of ["rm -r $bus/a", "mv $bus/a $bus/b; ollie pub -d x $bus/a a"]) {
+  await using mounts = new AsyncDisposableStack();
+  mounts.defer(async () => void await machine.run("root", "umount $bus"));
+  const changes = [
+    "rm -r $bus/a",
+    "mv $bus/a $bus/b; ollie pub -d x $bus/a a",
+    "mv $bus/a $bus/c",
+    "mount -t tmpfs -o mode=755 disk $bus",
+  ];
+  for (const change of changes) {
     await using server = machine.start("root", "serve9p --listen 0 $bus/a");
     await server.listening();
     await machine.succeed("root", change);
-    assert.match((await server.stderr.rest()).join("\n"), /it was removed or replaced; start this command again/);
+    assert.match((await server.stderr.rest()).join("\n"), /it was removed, .*; start this command again/);
     assert.equal((await server.status).code, 1);
   }
 });

@@ -5,7 +5,7 @@
  */
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
-import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError, suggestDiskRemedy } from "../../../platform/sqlite/sqlite.ts";
 import { UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { UntrustedFileError } from "../database_file.ts";
 import { reserveDiskSpace } from "./database.ts";
@@ -53,7 +53,7 @@ export async function repairIndex(busPath: string, options: ListingOptions): Pro
     const remedy = error instanceof UntrustedFileError
       ? "remove it"
       : isOutOfSpaceError(error)
-      ? "if the disk is full, make room with ollie prune"
+      ? suggestDiskRemedy(error)
       : "remove the directory of the index";
     return { state: "unusable", reason: errorReason(error, bus.path), remedy };
   } finally {

@@ -42,6 +42,7 @@ import {
   isReadOnly,
   retryWhileLocked,
   Sqlite,
+  suggestDiskRemedy,
 } from "../../../platform/sqlite/sqlite.ts";
 import { retryWhileInUse, UnusableDatabaseError } from "../../../platform/sqlite/unusable_database.ts";
 import { realTime } from "../../../platform/time/clock.ts";
@@ -164,7 +165,7 @@ export class SharedDatabase implements AsyncDisposable {
     if (isLocked(error)) return "another process holds the lock of work/; if it is stopped, continue or kill it";
     if (error instanceof Deno.errors.PermissionDenied) return `${reason}; ollie doctor checks the permissions of a bus`;
     if (isReadOnly(error)) return "work/ is read-only; correct its permissions, and start this program again";
-    if (isOutOfSpaceError(error)) return `${reason}; check the disk, and if it is full, make room with ollie prune`;
+    if (isOutOfSpaceError(error)) return `${reason}; ${suggestDiskRemedy(error)}`;
     if (!isCorrupt(error)) return reason;
     return `${reason}; ${DISK_ERROR_REMEDY}; ` +
       `otherwise restore ${this.bus.name}/work from a backup, or remove it with all groups, keys and schedules, ` +

@@ -14,7 +14,7 @@ import { sleep } from "../../../platform/async/timers.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { openRegularFile } from "../../../platform/files/regular_file.ts";
 import { caller, confirmPath } from "../../../platform/files/trust.ts";
-import { errorMessage, errorReason } from "../../../platform/runtime/errors.ts";
+import { errorMessage, errorReason, isSystemError } from "../../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkOperands, parseArgs } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";
@@ -61,22 +61,32 @@ export type RunHandler = (
 export function resolveHandlerDirectory(directory: string, bus: string | undefined): string {
   const createError = (reason: string) => new CommandError(`cannot run the handlers in ${directory}: ${reason}`);
   let path: string;
+  let enclosingBus: string | undefined;
   try {
     path = Deno.realPathSync(directory);
+    if (isDirectory(path)) enclosingBus = findEnclosingBus(path, bus && resolvePath(bus));
   } catch (error) {
-    throw createError(`${errorReason(error)}; check the path, or create the directory`);
+    const remedy = isSystemError(error, "PermissionDenied")
+      ? "its owner and its mode"
+      : "the path, or create the directory";
+    throw createError(`${errorReason(error)}; check ${remedy}`);
   }
-  const ownBus = bus === undefined ? undefined : resolvePath(bus);
-  const isDirectory = (path: string) => ignoreNotFound(() => Deno.statSync(path))?.isDirectory === true;
   if (!isDirectory(path)) throw createError("it is not a directory; name the directory that has the files");
+  if (enclosingBus === undefined) return path;
+  throw createError(`the servers of the bus ${enclosingBus} may write there; move the handlers out of the bus`);
+}
+
+function findEnclosingBus(path: string, ownBus: string | undefined): string | undefined {
   for (const { index } of `${path}/`.matchAll(/\//g)) {
     const parent = path.slice(0, index) || "/";
     // A user may have a directory `events` for other purposes.
     const isOtherBus = isBusDirectory(parent) && ["tmp", "index"].some((part) => isDirectory(`${parent}/${part}`));
-    if (parent !== ownBus && !isOtherBus) continue;
-    throw createError(`the servers of the bus ${parent} may write there; move the handlers out of the bus`);
+    if (parent === ownBus || isOtherBus) return parent;
   }
-  return path;
+}
+
+function isDirectory(path: string): boolean {
+  return ignoreNotFound(() => Deno.statSync(path))?.isDirectory === true;
 }
 
 /**
