@@ -8,10 +8,11 @@
 import { type Signal, useComputed, useSignal } from "@preact/signals";
 import uPlot from "uplot";
 import type { StorageUsage } from "../core/bus/catalog.ts";
+import { formatSize } from "../platform/encoding/bytes.ts";
 import { parseEpochMs } from "../platform/time/clock.ts";
 import type { Bar } from "./activity.ts";
 import { navigate, view } from "./events/view.ts";
-import { formatCount, formatDuration, formatLocalTime, formatSize, pluralize } from "./format.ts";
+import { formatCount, formatDuration, formatLocalTime, pluralize } from "./format.ts";
 import { activity, canReadHistory, currentTime, showsHistory } from "./state.ts";
 import { DescriptionList, RadioGroup } from "./widgets/controls.tsx";
 import { bindColor, Plot, type PlotOptions } from "./widgets/plot.tsx";

@@ -61,14 +61,6 @@ export function formatDuration(milliseconds: number): string {
   return `${milliseconds / size} ${unit}`;
 }
 
-/** Formats a size, such as `1.5 KiB`. */
-export function formatSize(bytes: number): string {
-  if (bytes < 1024) return pluralize(bytes, "byte");
-  if (bytes < 1024 * 1024) return `${(bytes / 1024).toFixed(1)} KiB`;
-  if (bytes < 1024 ** 3) return `${(bytes / 1024 ** 2).toFixed(1)} MiB`;
-  return `${(bytes / 1024 ** 3).toFixed(1)} GiB`;
-}
-
 /** Formats a time in milliseconds since 1970 as a local time, to the second. It has the date unless that is today. */
 export function formatLocalTime(milliseconds: number): string {
   const [date, today] = [new Date(milliseconds), new Date()];

@@ -6,7 +6,7 @@
 import { findBackend } from "../../backends/registry.ts";
 import { hasLimit } from "../../backends/store/retention/rules.ts";
 import type { RawBus } from "../../core/bus/bus.ts";
-import type { Pruned } from "../../core/bus/upkeep.ts";
+import { formatBlockingGroups, type Pruned } from "../../core/bus/upkeep.ts";
 import { compileFilters } from "../../core/filter/filter.ts";
 import { warn } from "../../platform/runtime/errors.ts";
 import { UsageError } from "../errors.ts";
@@ -45,7 +45,7 @@ events whose time to live (TTL) has ended. In a directory, it removes files that
 hour ago.
 
 A subscriber that has not yet received a removed event gets a gap error, also if it resumes later with --cursor. Events
-that a work group has not finished stay, unless you give --force. ollie jobs BUS shows them.
+that a work group has not finished stay, unless you give --force. ollie doctor BUS says why they wait.
 
 The retained event of a topic (ollie pub --retain) is removed only by --keep 0, or by a byte limit after the other
 events. The latest event of a topic stays while an older one does, also if it has expired. Events dated in the future
@@ -134,7 +134,7 @@ function formatSummary(pruned: Pruned, dryRun: boolean): string {
   const size = pluralize(bytes, "byte");
   return `${dryRun ? "would remove" : "removed"} ${pluralize(events, "event")} (${size})${orphanClause}` +
     formatKept(ahead, "dated in the future") +
-    formatKept(unfinished, "that work groups have not finished") +
+    formatKept(unfinished, `unfinished by ${formatBlockingGroups(pruned)}`) +
     formatKept(retained, "published with --retain") +
     formatKept(latest, "needed as a topic's latest value");
 }

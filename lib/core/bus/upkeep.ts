@@ -85,6 +85,8 @@ export interface Pruned {
   readonly ahead: number;
   /** Number of events beyond the limits that stay, since a work group has not finished them. */
   readonly unfinished: number;
+  /** Names of those groups. If several groups hold the same events, some may be missing. */
+  readonly blockingGroups: readonly string[];
   /** Number of events beyond the limits that stay, since they are the retained ones of their topics. */
   readonly retained: number;
   /** Number of events beyond the limits that stay, since they are the latest of a topic in which an older one stays. */
@@ -100,9 +102,15 @@ export const NOTHING_PRUNED: Pruned = {
   orphans: 0,
   ahead: 0,
   unfinished: 0,
+  blockingGroups: [],
   retained: 0,
   latest: 0,
 };
+
+/** Names the groups that have blocked a run, as in `the work groups mail, resize`. */
+export function formatBlockingGroups({ blockingGroups }: Pruned): string {
+  return `the work group${blockingGroups.length === 1 ? "" : "s"} ${blockingGroups.toSorted().join(", ")}`;
+}
 
 /** Options of a bus for its upkeep. */
 export interface UpkeepOptions {

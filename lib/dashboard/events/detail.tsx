@@ -5,7 +5,8 @@
  * @module
  */
 import { useState } from "preact/hooks";
-import { formatCount, formatSize, pluralize } from "../format.ts";
+import { formatSize } from "../../platform/encoding/bytes.ts";
+import { formatCount, pluralize } from "../format.ts";
 import { canReadHistory } from "../state.ts";
 import { Button, DescriptionList } from "../widgets/controls.tsx";
 import { formatFullPayload, type FullPayload } from "./payload.ts";

@@ -5,10 +5,11 @@
  */
 import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useState } from "preact/hooks";
+import { formatSize } from "../../platform/encoding/bytes.ts";
 import type { DelayedPageQuery, DelayedSummary } from "../../protocols/hub/delayed_page.ts";
 import { toSingleLine } from "../events/payload.ts";
 import { navigate, view } from "../events/view.ts";
-import { formatCount, formatFullTime, formatRelativeTime, formatSize } from "../format.ts";
+import { formatCount, formatFullTime, formatRelativeTime } from "../format.ts";
 import { useDebounced, usePoll } from "../poll.ts";
 import { connection, currentTime } from "../state.ts";
 import { Button, NameCell, NO_AUTOCORRECT, Panel, RadioGroup } from "../widgets/controls.tsx";

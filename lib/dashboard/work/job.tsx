@@ -5,11 +5,12 @@
  */
 import { formatAttemptResult, hasEnded, lacksAttempts } from "../../core/work/format.ts";
 import type { Attempt, JobDetails, JobState } from "../../core/work/work.ts";
+import { formatSize } from "../../platform/encoding/bytes.ts";
 import { formatEnvelope } from "../../protocols/hub/envelope.ts";
 import { CopyButton, Payload } from "../events/detail.tsx";
 import { formatFullPayload } from "../events/payload.ts";
 import { formatLink } from "../events/view.ts";
-import { formatCount, formatEventTime, formatSize } from "../format.ts";
+import { formatCount, formatEventTime } from "../format.ts";
 import { type PollResult, usePoll } from "../poll.ts";
 import { connection } from "../state.ts";
 import { Button } from "../widgets/controls.tsx";

@@ -103,3 +103,11 @@ export async function writeAll(
 export function copyString(text: string): string {
   return ` ${text}`.slice(1);
 }
+
+/** Formats a size, such as `1.5 KiB`. */
+export function formatSize(bytes: number): string {
+  if (bytes < 1024) return bytes === 1 ? "1 byte" : `${bytes} bytes`;
+  if (bytes < 1024 * 1024) return `${(bytes / 1024).toFixed(1)} KiB`;
+  if (bytes < 1024 ** 3) return `${(bytes / 1024 ** 2).toFixed(1)} MiB`;
+  return `${(bytes / 1024 ** 3).toFixed(1)} GiB`;
+}

@@ -4,7 +4,7 @@ import { RetentionLoop } from "../../../lib/backends/store/retention/retention.t
 import { until } from "../../support/deadline.ts";
 
 Deno.test("retention is behind, and logs that once, after events take a store above 3 times its limit", async () => {
-  const removed = { bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0, latest: 0 };
+  const removed = { bytes: 0, orphans: 0, ahead: 0, unfinished: 0, blockingGroups: [], retained: 0, latest: 0 };
   // The first run finds an old backlog.
   const totals = [9000, 2900, 3100, 9000, 1500];
   const [states, log]: [boolean[], string[]] = [[], []];

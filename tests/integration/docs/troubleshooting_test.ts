@@ -7,7 +7,7 @@ import { ROOT } from "../../../tools/release/program.ts";
 import { PacketClient } from "../../servers/mqtt/packet_client.ts";
 import { startServers } from "../../support/all_servers.ts";
 import { until, within } from "../../support/deadline.ts";
-import { Running, shell, succeed } from "../../support/ollie.ts";
+import { OLLIE, Running, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const PAGE = Deno.readTextFileSync(new URL("docs/guides/troubleshooting.md", ROOT));
@@ -38,12 +38,12 @@ for (const store of ["dir:", "sqlite:"]) {
     const { id } = await bus.publish("camera.clip", "a");
     for (const payload of "bc") await bus.publish("camera.clip", payload);
     const workOptions = ["-g", "resize", "-e", "camera.clip", "--order", "topic", "--retries", "0", "--drain"];
-    await using worker = new Running(["work", ...workOptions, BUS, "--", "sh", "-c", HANDLER, path]);
+    await using worker = new Running([...OLLIE, "work", ...workOptions, BUS, "--", "sh", "-c", HANDLER, path]);
     await until("the hung job", () => existsSync(`${path}/hung`));
     using device = await PacketClient.connect(servers.mqtt, { clientId: "cam7", username: "u", password });
     for (let count = 0; count < 120; count++) await device.publish("camera/frame", "x".repeat(1000));
 
-    assert.match(await run(`ollie events --last 10 "$BUS"`), /camera\.frame/);
+    assert.match(await run(`ollie events --last 10 -f text "$BUS"`), /camera\.frame/);
     await until("the lag", async () => /\t[1-9]\d*\tcamera\.clip$/m.test(await run('ollie clients "$HUB"')));
     assert.match(await run('ollie clients "$HUB"'), /^mqtt-1:cam7\tmqtt\tporch\t127\.0\.0\.1\t\S+\t120\t120000\t/m);
     assert.match(await run('ollie topics "$BUS" | sort -rnk 4 | head'), /^camera\.frame\t/);

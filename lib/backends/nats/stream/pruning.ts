@@ -13,7 +13,7 @@ import { isExpired } from "../../../core/event/headers.ts";
 import { compileFilter } from "../../../core/filter/filter.ts";
 import { realTime } from "../../../platform/time/clock.ts";
 import { formatExceededLimit, type FullQuota } from "../../store/retention/full_rules.ts";
-import type { PruneRun, RuleRun, RunOptions } from "../../store/retention/pruning.ts";
+import { type PruneRun, recordUnfinished, type RuleRun, type RunOptions } from "../../store/retention/pruning.ts";
 import { exceedsLimits, hasLimit, type Rule } from "../../store/retention/rules.ts";
 import type { Counts } from "../../store/summaries.ts";
 import { parseEventId, parsePosition } from "../event_id.ts";
@@ -140,7 +140,8 @@ export class StreamPruning implements PruneRun, CountingRun {
     const lastRead = this.#findLastRead();
     const before = { ...this.removed };
     const boundary = await this.#findBoundary(rule);
-    let isHeld = false;
+    // The group that holds the oldest event. All later ones stay, too.
+    let holder: string | undefined;
     let blockingGroup: string | undefined;
 
     for (const chunk of this.#counts.chunks.filter(({ rules }) => rules.has(rule))) {
@@ -151,22 +152,22 @@ export class StreamPruning implements PruneRun, CountingRun {
       const events = isAllExcess ? (await Array.fromAsync(this.read(chunk))).flat() : boundary.events;
       const excess = events.filter(({ topic, sequence }) => sequence <= boundary.until && isOfRule(topic));
       // An erasure must make no copies.
-      if (!force && !isHeld && !rule.isErasure) {
+      if (!force && holder === undefined && !rule.isErasure) {
         const { until } = boundary;
         const live = excess.filter(({ expires }) => expires > this.now);
         blockingGroup = await (await this.#loadHolds())?.releaseDeadJobs(live, { until, dryRun, signal });
       }
       const holds = force ? undefined : await this.#loadHolds();
-      const firstHeld: number = isHeld ? 0 : excess.findIndex((event) => event.expires > this.now && holds?.has(event));
+      const firstHeld = holder ? 0 : excess.findIndex((event) => event.expires > this.now && holds?.findHolder(event));
+      if (firstHeld >= 0) holder ??= holds?.findHolder(excess[firstHeld]);
       const finished = firstHeld < 0 ? excess : excess.slice(0, firstHeld);
       const removable = new Set(finished.filter(({ sequence }) => sequence <= lastRead));
       await this.#remove([...removable], (events) => this.#removeOldest(rule, events));
       this.#recount(chunk, events.filter((event) => !removable.has(event)));
-      this.removed.unfinished += excess.length - finished.length;
+      if (holder) recordUnfinished(this.removed, holder, excess.length - finished.length);
       this.hasUnread ||= removable.size < finished.length;
-      isHeld = firstHeld >= 0;
       // A server needs no count of the events that stay, which may be millions.
-      if (removable.size < finished.length || (isHeld && isQuick)) break;
+      if (removable.size < finished.length || (holder && isQuick)) break;
     }
 
     if (rule.isErasure) await this.#eraseJobs(isOfRule, last);
@@ -174,7 +175,7 @@ export class StreamPruning implements PruneRun, CountingRun {
     const remaining = this.#counts.sum(rule);
     const total = remaining.events + this.removed.events - before.events;
     this.rules.push({ rule, total, remaining: remaining.events });
-    const quota = await this.#findFullQuota(rule, { isHeld, blockingGroup, last });
+    const quota = await this.#findFullQuota(rule, { isHeld: holder !== undefined, blockingGroup, last });
     if (quota !== undefined) this.fullQuotas.push(quota);
   }
 
@@ -231,7 +232,7 @@ export class StreamPruning implements PruneRun, CountingRun {
         const { sequence } = parseEventId(id);
         if (sequence > until || !matches(topic)) continue;
         if (force && !dryRun) await this.#records?.removeWithCopy(group, sequence);
-        if (!force && archived) this.removed.unfinished++;
+        if (!force && archived) recordUnfinished(this.removed, group, 1);
       }
     }
   }

@@ -65,9 +65,9 @@ export class GroupHolds {
     return new GroupHolds(stream, records, groups);
   }
 
-  /** Whether a group may not have finished an event. */
-  has(event: EventSummary): boolean {
-    return this.#groups.some((group) => holdsEvent(group, event));
+  /** Returns the name of a group that may not have finished an event. */
+  findHolder(event: EventSummary): string | undefined {
+    return this.#groups.find((group) => holdsEvent(group, event))?.name;
   }
 
   /**
@@ -81,7 +81,7 @@ export class GroupHolds {
   ): Promise<string | undefined> {
     this.#firstHeld = undefined;
     for (const event of events) {
-      while (this.has(event)) {
+      while (this.findHolder(event) !== undefined) {
         signal?.throwIfAborted();
         const holders = this.#groups.filter((group) => holdsEvent(group, event));
         if (holders.some(({ info }) => event.sequence > findBacklogStart(info))) return;

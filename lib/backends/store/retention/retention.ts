@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { PrunePolicy } from "../../../core/bus/upkeep.ts";
+import { formatBlockingGroups, type Pruned, type PrunePolicy } from "../../../core/bus/upkeep.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import type { Log } from "../../../platform/runtime/callbacks.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
@@ -72,9 +72,6 @@ const ORPHAN_SWEEP_INTERVAL_MS = 3_600_000;
 /** Time until the next try in milliseconds: if the bus is missing, and after an error. */
 const MISSING_BUS_RETRY_MS = 1000;
 const FAILURE_RETRY_MS = 5000;
-
-const UNFINISHED_WARNING =
-  'some events beyond the limits stay, since work groups have not finished them; "ollie jobs" shows the groups';
 
 const BEHIND_WARNING =
   "retention is behind, since events arrive faster than it removes them; publish fewer, or use a faster disk or store";
@@ -223,7 +220,7 @@ export class RetentionLoop {
     const holdCheckMs = this.#heldSince === undefined ? Infinity : (startedAt - this.#heldSince) * HOLD_BACKOFF_SHARE;
     this.#nextRunAt.sweep = hasUnread || isFull ? 0 : startedAt + Math.min(this.#ageCheckIntervalMs, holdCheckMs);
     this.#setFullQuotas(fullQuotas);
-    if (!isFull) this.#setWarning(removed.unfinished > 0 ? `${this.#target.name}: ${UNFINISHED_WARNING}` : undefined);
+    if (!isFull) this.#setWarning(removed.unfinished > 0 ? formatHoldWarning(this.#target.name, removed) : undefined);
     // The rate of new events is not known yet.
     if (last === undefined) return removed.events;
 
@@ -282,4 +279,9 @@ export class RetentionLoop {
     if (message !== undefined && message !== this.#warning) this.#log(message);
     this.#warning = message;
   }
+}
+
+function formatHoldWarning(busName: string, removed: Pruned): string {
+  const reason = `they are unfinished jobs of ${formatBlockingGroups(removed)}`;
+  return `${busName}: some events beyond the limits stay, since ${reason}; "ollie doctor" says what to do`;
 }

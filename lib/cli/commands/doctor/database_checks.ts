@@ -6,14 +6,15 @@
 import { DatabaseConnection } from "../../../backends/sqlite/connection.ts";
 import { describeError } from "../../../backends/sqlite/files.ts";
 import { FORMAT } from "../../../backends/store/format.ts";
+import type { DiskSpace } from "../../../platform/files/free_space.ts";
 import { lstatIfExists } from "../../../platform/files/paths.ts";
 import { MAX_KEPT_WAL_BYTES } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
-import { checkTemporaryDirectory } from "./directory_checks.ts";
+import { checkSpace, checkTemporaryDirectory } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 
 /** Checks a database. To read all of its pages takes seconds for a million events. */
-export async function checkDatabase(path: string): Promise<Finding[]> {
+export async function checkDatabase(path: string, space: DiskSpace | undefined): Promise<Finding[]> {
   if (lstatIfExists(path) === undefined) {
     return [problem("database", `there is no file ${path}`, "check the path, or publish an event to create it")];
   }
@@ -33,9 +34,10 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
         ? ok("log", `its write-ahead log has ${walBytes} bytes`)
         : note("log", `its write-ahead log has ${walBytes} bytes`, "end the program that keeps a transaction open"),
       checkTemporaryDirectory(path),
+      checkSpace(space),
     ].filter((finding) => finding !== undefined);
   } catch (error) {
-    return [toFinding(problem, "database", error)];
+    return [toFinding(problem, "database", error), checkSpace(space)].filter((finding) => finding !== undefined);
   }
 }
 

@@ -19,6 +19,8 @@ import { SharedDatabase } from "../../../backends/directory/work/database.ts";
 import { isEventName, mayBeCopiedByLink, parseNameTime } from "../../../backends/store/event_name.ts";
 import { FORMAT } from "../../../backends/store/format.ts";
 import { readFence } from "../../../backends/store/move/fence.ts";
+import { formatSize } from "../../../platform/encoding/bytes.ts";
+import type { DiskSpace } from "../../../platform/files/free_space.ts";
 import { LOCAL_MARKER } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { PinnedPath } from "../../../platform/files/pinned_path.ts";
@@ -59,6 +61,8 @@ const ORPHAN_AGE_MS = 3_600_000;
 /** A check reports a limit if at least this fraction of it is in use. */
 const USAGE_THRESHOLD = 0.95;
 
+const FULL_DISK_REMEDY = "remove events with ollie prune, or other files";
+
 /**
  * Checks a directory.
  *
@@ -98,8 +102,8 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     hasRights("rx", facts.rights.tmp) ? await checkOrphanFiles(path) : undefined,
     checkFileSystem(path, facts),
     checkTemporaryDirectory(path),
-    checkUsage("space", "of the disk is", facts.space, "remove events with ollie prune, or other files"),
-    checkUsage("inodes", "of the inodes are", facts.inodes, "remove events with ollie prune, or other files"),
+    checkSpace(facts.space),
+    checkUsage("inodes", "of the inodes are", facts.inodes, FULL_DISK_REMEDY),
     checkUsage(
       "watches",
       "of the inotify watches of this user are",
@@ -329,6 +333,13 @@ export function checkTemporaryDirectory(path: string): Finding | undefined {
     `the system removes files in ${temporary} without notice, so events, schedules and work groups can vanish`,
     "to keep them, move the bus to a directory such as ~/bus or /var/lib/ollie/NAME",
   );
+}
+
+export function checkSpace(space: DiskSpace | undefined): Finding | undefined {
+  if (space === undefined) return undefined;
+  const usage = { used: space.totalBytes - space.freeBytes, total: space.totalBytes };
+  const finding = checkUsage("space", "of the disk is", usage, FULL_DISK_REMEDY);
+  return finding && { ...finding, found: `${finding.found}, and ${formatSize(space.freeBytes)} are free` };
 }
 
 function checkUsage(check: string, resource: string, usage: Usage | undefined, remedy: string): Finding | undefined {

@@ -14,6 +14,7 @@ import { errorMessage, tryOrUndefined } from "../../../platform/runtime/errors.t
 import { VERSION } from "../../../platform/runtime/version.ts";
 import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
 import { errorToFinding, type Finding, note, ok, problem } from "./finding.ts";
+import { checkGroups } from "./group_checks.ts";
 
 /** A hub's response to `GET /access`. */
 interface HubAccess {
@@ -26,7 +27,7 @@ interface HubAccess {
 
 /** Checks any server. */
 export async function checkServer(address: string, pendingBus: Promise<RawBus>): Promise<readonly Finding[]> {
-  return [await checkIdentity(address, pendingBus, "start the server, or correct the address")];
+  return await checkBus(address, pendingBus, "start the server, or correct the address");
 }
 
 /**
@@ -61,10 +62,10 @@ export async function checkHub(address: string, pendingBus: Promise<RawBus>, ca?
   return [
     reached,
     ok("token", access.name === undefined ? "the hub asks for no token" : `the hub knows you as ${access.name}`),
-    access.outage !== undefined
-      ? errorToFinding("bus", access.outage, "read the hub's log, and run ollie doctor on its bus")
+    ...access.outage !== undefined
+      ? [errorToFinding("bus", access.outage, "read the hub's log, and run ollie doctor on its bus")]
       // Some proxies pass HTTP, but no WebSocket.
-      : await checkIdentity(parsed.url, pendingBus, "let the proxy before the hub pass WebSockets"),
+      : await checkBus(parsed.url, pendingBus, "let the proxy before the hub pass WebSockets"),
     checkHubClock(access, roundTripMidpoint),
     access.version === VERSION ? ok("version", `the hub has version ${VERSION}, as this program`) : note(
       "version",
@@ -84,17 +85,18 @@ function parseAccess(text: string): HubAccess | undefined {
   return version === undefined || time === undefined ? undefined : { name, version, time, outage };
 }
 
-/** Pings a bus, and asks for its identity. */
-async function checkIdentity(address: string, pendingBus: Promise<RawBus>, remedy: string): Promise<Finding> {
+/** Pings a bus, and asks for its identity and its groups. */
+async function checkBus(address: string, pendingBus: Promise<RawBus>, remedy: string): Promise<Finding[]> {
   try {
     await using bus = await pendingBus;
     await awaitResponse(bus.ping());
     const identity = await awaitResponse(bus.identity());
     const features = listCapabilities(bus.capabilities).join(", ") || "none";
-    return ok("bus", `${address} serves the bus ${identity} (capabilities: ${features})`);
+    const served = ok("bus", `${address} serves the bus ${identity} (capabilities: ${features})`);
+    return [served, ...await checkGroups(bus)];
   } catch (error) {
-    if (isTimeout(error)) return problem("bus", `${address} does not answer`, remedy);
-    return errorToFinding("bus", errorMessage(error), remedy);
+    if (isTimeout(error)) return [problem("bus", `${address} does not answer`, remedy)];
+    return [errorToFinding("bus", errorMessage(error), remedy)];
   }
 }
 

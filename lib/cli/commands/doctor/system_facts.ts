@@ -1,12 +1,13 @@
 /**
  * Queries the operating system about a directory: rights, file system, free space, and limits on watching files.
  *
- * WORKAROUND(Deno 2.9.6): Deno reports none of this to a program with limited permissions, and does not let it read
+ * WORKAROUND(Deno 2.9.6): Deno reports little of this to a program with limited permissions, and does not let it read
  * `/proc`. So a shell runs a fixed script, which only reads. The directory is an argument of the script, so its name
  * cannot become a command.
  *
  * @module
  */
+import { type DiskSpace, measureDisk } from "../../../platform/files/free_space.ts";
 import { CommandError } from "../../errors.ts";
 
 /**
@@ -25,7 +26,6 @@ for part in . events tmp; do
   say "may $part" "$may"
 done
 say type "$(stat -f -c %T "$1" 2>/dev/null)"
-say space "$(df -Pk "$1" 2>/dev/null | tail -n 1)"
 say inodes "$(df -Pi "$1" 2>/dev/null | tail -n 1)"
 say watches "$(cat /proc/sys/fs/inotify/max_user_watches 2>/dev/null)"
 say instances "$(cat /proc/sys/fs/inotify/max_user_instances 2>/dev/null)"
@@ -61,8 +61,7 @@ export interface SystemFacts {
   readonly rights: Readonly<Record<CheckedPart, string>>;
   /** The type of the file system, such as `ext2/ext3` or `nfs`. */
   readonly fileSystem: string | undefined;
-  /** Disk space of the file system, in KiB. */
-  readonly space: Usage | undefined;
+  readonly space: DiskSpace | undefined;
   /** Inodes of the file system: each file takes one. */
   readonly inodes: Usage | undefined;
   /** Watches of this user. Each watched directory takes one. */
@@ -79,7 +78,7 @@ export interface SystemFacts {
 export function readSystemFacts(path: string): SystemFacts {
   // A name that begins with a dash would be an option of the programs in the script.
   const directory = path.startsWith("-") ? `./${path}` : path;
-  return parseSystemFacts(runScript(directory));
+  return { ...parseSystemFacts(runScript(directory)), space: measureDisk(path) };
 }
 
 function runScript(directory: string): string {
@@ -102,7 +101,7 @@ function runScript(directory: string): string {
  *
  * @param text lines with a name, a tab and a value
  */
-export function parseSystemFacts(text: string): SystemFacts {
+export function parseSystemFacts(text: string): Omit<SystemFacts, "space"> {
   const lines = text.split("\n").map((line) => line.split("\t"));
   const getValue = (name: string) => lines.find(([key]) => key === name)?.[1] || undefined;
   const user = getValue("user");
@@ -117,14 +116,13 @@ export function parseSystemFacts(text: string): SystemFacts {
       : { uid: Number(user), groups: getValue("groups")?.split(" ").map(Number) ?? [] },
     rights: { ".": getValue("may .") ?? "", events: getValue("may events") ?? "", tmp: getValue("may tmp") ?? "" },
     fileSystem: getValue("type"),
-    space: parseUsage(getValue("space")),
     inodes: parseUsage(getValue("inodes")),
     watches: toUsage("watches", watchesUsed.reduce((sum, count) => sum + count, 0)),
     inotifyInstances: toUsage("instances", watchesUsed.length),
   };
 }
 
-/** Parses the last line of `df -P`. Space that is reserved for root counts as used, since this user cannot have it. */
+/** Parses the last line of `df -Pi`. */
 function parseUsage(line: string | undefined): Usage | undefined {
   const [, total, , available] = /\s(\d+)\s+(\d+)\s+(\d+)\s+(?:\d+%|-)\s/.exec(line ?? "") ?? [];
   // Some file systems have no fixed number of inodes, and report none.

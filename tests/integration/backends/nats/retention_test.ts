@@ -242,12 +242,20 @@ testOnNats("prune does not delay a job that waits for its next attempt", STREAM,
   assert.equal((await takeJob(jobs)).text(), "released");
 });
 
+testOnNats("doctor and prune name a group whose backlog blocks retention", STREAM, async (bus, server) => {
+  for (const name of ["idle", "mail"]) await (await awaitReady(bus.work(name, name))).return();
+  await publishMany(bus, "mail", 5);
+  assert.deepEqual((await bus.prune({ keep: 1 })).blockingGroups, ["mail"]);
+  const { stdout } = await ollie(["doctor", server.url()]);
+  assert.deepEqual(stdout.match(/(?<=^note +jobs +the group )\w+/gm), ["mail"]);
+});
+
 testOnNats("a hub's retention keeps the waiting jobs until they are done, and warns", STREAM, async (bus, server) => {
   await (await awaitReady(bus.work("mail", "job"))).return();
   await publishMany(bus, "other", 5);
   await publishMany(bus, "job", 15);
   await using hub = new Running([...OLLIE, "hub", "--listen", "127.0.0.1:0", "--retention", "keep=10", server.url()]);
-  for (let line; !line?.includes("work groups have not finished them");) assert(line = await hub.stderr.next());
+  for (let line; !line?.includes("unfinished jobs of the work group mail;");) assert(line = await hub.stderr.next());
   await waitForCount(server, 15);
   await using jobs = bus.work("mail");
   for (let number = 0; number < 15; number++) {

@@ -5,7 +5,7 @@ import { parseSystemFacts, readSystemFacts } from "../../../../lib/cli/commands/
 import { shiftArrivals } from "../../../backends/directory/scripted_watch.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { assumeConfinement } from "../../../support/confinement.ts";
-import { ollie } from "../../../support/ollie.ts";
+import { ollie, succeed } from "../../../support/ollie.ts";
 import { freePort } from "../../../support/ports.ts";
 import { exists, type TemporaryDirectory, temporaryDirectory } from "../../../support/temporary.ts";
 import { examine } from "../../../cli/commands/examine.ts";
@@ -140,6 +140,18 @@ Deno.test("doctor checks a hub and a token for it", async () => {
   const refused = await ollie(["doctor", `ws://:guess@${host}`]);
   assert.equal(refused.code, 1);
   assert.match(refused.stdout, /^problem {2}token .*does not know that token/m);
+});
+
+Deno.test("doctor names a hub's group without a worker, if the token may see it", async () => {
+  using directory = temporaryDirectory();
+  const [bus, tokens] = [`${directory.path}/a`, `${directory.path}/tokens`];
+  Deno.writeTextFileSync(tokens, "full ops all\nreader guest sub=>\n");
+  await succeed("pub", "-d", "x", bus, "a");
+  await ollie(["work", "-g", "forgotten", "--drain", bus, "--", "true"]);
+  await succeed("pub", "-d", "x", bus, "a");
+  await using hub = await HubProcess.start("--tokens", tokens, bus);
+  assert.match(await succeed("doctor", `ws://:full@127.0.0.1:${hub.port}`), /^note +jobs +the group forgotten /m);
+  assert.doesNotMatch(await succeed("doctor", `ws://:reader@127.0.0.1:${hub.port}`), /^\w+ +jobs /m);
 });
 
 Deno.test("doctor reports a server that cannot be reached", async () => {

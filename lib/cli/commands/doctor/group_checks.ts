@@ -1,0 +1,61 @@
+/**
+ * The check of `ollie doctor` for work groups. Retention keeps the event of each unfinished job, so a group that does
+ * not advance fills the disk.
+ *
+ * @module
+ */
+import { GRACE_MS } from "../../../backends/store/retention/full_rules.ts";
+import type { RawBus } from "../../../core/bus/bus.ts";
+import type { GroupStatus } from "../../../core/work/work.ts";
+import { errorMessage, hasCode } from "../../../platform/runtime/errors.ts";
+import { parseEpochMs } from "../../../platform/time/clock.ts";
+import { formatDuration } from "../../../platform/time/duration.ts";
+import { errorToFinding, type Finding, note } from "./finding.ts";
+
+/**
+ * Returns a note for each cause that keeps a group from finishing its jobs.
+ *
+ * @param now the current time, in milliseconds since 1970
+ */
+export async function checkGroups(bus: RawBus, now = Date.now()): Promise<Finding[]> {
+  try {
+    const groups = await bus.groups?.list() ?? [];
+    const findings = groups.flatMap((group) => [checkBacklog(group, now), checkDeadJobs(group)]);
+    return findings.filter((finding) => finding !== undefined);
+  } catch (error) {
+    // A token may have no access to groups, and the bus of a hub may have none.
+    if (hasCode(error, "forbidden", "unsupported")) return [];
+    return [errorToFinding("jobs", errorMessage(error), "run ollie jobs")];
+  }
+}
+
+function checkBacklog(
+  { name, jobs, workers, paused, unserved, oldest }: GroupStatus,
+  now: number,
+): Finding | undefined {
+  const count = jobs.waiting + jobs.running + jobs.retrying;
+  if (count === 0) return undefined;
+  const report = (cause: string, remedy: string) => note("jobs", formatHold(name, count, cause), remedy);
+  if (paused) return report("it is paused", `run ollie jobs resume -g ${name}`);
+  if (workers === 0) {
+    return report("it has no worker", `start one, or discard the group and its jobs with ollie jobs delete -g ${name}`);
+  }
+  const ageMs = oldest === undefined ? 0 : now - parseEpochMs(oldest);
+  if (ageMs < GRACE_MS) return undefined;
+  if (unserved !== undefined && jobs.running === 0) {
+    const remedy = `start one, or discard those jobs with ollie jobs remove-filter -g ${name} -e FILTER`;
+    return report(`no worker has its filter ${unserved.join(" or ")}`, remedy);
+  }
+  const remedy = `see ollie jobs -g ${name}; restart a hung job with ollie jobs retry, or start more workers`;
+  return report(`its oldest job is ${formatDuration(ageMs)} old`, remedy);
+}
+
+function checkDeadJobs({ name, jobs }: GroupStatus): Finding | undefined {
+  if (jobs.dead === 0) return undefined;
+  const remedy = `run ollie jobs retry -g ${name}, or discard them with ollie jobs drop -g ${name}`;
+  return note("jobs", formatHold(name, jobs.dead, "it has dead jobs"), remedy);
+}
+
+function formatHold(group: string, events: number, cause: string): string {
+  return `the group ${group} keeps retention from removing ${events} event${events === 1 ? "" : "s"}, since ${cause}`;
+}
