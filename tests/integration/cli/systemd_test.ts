@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
+import { parseExamples } from "../../support/page.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -39,9 +40,8 @@ function startUnit(unit: string, root: string, options: readonly string[]): Runn
   directories("Runtime", "/run");
   const [program, ...words] = settings["ExecStart"].replaceAll("%i", "shop").split(" ");
   assert.equal(program, "/usr/local/bin/ollie");
-  const args = words.flatMap((word) =>
-    word === "$OPTIONS" ? options : word.replace(/(?=\/(run|var\/lib)\/ollie)/, root)
-  );
+  const variables: Record<string, readonly string[]> = { $OPTIONS: options, $RETENTION: [] };
+  const args = words.flatMap((word) => variables[word] ?? word.replace(/(?=\/(run|var\/lib)\/ollie)/, root));
   return new Running([
     ...["sh", "-c", `umask ${settings["UMask"]} && exec "$@"`, "-"],
     ...[...UNPRIVILEGED, ...OLLIE, ...args],
@@ -74,6 +74,23 @@ for (const [unit, exposure] of Object.entries(EXPOSURES)) {
     assert.equal(exposed.code, 0, exposed.said);
   });
 }
+
+/** The settings that turn on NoNewPrivileges for a user other than root, according to systemd.exec(5). */
+const BLOCKS_SETUID =
+  /^(NoNewPrivileges|DynamicUser|LockPersonality|MemoryDenyWriteExecute|PrivateDevices|Protect(Clock|Hostname|Kernel)|Restrict(AddressFamilies|Namespaces|Realtime|SUIDSGID)|SystemCall)/;
+
+Deno.test("ollie-work@.service has no setting that blocks setuid programs", () => {
+  assert.deepEqual(Object.keys(readSettings("ollie-work@.service")).filter((name) => BLOCKS_SETUID.test(name)), []);
+});
+
+Deno.test("the home server's retention is in a variable that no example for systemctl edit replaces", () => {
+  const [setup] = parseExamples("docs/guides/home-server.md");
+  const [, variable] = /^Environment="(\w+)=--retention /m.exec(setup.code) ?? assert.fail(setup.code);
+  for (const unit of ["ollie-hub@.service", "ollie-serve9p@.service"]) {
+    assert(readSettings(unit)["ExecStart"].split(" ").includes(`$${variable}`), `${unit} ignores ${variable}`);
+  }
+  assert.deepEqual(parseExamples("docs/systemd/README.md").filter(({ code }) => code.includes(`${variable}=`)), []);
+});
 
 Deno.test("the units serve the bus to its group, as files that the group may read", async () => {
   using directory = temporaryDirectory();

@@ -47,6 +47,33 @@ Deno.test("the guide to a home server sets up a hub, a worker, retention and a b
     assert.equal(await run(`ls ${BUS}/events | grep -c _alert`), "2");
   });
 
+  await test.step("a handler can run a setuid program, as mail does", async () => {
+    await run(`install -m 4755 /usr/bin/id /usr/local/bin/setuid-id
+cat > /etc/ollie/home.handlers/setuid <<'END'
+#!/bin/sh
+# ollie: -g setuid -e setuid
+echo "$(id -un) as $(setuid-id -un)"
+END
+chmod 755 /etc/ollie/home.handlers/setuid; ollie pub -d '' ${BUS} setuid`);
+    await awaitOutput(`ollie jobs logs -g setuid ${BUS}`, "ollie as root");
+  });
+
+  await test.step("the retention still applies after systemctl edit sets OPTIONS", async () => {
+    const otherPort = parseExamples("docs/systemd/README.md").find(({ code }) => code.includes(":8081"));
+    await run(`cat > /tmp/edited <<'END'\n${otherPort?.code}END`);
+    // systemctl edit needs a terminal.
+    await run("SYSTEMD_EDITOR='cp /tmp/edited' script -qec 'systemctl edit ollie-hub@home' /dev/null");
+    await run("systemctl restart ollie-hub@home");
+    await run("seq 500 | ollie pub --lines ws://127.0.0.1:8081 sensor.kitchen");
+    await until("the retention", async () => Number(await run(`ls ${BUS}/events | grep -c _sensor`)) <= 1050);
+  });
+
+  await test.step("repeating the hub's setup keeps the options of systemctl edit", async () => {
+    const [setup] = parseExamples("docs/guides/home-server.md");
+    await run(`${setup.code}systemctl restart ollie-hub@home`);
+    await run("curl --fail http://127.0.0.1:8081/healthz");
+  });
+
   await test.step("systemctl stop lets a command finish", async () => {
     // The command ends only once systemd is stopping its unit.
     const wait = `until journalctl -u ollie-work@home | grep -q finishing; do sleep 0.1; done; touch ${BUS}/go`;
