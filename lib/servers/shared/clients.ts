@@ -23,7 +23,7 @@ const MAX_LISTED_CHARACTERS = 2000;
 /** How long a client that polls or has published stays in the list after its connection, in milliseconds. */
 const IDLE_MS = 10_000;
 
-/** Maximum number of such clients of an interface. */
+/** Maximum number of idle clients of an interface. */
 const MAX_IDLE_CLIENTS = 10_000;
 
 /** The protocol that a client speaks. `http` covers event streams, long polls, workers and publishers. */
@@ -43,7 +43,7 @@ export interface ConnectionStatus {
   readonly address?: string | undefined;
   /** When the client connected: ISO 8601, UTC. */
   readonly since: string;
-  /** Whether the client is connected or polls. Otherwise it has published, and left in the last ten seconds. */
+  /** Whether the client is connected or polls. Otherwise it is a publisher that has left in the last ten seconds. */
   readonly connected: boolean;
   /** The client's subscriptions: the first hundred filters, and fewer if they are long. */
   readonly filters: readonly string[];
@@ -88,10 +88,10 @@ export class Traffic {
     this.name = name;
   }
 
-  /** Lists the active and the idle clients, in the order in which they first connected. */
+  /** Lists the active and the idle clients, in no particular order. */
   listClients(): ClientRecord[] {
     this.#expireIdle();
-    return [...this.active, ...this.#idle.values().map(({ client }) => client)].sort((a, b) => a.number - b.number);
+    return [...this.active, ...this.#idle.values().map(({ client }) => client)];
   }
 
   /** Counts the clients that are connected or poll. */
@@ -148,6 +148,8 @@ export class ClientRecord {
   #reader: ClientReader | undefined;
   /** Identifies a client that polls from one request to the next. */
   #pollKey: string | undefined;
+  /** Whether the client has tried to publish. An operator looks for it most when a full disk refuses its events. */
+  #isPublisher = false;
   #published = 0;
   #publishedBytes = 0;
 
@@ -196,13 +198,12 @@ export class ClientRecord {
       return this.traffic.addIdle(this.#pollKey, this);
     }
     this.#reader = undefined;
-    if (this.#published > 0) this.#renewIdlePublisher().#addPublished(this.#published, this.#publishedBytes);
+    if (this.#isPublisher) this.#renewIdlePublisher().#addPublished(this.#published, this.#publishedBytes);
   }
 
   /** Counts the events of a batch that the bus has taken. The client may have left meanwhile. */
   recordPublished(batch: readonly BatchEvent[], results: readonly PublishResult[]): void {
     const taken = batch.filter((_, index) => !(results[index] instanceof Error));
-    if (taken.length === 0) return;
     const bytes = taken.reduce((sum, { payload }) => sum + measurePayload(payload), 0);
     this.traffic.published += taken.length;
     this.traffic.publishedBytes += bytes;
@@ -211,6 +212,7 @@ export class ClientRecord {
   }
 
   #addPublished(events: number, bytes: number): void {
+    this.#isPublisher = true;
     this.#published += events;
     this.#publishedBytes += bytes;
   }
@@ -249,6 +251,7 @@ export class ClientRecord {
     this.traffic.slowConsumers++;
   }
 
+  /** Returns the client as the list shows it. */
   toStatus(): ConnectionStatus {
     const prefix = this.traffic.name === "websocket" ? "" : `${this.traffic.name}-`;
     return {

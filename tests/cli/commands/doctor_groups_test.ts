@@ -19,7 +19,7 @@ async function listFindings(bus: RawBus, laterMs = 0): Promise<string> {
 }
 
 for (const store of ["dir:", "sqlite:"]) {
-  Deno.test(`doctor and prune name the groups that hold events on ${store}, and no others`, async () => {
+  Deno.test(`doctor and prune name only the groups that hold events on ${store}`, async () => {
     using directory = temporaryDirectory();
     const address = `${store}${directory.path}/bus`;
     await using bus = await openRawBus(address);
@@ -48,12 +48,12 @@ for (const store of ["dir:", "sqlite:"]) {
     assert.equal(await listFindings(bus, -60_000), "");
     assert.match(await listFindings(bus, 3_600_000), /since its oldest job is 1h old: .*ollie jobs retry/);
     await bus.groups?.pause("g");
-    assert.match(await listFindings(bus), /since it is paused: run ollie jobs resume -g g$/);
+    assert.match(await listFindings(bus), /since it is paused: run ollie jobs resume -g g BUS$/);
     await bus.groups?.resume("g");
     await job?.fail();
     assert.match(
       await listFindings(bus),
-      /^the group g .* 1 event, since it has dead jobs: run ollie jobs retry -g g,/,
+      /^the group g .* 1 event, since it has dead jobs: run ollie jobs retry -g g BUS,/,
     );
     await bus.publish("b", "");
     assert.match(await listFindings(bus, 3_600_000), /no worker has its filter b\b.*remove-filter/);

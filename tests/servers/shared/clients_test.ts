@@ -7,6 +7,7 @@ import { type ConnectionStatus, serveHub, Tokens } from "../../../lib/servers/hu
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
+import { captureConsole } from "../../support/console.ts";
 import { until } from "../../support/deadline.ts";
 import { replaceMethod } from "../../support/replace.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -107,6 +108,20 @@ Deno.test("a client that connects for each event or poll has one line, until ten
   assert.deepEqual(await servers.list(), []);
 });
 
+Deno.test("a client stays in the list with its total while the bus refuses its events", async () => {
+  await using servers = await serveAll("mem:");
+  await post(`${servers.hub}/pub/color`, "red");
+  const refuse = (events: readonly unknown[]) => Promise.resolve(events.map(() => new Error("no space left")));
+  using _full = replaceMethod(servers.bus.raw, "publishBatch", refuse);
+  const { now } = realTime;
+  let laterMs = 6000;
+  using _later = replaceMethod(realTime, "now", () => now() + laterMs);
+  using _log = captureConsole("error");
+  await post(`${servers.hub}/pub/color`, "green");
+  laterMs = 12_000;
+  assert.deepEqual((await servers.list()).map(({ id, publishedBytes }) => [id, publishedBytes]), [["http-1", 3]]);
+});
+
 for (const store of ["mem:", "dir:", "sqlite:"] as const) {
   Deno.test(`the lag of a client on ${store} is the age of its oldest unread event, until it reads that`, async () => {
     await using servers = await serveAll(store);
@@ -152,15 +167,37 @@ Deno.test("a replay, a stream and a poll that have not reached the end of the bu
   await using servers = await serveAll("sqlite:");
   const published = [];
   for (let count = 0; count < 40; count++) published.push(await servers.bus.publish("camera.frame", LARGE));
+  for (let count = 0; count < 40; count++) await servers.bus.publish("photo", LARGE);
   using socket = await RawWebSocket.connect(servers.port);
   await socket.say({ type: "__subscribe", payload: { topic: "camera.*", replay: "all" } });
   const { body } = await fetch(`${servers.hub}/sub/*.frame?replay=all`);
-  for (const filter of ["camera.*", "*.frame"]) {
+  const phone = await fetch(`${servers.ntfy}/photo/json?since=all`);
+  for (const filter of ["camera.*", "*.frame", "photo"]) {
     await until(`a lag of ${filter}`, async () => ((await servers.find(filter))?.behindMs ?? 0) > 0);
   }
   await body?.cancel();
+  await phone.body?.cancel();
   await (await fetch(`${servers.hub}/sub/camera.frame?replay=all&limit=1`)).text();
   await servers.untilLag("camera.frame", published[1]);
+});
+
+Deno.test("a client that polls has no lag once it has the last event", async () => {
+  await using servers = await serveAll("sqlite:");
+  await servers.bus.publish("color", "red");
+  for (const query of ["replay=all&limit=1", "replay=latest&limit=1", "replay=latest&wait=5"]) {
+    assert.match(await (await fetch(`${servers.hub}/sub/color?${query}`)).text(), /red/);
+    assert.equal((await servers.find("color"))?.behindMs, 0, query);
+  }
+});
+
+Deno.test("a hub lists the group of a 9P worker", async () => {
+  await using servers = await serveAll("sqlite:");
+  await using ninep = await NinepClient.connect(servers.ninep);
+  await using file = await ninep.open("work/resize", "readwrite");
+  await file.write(new TextEncoder().encode("backoff=0"));
+  await servers.bus.publish("image", "cat");
+  await file.read();
+  assert.deepEqual((await servers.list()).map((client) => [client.interface, client.groups]), [["9p", ["resize"]]]);
 });
 
 Deno.test("a hub refuses a report of lag that has no valid time or filters", async () => {

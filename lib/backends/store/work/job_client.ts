@@ -8,7 +8,7 @@ import { createMissingGroupError } from "../../../core/work/rules.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { warn } from "../../../platform/runtime/errors.ts";
-import { isLocked, isOutOfSpaceError, type Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import { isLocked, isOutOfSpaceError, type Sqlite, suggestDiskRemedy } from "../../../platform/sqlite/sqlite.ts";
 import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import type { GroupDatabase, GroupHost } from "./group_host.ts";
 import { JobStore } from "./job_store.ts";
@@ -157,7 +157,7 @@ export class WriteRetrier {
         if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;
         const reason = isLocked(error)
           ? "another process holds their lock; if that process is stopped, continue or kill it"
-          : "their database cannot be written; if the disk is full, make room with ollie prune";
+          : `their database cannot be written; ${suggestDiskRemedy(error)}`;
         if (!this.#hasWarned) warn({ message: `the work groups of ${this.#busName} wait: ${reason}` });
         this.#hasWarned = true;
         this.#delay ??= sleep(RETRY_DELAY_MS).then(() => this.#delay = undefined);

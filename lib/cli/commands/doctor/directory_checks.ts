@@ -335,6 +335,7 @@ export function checkTemporaryDirectory(path: string): Finding | undefined {
   );
 }
 
+/** Reports the free space, as a problem if the disk is almost full. */
 export function checkSpace(space: DiskSpace | undefined): Finding | undefined {
   if (space === undefined) return undefined;
   const usage = { used: space.totalBytes - space.freeBytes, total: space.totalBytes };

@@ -4,13 +4,15 @@
  *
  * @module
  */
-import { GRACE_MS } from "../../../backends/store/retention/full_rules.ts";
 import type { RawBus } from "../../../core/bus/bus.ts";
 import type { GroupStatus } from "../../../core/work/work.ts";
 import { errorMessage, hasCode } from "../../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
 import { errorToFinding, type Finding, note } from "./finding.ts";
+
+/** Age of the oldest job from which a group with workers gets a note, in milliseconds. */
+const STALLED_AGE_MS = 60_000;
 
 /**
  * Returns a note for each cause that keeps a group from finishing its jobs.
@@ -25,7 +27,7 @@ export async function checkGroups(bus: RawBus, now = Date.now()): Promise<Findin
   } catch (error) {
     // A token may have no access to groups, and the bus of a hub may have none.
     if (hasCode(error, "forbidden", "unsupported")) return [];
-    return [errorToFinding("jobs", errorMessage(error), "run ollie jobs")];
+    return [errorToFinding("jobs", errorMessage(error), "run ollie jobs BUS")];
   }
 }
 
@@ -36,23 +38,23 @@ function checkBacklog(
   const count = jobs.waiting + jobs.running + jobs.retrying;
   if (count === 0) return undefined;
   const report = (cause: string, remedy: string) => note("jobs", formatHold(name, count, cause), remedy);
-  if (paused) return report("it is paused", `run ollie jobs resume -g ${name}`);
+  if (paused) return report("it is paused", `run ollie jobs resume -g ${name} BUS`);
   if (workers === 0) {
-    return report("it has no worker", `start one, or discard the group and its jobs with ollie jobs delete -g ${name}`);
+    return report("it has no worker", `start one, or discard all its jobs with ollie jobs delete -g ${name} BUS`);
   }
   const ageMs = oldest === undefined ? 0 : now - parseEpochMs(oldest);
-  if (ageMs < GRACE_MS) return undefined;
+  if (ageMs < STALLED_AGE_MS) return undefined;
   if (unserved !== undefined && jobs.running === 0) {
-    const remedy = `start one, or discard those jobs with ollie jobs remove-filter -g ${name} -e FILTER`;
+    const remedy = `start one, or discard those jobs with ollie jobs remove-filter -g ${name} -e FILTER BUS`;
     return report(`no worker has its filter ${unserved.join(" or ")}`, remedy);
   }
-  const remedy = `see ollie jobs -g ${name}; restart a hung job with ollie jobs retry, or start more workers`;
+  const remedy = `start more workers, or restart a hung job with ollie jobs retry -g ${name} BUS ID`;
   return report(`its oldest job is ${formatDuration(ageMs)} old`, remedy);
 }
 
 function checkDeadJobs({ name, jobs }: GroupStatus): Finding | undefined {
   if (jobs.dead === 0) return undefined;
-  const remedy = `run ollie jobs retry -g ${name}, or discard them with ollie jobs drop -g ${name}`;
+  const remedy = `run ollie jobs retry -g ${name} BUS, or discard them with ollie jobs drop -g ${name} BUS`;
   return note("jobs", formatHold(name, jobs.dead, "it has dead jobs"), remedy);
 }
 

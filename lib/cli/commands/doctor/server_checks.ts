@@ -93,7 +93,7 @@ async function checkBus(address: string, pendingBus: Promise<RawBus>, remedy: st
     const identity = await awaitResponse(bus.identity());
     const features = listCapabilities(bus.capabilities).join(", ") || "none";
     const served = ok("bus", `${address} serves the bus ${identity} (capabilities: ${features})`);
-    return [served, ...await checkGroups(bus)];
+    return [served, ...await awaitResponse(checkGroups(bus))];
   } catch (error) {
     if (isTimeout(error)) return [problem("bus", `${address} does not answer`, remedy)];
     return [errorToFinding("bus", errorMessage(error), remedy)];

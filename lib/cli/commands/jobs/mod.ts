@@ -51,7 +51,7 @@ const CHANGE_LABELS = { cancel: "cancelled", retry: "trying again", drop: "dropp
 /** For each action that changes jobs, the reason why it skips an existing job. */
 const SKIP_REASONS = {
   cancel: "they have ended",
-  retry: "they are waiting or done, or their events have expired or were removed",
+  retry: "they are waiting or done, or their events have expired",
   drop: "a worker has them, or none has tried them yet",
 } as const;
 
