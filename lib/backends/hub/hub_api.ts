@@ -15,6 +15,7 @@ import {
   type JobStatus,
   type ListedJob,
   type RawWorkGroups,
+  type RetryJobsOptions,
   type WorkerStatus,
 } from "../../core/work/work.ts";
 import { decodeBase64 } from "../../platform/encoding/base64.ts";
@@ -152,8 +153,8 @@ export class HubGroups implements RawWorkGroups {
     await this.#api.requestJson("POST", `${formatGroupPath(group)}/resume`);
   }
 
-  retry(group: string, ids?: readonly string[]): Promise<number> {
-    return this.#changeJobs(`${formatGroupPath(group)}/retry`, ids);
+  retry(group: string, ids?: readonly string[], { restart = true }: RetryJobsOptions = {}): Promise<number> {
+    return this.#changeJobs(`${formatGroupPath(group)}/retry${restart ? "" : "?restart=false"}`, ids);
   }
 
   drop(group: string, ids?: readonly string[]): Promise<number> {

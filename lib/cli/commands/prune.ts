@@ -18,7 +18,7 @@ import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { checkRules, parseLimits, PRUNABLE_BACKENDS } from "../options/limits.ts";
 import { resolveBus } from "../options/resolve_bus.ts";
 import { print } from "../output/stdout.ts";
-import { ProgressBar } from "../output/terminal.ts";
+import { pluralize, ProgressBar } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 import { toSignalStatus, waitForSignal } from "../signals.ts";
 
@@ -137,8 +137,4 @@ function formatSummary(pruned: Pruned, dryRun: boolean): string {
     formatKept(unfinished, `unfinished by ${formatBlockingGroups(pruned)}`) +
     formatKept(retained, "published with --retain") +
     formatKept(latest, "needed as a topic's latest value");
-}
-
-function pluralize(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }

@@ -188,3 +188,8 @@ export class TerminalHint {
     return { [Symbol.dispose]: () => clearTimeout(timer) };
   }
 }
+
+/** Formats a count with its noun, such as `2 events`. */
+export function pluralize(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}

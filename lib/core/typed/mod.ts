@@ -20,5 +20,6 @@ export { TopicError, type TypeAndId } from "../event/topic.ts";
 export { FilterError } from "../filter/filter.ts";
 export { JobCancelledError, type RetryOptions } from "../work/job.ts";
 export type { Attempt, GroupSettings, GroupStatus, JobDetails, JobState, JobStatus } from "../work/work.ts";
-export type { OpenJobState, Rate, WorkerSettings, WorkerStatus, WorkGroups, WorkOrder } from "../work/work.ts";
+export type { OpenJobState, Rate, RetryJobsOptions, WorkerSettings, WorkerStatus } from "../work/work.ts";
+export type { WorkGroups, WorkOrder } from "../work/work.ts";
 export { BusError, type ErrorCode, RefusedEventError, SlowConsumerError } from "../../platform/errors/bus_error.ts";

@@ -177,8 +177,9 @@ export class JobWorker {
     const { sendReply } = this.#options;
     const isLast = computeJobBackoffMs(job.attempt, this.#options) === undefined;
     const isDead = answer.type === "fail" || (answer.type === "retry" && isLast);
-    // A stopped attempt may have a partial result, and its job may run again.
-    if (sendReply === undefined || job.signal.aborted || !(isDead || answer.type === "done")) return answer;
+    if (sendReply === undefined || !(isDead || answer.type === "done")) return answer;
+    // A stopped attempt may have a partial result, and its job may run again. Without a reply, the job is not done.
+    if (job.signal.aborted) return RELEASE;
     try {
       const sent = sendReply(job, value, isDead ? (publicReason ?? answer.reason) || "the job is dead" : undefined);
       // A publisher waits for as long as its hub is away. The job is lost by then, and must not keep its worker open.

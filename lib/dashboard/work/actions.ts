@@ -10,7 +10,12 @@ import { pluralize } from "../format.ts";
 import { connection } from "../state.ts";
 
 /** The actions on jobs, with the words that report them. */
-const ACTION_LABELS = { cancel: "cancelled", retry: "queued for retry", drop: "dropped" } as const;
+const ACTION_LABELS = {
+  cancel: "cancelled",
+  restart: "restarted",
+  retry: "queued for retry",
+  drop: "dropped",
+} as const;
 
 /** An action on jobs. */
 export type OperatorAction = keyof typeof ACTION_LABELS;
@@ -27,7 +32,11 @@ export function togglePause({ name, paused }: GroupStatus): Promise<string> {
 /** Changes some jobs, or all dead ones. Returns the outcome or the error, as a text. */
 export function changeJobs(group: string, action: OperatorAction, ids?: readonly string[]): Promise<string> {
   const { groups } = connection;
-  const request = action === "cancel" ? groups.cancel(group, ids ?? []) : groups[action](group, ids);
+  const request = action === "cancel"
+    ? groups.cancel(group, ids ?? [])
+    : action === "drop"
+    ? groups.drop(group, ids)
+    : groups.retry(group, ids, { restart: action === "restart" });
   return awaitOutcome(request.then((count) => `${pluralize(count, "job")} ${ACTION_LABELS[action]}`));
 }
 

@@ -23,7 +23,7 @@ const ENDED_POLL_INTERVAL_MS = 5000;
 /** The buttons, and the states in which each is shown. */
 const BUTTONS: readonly (readonly [OperatorAction, string, readonly JobState[]])[] = [
   ["cancel", "Cancel job", ["waiting", "running", "retrying"]],
-  ["retry", "Restart", ["running"]],
+  ["restart", "Restart", ["running"]],
   ["retry", "Retry", ["retrying", "dead", "cancelled"]],
   ["drop", "Drop", ["waiting", "retrying", "dead"]],
 ];

@@ -28,8 +28,8 @@ for (const store of ["dir:", "sqlite:"]) {
 
     const { stdout } = await ollie(["doctor", address]);
     assert.deepEqual(stdout.match(/(?<=^note +jobs +)the .*?(?=:)/gm), [
-      "the group forgotten keeps retention from removing 2 events, since it has no worker",
-      "the group mail keeps retention from removing 1 event, since it has no worker",
+      "the group forgotten blocks retention with 2 jobs, since it has no worker",
+      "the group mail blocks retention with 1 job, since it has no worker",
     ]);
     assert.match(stdout, /^\w+ +space +\d+ % of the disk is in use, and [\d.]+ [KMG]iB are free/m);
     assert.match(
@@ -53,7 +53,7 @@ for (const store of ["dir:", "sqlite:"]) {
     await job?.fail();
     assert.match(
       await listFindings(bus),
-      /^the group g .* 1 event, since it has dead jobs: run ollie jobs retry -g g BUS,/,
+      /^the group g has 1 dead job, .*: run ollie jobs retry -g g BUS,/,
     );
     await bus.publish("b", "");
     assert.match(await listFindings(bus, 3_600_000), /no worker has its filter b\b.*remove-filter/);

@@ -181,6 +181,17 @@ test("a handler that throws because its job is cancelled has not failed", async 
   assert.deepEqual([state, failures], ["cancelled", 0]);
 });
 
+test("a cancelled request does not count as done, since it has no reply", async (bus, store) => {
+  await using worker = bus.work("g", "n", async ({ id, signal }) => {
+    await store.groups.cancel("g", [id]);
+    await until("the signal", () => signal.aborted);
+    return "partial";
+  }, { reply: true });
+  const { id } = await bus.publish("n", "x", { headers: { "reply-to": "answers" } });
+  await worker.drain();
+  assert.equal((await store.groups.job("g", id))?.state, "cancelled");
+});
+
 test("a requester gets no result from the attempt that a restart has stopped", async (bus, store) => {
   const results = ["partial", "whole"];
   await using worker = bus.work("g", "n", async ({ id, signal }) => {

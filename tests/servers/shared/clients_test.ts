@@ -204,11 +204,23 @@ Deno.test("a hub refuses a report of lag that has no valid time or filters", asy
   await using servers = await serveAll("mem:");
   using socket = await RawWebSocket.connect(servers.port);
   const time = "2026-01-01T00:00:00Z";
-  for (const payload of [{ time: 7 }, { time: "soon" }, { time, topic: [7] }, { time, topic: ["a..b"] }]) {
+  for (const payload of [{ time: 7 }, { time: "2026-01-01" }, { time, topic: [7] }, { time, topic: ["a..b"] }]) {
     await socket.say({ type: "__unread", payload });
     assert.equal((await socket.hear()).type, "__error");
   }
   assert.deepEqual((await servers.list()).map(({ behindMs, filters }) => [behindMs, filters]), [[0, []]]);
+});
+
+Deno.test("a client that may read nothing cannot report a lag or a filter", async () => {
+  await using bus = await openBus("mem:");
+  await using served = await serveHub(bus, { port: 0, tokens: await Tokens.parse("secret sensor pub=temp") });
+  using socket = await RawWebSocket.connect(Number(new URL(served.url).port), {
+    headers: { authorization: "Bearer secret" },
+  });
+  await socket.say({ type: "__unread", payload: { time: "2026-01-01T00:00:00Z", topic: ["payroll.>"] } });
+  await socket.say({ type: "__ping" });
+  await socket.hear();
+  assert.deepEqual(served.hub.connections.map(({ behindMs, filters }) => [behindMs, filters]), [[0, []]]);
 });
 
 for (const store of ["dir:", "sqlite:"]) {

@@ -9,6 +9,7 @@ import type { GroupStatus } from "../../../core/work/work.ts";
 import { errorMessage, hasCode } from "../../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
+import { pluralize } from "../../output/terminal.ts";
 import { errorToFinding, type Finding, note } from "./finding.ts";
 
 /** Age of the oldest job from which a group with workers gets a note, in milliseconds. */
@@ -37,7 +38,8 @@ function checkBacklog(
 ): Finding | undefined {
   const count = jobs.waiting + jobs.running + jobs.retrying;
   if (count === 0) return undefined;
-  const report = (cause: string, remedy: string) => note("jobs", formatHold(name, count, cause), remedy);
+  const report = (cause: string, remedy: string) =>
+    note("jobs", `the group ${name} blocks retention with ${pluralize(count, "job")}, since ${cause}`, remedy);
   if (paused) return report("it is paused", `run ollie jobs resume -g ${name} BUS`);
   if (workers === 0) {
     return report("it has no worker", `start one, or discard all its jobs with ollie jobs delete -g ${name} BUS`);
@@ -55,9 +57,9 @@ function checkBacklog(
 function checkDeadJobs({ name, jobs }: GroupStatus): Finding | undefined {
   if (jobs.dead === 0) return undefined;
   const remedy = `run ollie jobs retry -g ${name} BUS, or discard them with ollie jobs drop -g ${name} BUS`;
-  return note("jobs", formatHold(name, jobs.dead, "it has dead jobs"), remedy);
-}
-
-function formatHold(group: string, events: number, cause: string): string {
-  return `the group ${group} keeps retention from removing ${events} event${events === 1 ? "" : "s"}, since ${cause}`;
+  return note(
+    "jobs",
+    `the group ${name} has ${pluralize(jobs.dead, "dead job")}, which retention does not remove`,
+    remedy,
+  );
 }

@@ -12,6 +12,7 @@ import {
   type JobDetails,
   type JobState,
   type RawWorkGroups,
+  type RetryJobsOptions,
 } from "../../../core/work/work.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { toPrintable, toSingleLine } from "../../../platform/encoding/printable.ts";
@@ -51,7 +52,7 @@ const CHANGE_LABELS = { cancel: "cancelled", retry: "trying again", drop: "dropp
 /** For each action that changes jobs, the reason why it skips an existing job. */
 const SKIP_REASONS = {
   cancel: "they have ended",
-  retry: "they are waiting or done, or their events have expired",
+  retry: "they are waiting, done or have just started, or their events have expired",
   drop: "a worker has them, or none has tried them yet",
 } as const;
 
@@ -154,7 +155,8 @@ export async function run(args: readonly string[]): Promise<number> {
     : undefined;
   if (action === "show") return await printJobs(group, selectedIds ?? [await group.findNewestJobId()], values.json);
   if (action === "logs") return await printLogs(group, selectedIds ?? [await group.findNewestJobId()], values.follow);
-  return await changeJobs(group, action, selectedIds);
+  // A worker may take a job after it was listed as retrying.
+  return await changeJobs(group, action, selectedIds, { restart: ids.length > 0 || states.includes("running") });
 }
 
 function isGroupAction(action: Action | undefined): action is "pause" | "resume" | "remove-filter" | "delete" {
@@ -248,8 +250,9 @@ async function changeJobs(
   { groups, name, listCommand }: ChosenGroup,
   action: keyof typeof CHANGE_LABELS,
   ids: readonly string[] | undefined,
+  options: RetryJobsOptions,
 ): Promise<number> {
-  const count = action === "cancel" ? await groups.cancel(name, ids ?? []) : await groups[action](name, ids);
+  const count = action === "cancel" ? await groups.cancel(name, ids ?? []) : await groups[action](name, ids, options);
   await printResult(`${CHANGE_LABELS[action]}: ${count}\n`);
   if (ids === undefined && count === 0) {
     logLine(COMMAND_NAME, `no job of ${name} is dead; name others by their ids, which ${listCommand} prints`);

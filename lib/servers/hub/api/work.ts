@@ -423,6 +423,10 @@ export const GET_JOB_PAYLOAD = {
   responses: { 200: { description: "The payload.", content: BINARY_CONTENT } },
 } satisfies Operation;
 
+const RETRY_QUERY = v.strictObject({
+  restart: describeOptional(v.picklist(["true", "false"]), "With `false`, a running job is skipped, not restarted."),
+});
+
 /** `POST /work/GROUP/retry`, `drop` and `cancel`. */
 export const JOB_CHANGES = ([
   ["retry", "Try dead, cancelled or retrying jobs again at once, or restart running ones"],
@@ -435,6 +439,7 @@ export const JOB_CHANGES = ([
   method: "POST",
   path: `/work/:group/${action}`,
   summary,
+  query: action === "retry" ? RETRY_QUERY : NO_QUERY,
   body: {
     description: `Up to ${MAX_IDS} ids of events, one a line` +
       (action === "cancel" ? "." : "; or `*` for all dead jobs."),

@@ -74,7 +74,10 @@ export class WorkRoutes {
       router.add(operation, (context, input) => changeGroup(authorizeGroup(context, input), operation.action));
     }
     for (const operation of JOB_CHANGES) {
-      router.add(operation, (context, input) => this.#changeJobs(authorizeGroup(context, input), operation.action));
+      router.add(operation, (context, input) => {
+        const restart = !("restart" in input.query && input.query.restart === "false");
+        return this.#changeJobs(authorizeGroup(context, input), operation.action, restart);
+      });
     }
     // These routes come last, since the token of a lease matches each name above.
     for (const operation of [DELETE_JOB, ...JOB_ACTIONS]) {
@@ -186,7 +189,11 @@ export class WorkRoutes {
     return text;
   }
 
-  async #changeJobs(context: GroupRequest, action: typeof JOB_CHANGES[number]["action"]): Promise<Response> {
+  async #changeJobs(
+    context: GroupRequest,
+    action: typeof JOB_CHANGES[number]["action"],
+    restart: boolean,
+  ): Promise<Response> {
     const { group, visitor } = context;
     const text = await this.#readText(context);
     const lines = text.trim().split("\n", MAX_IDS + 1);
@@ -204,16 +211,18 @@ export class WorkRoutes {
       throw new HttpError(400, `no job to ${action}: send the ids of jobs, one a line${orAll}`);
     }
     const groups = requireGroups(context);
-    if (!isAll && !visitor.isRestricted) {
-      return createJsonResponse<typeof CHANGED_JOBS>({ jobs: await groups[action](group, ids) });
-    }
+    const change = async (ids: readonly string[]) => {
+      const jobs = action === "retry"
+        ? groups.retry(group, ids, { restart: restart && !isAll })
+        : groups[action](group, ids);
+      return createJsonResponse<typeof CHANGED_JOBS>({ jobs: await jobs });
+    };
+    if (!isAll && !visitor.isRestricted) return await change(ids);
     const requested = new Set(ids);
     const jobs = await groups.jobs(group, isAll ? ["dead"] : JOB_STATES);
     // A client changes only the jobs that it can see.
     const visibleJobs = jobs.filter(({ id, topic }) => (isAll || requested.has(id)) && visitor.mayRead(topic));
-    return createJsonResponse<typeof CHANGED_JOBS>({
-      jobs: await groups[action](group, visibleJobs.map(({ id }) => id)),
-    });
+    return await change(visibleJobs.map(({ id }) => id));
   }
 }
 

@@ -28,6 +28,18 @@ for (const access of ["direct", "hub"]) {
       assert.equal((await takeJob(jobs)).text(), "2");
     },
   );
+
+  test(`a retry without restart skips a job that a worker has taken (${access})`, async (store) => {
+    await using stack = new AsyncDisposableStack();
+    const bus = await connectThrough(ACCESSES[access], store, stack);
+    for (const payload of "12") await bus.publish("a", payload);
+    await using jobs = bus.work("g");
+    const [running, dead] = [await takeJob(jobs), await takeJob(jobs)];
+    await dead.fail();
+    assert.equal(await bus.groups?.retry("g", [running.id, dead.id], { restart: false }), 1);
+    await running.ack();
+    assert.equal((await bus.groups?.job("g", running.id))?.state, "done");
+  });
 }
 
 test("a cancel calls off a restart", async (bus) => {
@@ -49,7 +61,7 @@ test("a restarted job runs again when its lease expires", async (bus) => {
   assert.equal((await takeJob(jobs)).id, id);
 });
 
-test("a retry fails for a job in any state whose event was removed, and retries the others", async (bus, prune) => {
+test("a retry fails only for the unfinished jobs whose events were removed", async (bus, prune) => {
   for (const topic of "aaaaaab") await bus.publish(topic, "");
   await using jobs = bus.work("g");
   const taken = await Array.fromAsync({ length: 7 }, () => takeJob(jobs));
@@ -58,7 +70,8 @@ test("a retry fails for a job in any state whose event was removed, and retries 
   await bus.groups?.cancel("g", [cancelled.id]);
   await Promise.all([dead.fail(), retrying.retry(), cancelled.release(), waiting.release(), done.ack(), kept.fail()]);
   await prune({ filter: "a", keep: 0, force: true });
-  for (const { id } of taken.slice(0, -1)) {
+  assert.equal(await bus.groups?.retry("g", [done.id]), 0);
+  for (const { id } of taken.slice(0, -2)) {
     const error = { code: "conflict", message: /the event was removed/ };
     await assert.rejects(async () => await bus.groups?.retry("g", [id]), error);
   }

@@ -336,6 +336,7 @@ testOnNats("an operator cannot restart a running job", STREAM, async (bus) => {
     code: "unsupported",
     message: /kill its worker/,
   });
+  assert.equal(await bus.groups?.retry("g", [id], { restart: false }), 0);
 });
 
 testOnNats("a retry fails for a job whose event was removed", STREAM, async (bus, server) => {
